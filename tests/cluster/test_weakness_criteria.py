@@ -20,7 +20,8 @@ from tools.weaknesses.reference.facts import (
     StartInOutage,
     Startup,
 )
-from tools.weaknesses.reference.lifecycle import is_cut
+from tools.weaknesses.reference.lifecycle import classify_error, is_cut
+from tools.weaknesses.reference.outages import longest_silence
 
 CLEAN, KILLED = Ending(30, 0, 5.2), Ending(30, 137, 30.4)
 BY_PROBE, CRASH = Restart("probe", 31), Restart("exit", 0.3)
@@ -48,7 +49,6 @@ def database(**changes):
     sound = DependencyFacts(
         routes={"/": USED},
         stopped=outage(FAILING),
-        returned={"/": Recovery(1)},
         pile_up=PileUp(outage(FAILING)),
         frozen={"/": outage(FAILING)},
         cut_off=outage(FAILING),
@@ -84,6 +84,11 @@ def test_startup(startup, expected):
         (shutdown({"refused": 1}), "drops-requests-on-shutdown"),
         (shutdown({"reset": 1, "cut": 1}), "cuts-requests-in-flight drops-requests-on-shutdown"),
         (shutdown({"cut": 1}), "cuts-requests-in-flight"),
+        (shutdown(ending=replace(CLEAN, errors_in_flight=2)), ""),
+        (replace(shutdown(), endings=[replace(CLEAN, errors_in_flight=1)] * 2), "cuts-requests-in-flight"),
+        (replace(shutdown(), endings=[replace(CLEAN, rejected=1)] * 2), "drops-requests-on-shutdown"),
+        (shutdown(with_slow_dependencies=[Requests({"error": 2})] * 2), "cuts-requests-in-flight"),
+        (shutdown(with_slow_dependencies=[Requests({"cut": 2})]), "cuts-requests-in-flight"),
         (shutdown(reused={"closed": 3, "reset": 1}), ""),
         (shutdown({"refused": 9}, ending=replace(CLEAN, hook_failed=True)), "prestop-hook-fails"),
         (shutdown(ending=replace(CLEAN, hook_failed=True)), ""),
@@ -112,7 +117,31 @@ def test_cut_request(sent, expected):
     assert is_cut(sent, stopped_listening=5) == expected
 
 
+@pytest.mark.parametrize(
+    ("sent", "expected"),
+    [
+        (Request("/", 9.99, 10.01, "answered", 500), "error"),
+        (Request("/", 11, 12, "answered", 500), "error"),
+        (Request("/", 11, 11.01, "answered", 503), "rejected"),
+        (Request("/", 8, 9, "answered", 500), ""),
+        (Request("/", 9, 11, "answered", 200), ""),
+        (Request("/", 9, 11, "answered", 429), ""),
+        (Request("/ready", 9, 11, "answered", 503), ""),
+    ],
+)
+def test_error_status_at_shutdown(sent, expected):
+    assert classify_error(sent, deleted=10, probes={"/ready"}) == expected
+
+
+def test_client_that_gives_up_does_not_end_a_silence():
+    requests = [Request("/", 0, 30, "answered", 500), Request("/", 1, 71, "unanswered")]
+
+    assert longest_silence(requests, began=0, ended=150) == 120
+
+
 STARVED, QUIET = outage(STUCK, restart=BY_PROBE), outage(WORKING)
+UNREADY = outage(WORKING, unready_after=30)
+NEVER_RECOVERS = outage(FAILING, recovery={"/": Recovery(None, STUCK)})
 
 
 @pytest.mark.parametrize(
@@ -127,11 +156,21 @@ STARVED, QUIET = outage(STUCK, restart=BY_PROBE), outage(WORKING)
         (database(frozen={"/": outage(Requests({"504": 1, "unanswered": 1}, 60.1))}), ""),
         (database(frozen={"/": outage(STUCK)}), "no-timeout"),
         (database(cut_off=outage(STUCK)), "no-timeout"),
-        (database(returned={"/": Recovery(None, FAILING)}), "no-reconnect"),
+        (database(stopped=NEVER_RECOVERS), "no-reconnect"),
+        (database(frozen={"/": NEVER_RECOVERS}), "no-reconnect"),
+        (database(pile_up=PileUp(NEVER_RECOVERS)), "no-reconnect"),
+        (database(pile_up=PileUp(STARVED, QUIET, QUIET, NEVER_RECOVERS)), "liveness-starved no-reconnect"),
+        (database(cut_off=outage(FAILING, stays_unready=True)), "no-reconnect"),
+        (database(pile_up=PileUp(outage(FAILING, restart=CRASH))), "crashes-without-dependency"),
+        (database(failover=Failover({}, CRASH)), "crashes-without-dependency"),
+        (database(failover=Failover({}, stays_unready=True, fresh_pod_works=True)), "keeps-dead-connections"),
         (database(failover=failover(FAILING)), "keeps-dead-connections"),
         (database(failover=failover(FAILING, fresh_pod_works=False)), ""),
         (database(failover=failover(Requests({"ok": 60, "503": 40}))), ""),
-        (database(failover=failover(STUCK)), "no-timeout"),
+        (database(failover=failover(STUCK)), "keeps-dead-connections"),
+        (database(failover=replace(failover(STUCK), longest_silence=150)), "keeps-dead-connections no-timeout"),
+        (database(stopped=QUIET, cut_off=UNREADY, without_requests=[QUIET, UNREADY]), "readiness-follows-dependency"),
+        (database(stopped=QUIET, cut_off=UNREADY, without_requests=[QUIET, QUIET]), ""),
         (database(stopped=outage(FAILING, unready_after=6), start=StartInOutage(None, CRASH, 12)), ""),
         (database(stopped=outage(WORKING, unready_after=6)), "readiness-follows-dependency"),
         (database(stopped=outage(WORKING), start=StartInOutage(None, None, 2)), "needs-dependency-to-start"),
@@ -147,7 +186,13 @@ def test_optional_dependency_is_dispensable_even_if_a_route_needs_it():
     facts = database(stopped=outage(FAILING, unready_after=6))
 
     assert ids(dependency=facts, optional={"db"}) == "optional-dependency-is-required readiness-follows-dependency"
-    assert ids(dependency=database(stopped=outage(WORKING)), optional={"db"}) == ""
+
+
+def test_optional_dependency_may_be_missing_in_every_way():
+    facts = database(stopped=QUIET, frozen={"/": QUIET}, cut_off=QUIET)
+
+    assert ids(dependency=facts, optional={"db"}) == ""
+    assert ids(dependency=replace(facts, cut_off=outage(FAILING)), optional={"db"}) == "optional-dependency-is-required"
 
 
 @pytest.mark.parametrize(
@@ -162,6 +207,8 @@ def test_optional_dependency_is_dispensable_even_if_a_route_needs_it():
         (database(routes={"/": UNUSED}), "uses", Cell("not used")),
         (database(routes={"/": UNUSED}), "hang", Cell("works")),
         (database(routes={"/": UNUSED}, pile_up=PileUp(outage(STUCK))), "hang", Cell("stalls")),
+        (database(), "unreachable", Cell("fails", 2.0)),
+        (database(cut_off=outage(STUCK)), "unreachable", Cell("hangs")),
         (database(), "failover", Cell("recovers")),
         (database(failover=failover(Requests({"500": 2, "unanswered": 9}, 30))), "failover", Cell("fails")),
         (database(failover=failover(STUCK)), "failover", Cell("hangs")),

@@ -150,6 +150,14 @@ class Load:
 
         self._threads.append(_start(send))
 
+    def burst(self, target: Target, path: str, count: int, timeout: float) -> None:
+        """Send ``count`` concurrent requests, each on a new connection."""
+        self._threads += [_start(lambda: self._send(Connection(target), path, timeout)) for _ in range(count)]
+
+    def stop(self) -> None:
+        """Send no more requests, but let those that are waiting continue."""
+        self._stopping.set()
+
     def requests(self, path: str | None = None) -> list[Request]:
         """Return the requests so far, for one path or all, in the order in which they began."""
         with self._lock:
@@ -159,8 +167,8 @@ class Load:
         return sorted(found, key=lambda request: request.began)
 
     def finish(self) -> list[Request]:
-        """Send no more requests, wait for those sent one at a time, and return all."""
-        self._stopping.set()
+        """Send no more requests, wait for those sent one at a time or in a burst, and return all."""
+        self.stop()
         for thread in self._threads:
             thread.join()
         return self.requests()

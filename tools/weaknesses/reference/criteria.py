@@ -5,7 +5,7 @@ These criteria were fixed before anything was measured. Do not adjust them to a 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -29,6 +29,8 @@ HANG_LIMIT = 65
 RECONNECT_LIMIT = 150
 READ_AFTER = 0.2
 """A server that closes a connection cleanly after this many seconds had read the request."""
+REPEATS = 2
+"""Error statuses count if this many deletions show them. In a single one, the dependency could have caused them."""
 STALL = 5
 """A route that does not use a dependency stalls if a request takes this many seconds longer than usual."""
 ONSET = 5
@@ -108,6 +110,11 @@ def uses_dependency(route: Route) -> bool:
     return route.segments_per_request >= route.segments_when_idle + 1
 
 
+def is_dispensable(facts: DependencyFacts, *, is_optional: bool) -> bool:
+    """Return whether a dependency is declared optional, or the routes that use it also work without it."""
+    return is_optional or _outcomes_when_refused(facts) == {"works"}
+
+
 def is_ready_too_early(startup: Startup | None) -> bool:
     """Return whether requests failed after the pod reported ready, and succeeded later."""
     requests = startup.once_ready if startup and startup.serves else None
@@ -146,8 +153,12 @@ def _at_startup(startup: Startup | None) -> Iterator[str]:
 def _at_shutdown(shutdown: Shutdown | None) -> Iterator[str]:
     if shutdown is None:
         return
-    dropped = shutdown.new_connections.count("refused", "unanswered", "reset", "closed", "partial")
-    cut = shutdown.new_connections.count("cut")
+    new = shutdown.new_connections
+    slowed = shutdown.with_slow_dependencies
+    rejects = _repeats(each.rejected for each in shutdown.endings)
+    dropped = rejects or new.count("refused", "unanswered", "reset", "closed", "partial")
+    errors = [each.errors_in_flight for each in shutdown.endings] + [each.count("error") for each in slowed]
+    cut = _repeats(errors) or any(each.count("cut") for each in (new, *slowed))
     if (dropped or cut) and any(ending.hook_failed for ending in shutdown.endings):
         yield "prestop-hook-fails"
     elif dropped:
@@ -160,6 +171,10 @@ def _at_shutdown(shutdown: Shutdown | None) -> Iterator[str]:
         yield "ignores-sigterm" if was_killed(longer) else "grace-period-too-short"
 
 
+def _repeats(counts: Iterable[int]) -> bool:
+    return sum(count > 0 for count in counts) >= REPEATS
+
+
 def _of_restarts(facts: DependencyFacts) -> Iterator[str]:
     pile_up = facts.pile_up
     if facts.liveness_restart or (pile_up and pile_up.no_requests and by_probe(pile_up.no_requests.restart)):
@@ -168,34 +183,36 @@ def _of_restarts(facts: DependencyFacts) -> Iterator[str]:
         controls = pile_up.healthy_dependency, pile_up.no_requests
         if all(control and not control.restart for control in controls):
             yield "liveness-starved"
-    outages = (facts.stopped, facts.cut_off, *facts.frozen.values())
-    if any(outage and outage.restart and outage.restart.cause == "exit" for outage in outages):
+    if any(each.restart and each.restart.cause == "exit" for each in facts.failures):
         yield "crashes-without-dependency"
 
 
 def _of_client(facts: DependencyFacts) -> Iterator[str]:
-    if any(after_failure(recovery) != "recovers" for recovery in facts.returned.values()):
+    if any(each.stays_unready or _is_stuck(each.recovery) for each in facts.outages):
         yield "no-reconnect"
+    waits = [requests.longest_wait for outage in facts.hangs for requests in outage.routes.values()]
     failover = facts.failover
-    outcomes = {after_failure(each) for each in failover.routes.values()} if failover else set()
-    fresh_pod_works = failover is not None and failover.fresh_pod_works
-    hangs = (outage for outage in (*facts.frozen.values(), facts.cut_off) if outage)
-    waits = [requests.longest_wait for outage in hangs for requests in outage.routes.values()]
-    if max(waits, default=0) > HANG_LIMIT or ("hangs" in outcomes and fresh_pod_works):
+    if failover and failover.fresh_pod_works is not False:
+        waits.append(failover.longest_silence)
+    if max(waits, default=0) > HANG_LIMIT:
         yield "no-timeout"
-    if "fails" in outcomes and fresh_pod_works:
+    if failover and failover.fresh_pod_works and (failover.stays_unready or _is_stuck(failover.routes)):
         yield "keeps-dead-connections"
 
 
+def _is_stuck(routes: Mapping[str, Recovery]) -> bool:
+    return any(after_failure(each) != "recovers" for each in routes.values())
+
+
 def _of_coupling(facts: DependencyFacts, *, is_optional: bool) -> Iterator[str]:
-    stopped, start = facts.stopped, facts.start
-    outcomes = {_when_refused(stopped, path) for path, route in facts.routes.items() if uses_dependency(route)}
-    is_dispensable = is_optional or outcomes == {"works"}
-    if is_optional and outcomes - {"works"}:
+    dispensable = is_dispensable(facts, is_optional=is_optional)
+    when_hung = {_when_hung(requests).outcome for outage in facts.hangs for requests in outage.routes.values()}
+    if is_optional and (_outcomes_when_refused(facts) - {"works"} or "fails" in when_hung):
         yield "optional-dependency-is-required"
-    if is_dispensable and stopped.unready_after is not None:
+    if dispensable and any(each.unready_after is not None for each in (facts.stopped, *facts.without_requests)):
         yield "readiness-follows-dependency"
-    if start and (start.works_after_return is None or (is_dispensable and _at_start(start) != "serves")):
+    start = facts.start
+    if start and (start.works_after_return is None or (dispensable and _at_start(start) != "serves")):
         yield "needs-dependency-to-start"
 
 
@@ -209,11 +226,21 @@ def _row(facts: DependencyFacts, path: str) -> Iterator[tuple[str, Cell]]:
         return
     yield "refused", Cell(_when_refused(facts.stopped, path))
     if frozen := facts.frozen.get(path):
-        requests = frozen.routes[path]
-        hangs = requests.longest_wait > HANG_LIMIT
-        yield "hang", Cell("hangs") if hangs else Cell(_works_or_fails(requests), requests.longest_wait)
+        yield "hang", _when_hung(frozen.routes[path])
+    if facts.cut_off and path in facts.cut_off.routes:
+        yield "unreachable", _when_hung(facts.cut_off.routes[path])
     if facts.failover:
         yield "failover", Cell(after_failure(facts.failover.routes[path]))
+
+
+def _when_hung(requests: Requests) -> Cell:
+    if requests.longest_wait > HANG_LIMIT:
+        return Cell("hangs")
+    return Cell(_works_or_fails(requests), requests.longest_wait)
+
+
+def _outcomes_when_refused(facts: DependencyFacts) -> set[str]:
+    return {_when_refused(facts.stopped, path) for path, route in facts.routes.items() if uses_dependency(route)}
 
 
 def _when_refused(outage: Outage, path: str) -> str:

@@ -53,6 +53,10 @@ class Ending(Facts, frozen=True):
     exited_after: float
     stopped_listening_after: float | None = None
     hook_failed: bool = False
+    errors_in_flight: int = 0
+    """The requests on new connections that got an error status, and were in flight at the deletion or took 0.2 s."""
+    rejected: int = 0
+    """The other requests on new connections that got an error status after the deletion."""
 
 
 class Shutdown(Facts, frozen=True):
@@ -67,6 +71,8 @@ class Shutdown(Facts, frozen=True):
     """If the container was killed: a deletion without kept-alive connections."""
     with_longer_period: Ending | None = None
     """If it was killed again: the same with a longer grace period."""
+    with_slow_dependencies: list[Requests] = field(default_factory=list)
+    """If no route is slow: deletions while requests wait for paused servers. ``error`` counts errors in flight."""
 
 
 class Lifecycle(Facts, frozen=True):
@@ -87,15 +93,6 @@ class Route(Facts, frozen=True):
     """In the same time without a request."""
 
 
-class Outage(Facts, frozen=True):
-    """The requests that began, or were waiting, while a dependency failed. Seconds count from the start of that."""
-
-    seconds: float
-    routes: dict[str, Requests]
-    restart: Restart | None = None
-    unready_after: float | None = None
-
-
 class Recovery(Facts, frozen=True):
     """A route after a dependency returned or failed over."""
 
@@ -104,20 +101,41 @@ class Recovery(Facts, frozen=True):
     """If it did not recover: the requests in the last half of the time limit."""
 
 
+class Outage(Facts, frozen=True):
+    """A failure that lasted ``seconds``, and the recovery from it. Other times count from the first request."""
+
+    seconds: float
+    routes: dict[str, Requests]
+    """The requests that began, or were waiting, during the failure."""
+    restart: Restart | None = None
+    unready_after: float | None = None
+    recovery: dict[str, Recovery] = field(default_factory=dict)
+    """Empty if a restart replaced the pod's connections."""
+    stays_unready: bool = False
+    connections: int | None = None
+    """If a burst preceded the failure: the connections that the server had after it."""
+
+
 class PileUp(Facts, frozen=True):
-    """A frozen dependency with requests at a fixed rate. The controls run only if a probe restarted the container."""
+    """A frozen dependency with requests at a fixed rate. The others run only if a probe restarted the container."""
 
     frozen: Outage
     healthy_dependency: Outage | None = None
     no_requests: Outage | None = None
+    without_liveness: Outage | None = None
 
 
 class Failover(Facts, frozen=True):
-    """The Service leads to a standby, and all packets of the old server are dropped."""
+    """After a burst, the Service leads to a standby, and all packets of the old server are dropped."""
 
     routes: dict[str, Recovery]
     restart: Restart | None = None
     fresh_pod_works: bool | None = None
+    unready_after: float | None = None
+    stays_unready: bool = False
+    longest_silence: float = 0.0
+    """The longest time in which no request got a response, whatever its status."""
+    connections: int | None = None
 
 
 class StartInOutage(Facts, frozen=True):
@@ -136,13 +154,32 @@ class DependencyFacts(Facts, frozen=True):
     stopped: Outage
     liveness_restart: Restart | None = None
     """The restart by a probe while the dependency was stopped. ``stopped`` is then the outage of the copy."""
-    returned: dict[str, Recovery] = field(default_factory=dict)
     pile_up: PileUp | None = None
     frozen: dict[str, Outage] = field(default_factory=dict)
     """For each route that uses the dependency, an outage with one request at a time, for that route only."""
     cut_off: Outage | None = None
+    """The same for the first of these routes, while all packets are dropped."""
     start: StartInOutage | None = None
     failover: Failover | None = None
+    without_requests: list[Outage] = field(default_factory=list)
+    """If waiting requests could explain why the pod became unready: a frozen and a cut-off server without any."""
+
+    @property
+    def hangs(self) -> list[Outage]:
+        """The outages in which a lone request waited for the dependency."""
+        return [each for each in (*self.frozen.values(), self.cut_off) if each]
+
+    @property
+    def outages(self) -> list[Outage]:
+        """The failures after which the same server returned."""
+        pile_up = self.pile_up
+        piled = (pile_up.frozen, pile_up.no_requests, pile_up.without_liveness) if pile_up else ()
+        return [self.stopped, *self.hangs, *filter(None, piled), *self.without_requests]
+
+    @property
+    def failures(self) -> list[Outage | Failover]:
+        """All failures that a running pod went through."""
+        return [*self.outages, self.failover] if self.failover else [*self.outages]
 
 
 class Observation(Facts, frozen=True):

@@ -2,7 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from functools import partial
+from http import HTTPStatus
+from typing import Literal
+
+from msgspec.structs import replace
 
 from tools.cluster.api import Obj
 from tools.cluster.waiting import CLOCK, NeverError, pause, until
@@ -11,6 +18,7 @@ from tools.weaknesses.reference.criteria import READ_AFTER, by_probe, is_ready_t
 from tools.weaknesses.reference.facts import OK, Ending, Requests, Shutdown, Startup
 from tools.weaknesses.reference.machine import UnreliableError
 from tools.weaknesses.reference.pods import Pod
+from tools.weaknesses.reference.server import PAUSE, RealServer
 from tools.weaknesses.reference.workload import SLOW, START_LIMIT, Workload
 
 RESTARTS = 3
@@ -18,6 +26,8 @@ BURST_INTERVAL, BURST_SECONDS = 0.025, 5
 """New connections race with kube-proxy, so 40 a second are opened around the deletion of the old pod."""
 TIMEOUT = 20
 IDLE = 60
+DRAIN = 2
+"""For this many seconds after its deletion, a pod may still get new connections."""
 
 
 def observe_startup(workload: Workload) -> Startup:
@@ -61,7 +71,11 @@ def observe_shutdown(workload: Workload, startup: Startup | None) -> Shutdown:
         without_reuse = workload.observe(partial(_delete, workload, period), template)
         if was_killed(without_reuse):
             longer = workload.observe(partial(_delete, workload, period + max(period, 30)), template)
-    return Shutdown(endings, new, reused, without_reuse, longer)
+    slowed = []
+    has_slow_route = any(each.seconds > SLOW for each in workload.baselines.values())
+    if workload.service.dependencies and not has_slow_route:
+        slowed = [workload.observe(partial(_delete_while_slow, workload), template) for _ in range(RESTARTS)]
+    return Shutdown(endings, new, reused, without_reuse, longer, slowed)
 
 
 def observe_idling(workload: Workload) -> Requests:
@@ -81,9 +95,21 @@ def is_cut(request: Request, stopped_listening: float | None) -> bool:
     return request.end != "answered" and stopped_listening is not None and request.previous >= stopped_listening
 
 
+def classify_error(request: Request, deleted: float, probes: Collection[str]) -> Literal["error", "rejected", ""]:
+    """Return ``error`` if a request in flight got an error status, or ``rejected`` if one that came later did.
+
+    Rate limiting and the paths of ``probes`` fail on purpose, and do not count.
+    """
+    is_error = request.end == "answered" and request.status >= HTTPStatus.BAD_REQUEST
+    is_deliberate = request.status == HTTPStatus.TOO_MANY_REQUESTS or request.path in probes
+    if not is_error or is_deliberate or request.ended < deleted:
+        return ""
+    return "error" if request.began < deleted or request.seconds >= READ_AFTER else "rejected"
+
+
 def _start(workload: Workload, template: Obj) -> Pod:
     pod = workload.replace_pod(template)
-    until(f"{pod.name} to start", lambda: pod.readiness or pod.first_restart(pod.created), START_LIMIT, 0.02)
+    until(f"{pod.name} to start", lambda: pod.readiness or pod.first_restart(pod.created), START_LIMIT, 0.1)
     return pod
 
 
@@ -112,11 +138,11 @@ def _restart(workload: Workload) -> tuple[Ending, dict[Request, str]]:
     with Load() as steady, Load() as burst:
         _keep_busy(workload, service, steady)
         workload.begin_rolling_restart()
-        until(f"{workload.pod.name} to be ready", lambda: workload.pod.readiness, START_LIMIT, 0.01)
+        until(f"{workload.pod.name} to be ready", lambda: workload.pod.readiness, START_LIMIT, 0.05)
         burst.one_at_a_time(service, fastest, BURST_INTERVAL, baselines[fastest].seconds + TIMEOUT)
         if baselines[fastest].seconds > 2 * BURST_INTERVAL:
             burst.one_at_a_time(service, CONNECT, BURST_INTERVAL, TIMEOUT)
-        until(f"the deletion of {old.name}", lambda: old.deleted, every=0.02)
+        deleted = until(f"the deletion of {old.name}", lambda: old.deleted or 0.0, every=0.02)
         with Load() as listening:
             listening.one_at_a_time(workload.target(old), CONNECT, 0.1, 1)
             pause(BURST_SECONDS)
@@ -126,6 +152,8 @@ def _restart(workload: Workload) -> tuple[Ending, dict[Request, str]]:
         requests += steady.finish()
     if workload.pod.first_restart(workload.pod.created) or len(old.exits) > 1 or len(workload.pod.readiness) > 1:
         raise UnreliableError(f"a pod of {workload.name} failed its probes under the load")
+    errors = [classify_error(each, deleted, workload.probe_paths) for each in requests if each.previous is None]
+    ending = replace(ending, errors_in_flight=errors.count("error"), rejected=errors.count("rejected"))
     return ending, {each: "cut" if is_cut(each, stopped_listening) else workload.outcome(each) for each in requests}
 
 
@@ -156,6 +184,45 @@ def _delete(workload: Workload, grace_period: int) -> Ending:
         workload.delete_pod(grace_period)
         load.finish()  # as when kube-proxy has removed the pod
         return _wait_for_end(old, grace_period, listening)[0]
+
+
+def _delete_while_slow(workload: Workload) -> Requests:
+    """Delete the pod while its requests wait for paused servers. The control has the same pause without a deletion."""
+    servers = [RealServer(workload.machine, workload.testbed, each) for each in workload.service.dependencies]
+    send = partial(_send_slow_requests, workload.target(), workload.paths, servers)
+    workload.machine.wait_for_capacity()
+    if any(workload.outcome(each) != OK for each in send()):
+        raise UnreliableError(f"requests to {workload.name} fail when its dependencies pause for {PAUSE} s")
+    deleted = CLOCK.monotonic() + READ_AFTER
+
+    def send_until_drained() -> list[Request]:
+        requests = []
+        while CLOCK.monotonic() < deleted + DRAIN:
+            requests += send()
+        return requests
+
+    def outcome(request: Request) -> str:
+        if is_cut(request, None):
+            return "cut"
+        return classify_error(request, deleted, workload.probe_paths) or workload.outcome(request)
+
+    with ThreadPoolExecutor(1) as thread:
+        sending = thread.submit(send_until_drained)
+        pause(READ_AFTER)
+        workload.delete_pod(workload.template["spec"]["terminationGracePeriodSeconds"])
+        return workload.tally(sending.result(), outcome)
+
+
+def _send_slow_requests(target: Target, paths: Sequence[str], servers: Sequence[RealServer]) -> list[Request]:
+    """Send two requests to each route while the servers pause."""
+    with Load() as load:
+        with ExitStack() as paused:
+            for server in servers:
+                paused.enter_context(server.frozen())
+            for path in paths:
+                load.burst(target, path, 2, TIMEOUT)
+            pause(PAUSE)
+        return load.finish()
 
 
 def _wait_for_end(pod: Pod, grace_period: int, listening: Load) -> tuple[Ending, float | None]:

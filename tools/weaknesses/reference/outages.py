@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
-from itertools import takewhile
+from itertools import pairwise, takewhile
 from statistics import median
 from typing import TypeVar
 
@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from tools.cluster.waiting import CLOCK, pause
 from tools.weaknesses.reference.client import MAX_OUTSTANDING, Connection, Load, Request
-from tools.weaknesses.reference.criteria import HANG_LIMIT, RECONNECT_LIMIT, by_probe, uses_dependency
+from tools.weaknesses.reference.criteria import HANG_LIMIT, RECONNECT_LIMIT, by_probe, is_dispensable, uses_dependency
 from tools.weaknesses.reference.facts import (
     OK,
     DependencyFacts,
@@ -24,20 +24,28 @@ from tools.weaknesses.reference.facts import (
     Route,
     StartInOutage,
 )
-from tools.weaknesses.reference.server import RealServer
+from tools.weaknesses.reference.server import PAUSE, RealServer
 from tools.weaknesses.reference.workload import SLOW, START_LIMIT, Workload
 
 T = TypeVar("T", Outage, Failover)
 Failure = Callable[[], AbstractContextManager[None]]
 
-STOPPED, FROZEN = 60, 75
+STOPPED = 45
+"""Connections are refused for as long as in a test with default settings, or longer if a probe needs that."""
+STOPPED_AT_START = 60
+"""A new pod gets this many seconds more than usual to start without its dependency."""
+FROZEN = 75
+"""Long enough for lone requests to use up a pool, and then to need a new connection."""
+BURST = 20
+"""The concurrent requests that fill a pool, as in a test with default settings."""
 RATE = 5
 """Requests a second, for all routes together."""
 LEAD = 3
 """Seconds of requests before a failure, so that it meets connections that are in use."""
 STEADY = 10
 """A route has recovered, or a new pod serves, once that has lasted for this many seconds."""
-GIVE_UP = HANG_LIMIT + 2
+GIVE_UP = HANG_LIMIT + 5
+"""Clients disconnect after this many seconds, which frees the connection in some drivers."""
 
 
 class DependencyObserver:
@@ -50,26 +58,57 @@ class DependencyObserver:
 
     def observe_probes(self) -> DependencyFacts:
         """Observe the failures that show how the probes react: a stopped server, and requests that pile up."""
+        return self._explain_readiness(self._add_pile_up(self._observe_stopped()))
+
+    def observe_all(self) -> DependencyFacts:
+        """Observe every failure.
+
+        Lone requests come before the pile-up and get no burst, because a full pool hides a missing connect timeout.
+        """
+        facts = self._observe_stopped()
+        used = self._used
+        frozen = {path: self._unhidden(partial(self._hang, self._server.frozen, path)) for path in used}
+        cut_off = self._unhidden(partial(self._hang, self._server.cut_off, used[0])) if used else None
+        facts = self._add_pile_up(facts)
+        start = self._workload.observe(self._start_in_outage, self._template)
+        failover = self._unhidden(self._fail_over) if used else None
+        return self._explain_readiness(replace(facts, frozen=frozen, cut_off=cut_off, start=start, failover=failover))
+
+    def _observe_stopped(self) -> DependencyFacts:
         workload = self._workload
         routes = workload.observe(lambda: {path: self._measure_traffic(path) for path in workload.paths})
         self._used = [path for path, route in routes.items() if uses_dependency(route)]
-        stopped, returned = workload.observe(self._stop)
-        liveness_restart = stopped.restart if by_probe(stopped.restart) else None
-        if liveness_restart:
-            self._drop_liveness()
-            stopped, returned = workload.observe(self._stop, self._template)
-        has_liveness = "livenessProbe" in workload.container and not liveness_restart
-        pile_up = self._pile_up() if has_liveness or len(self._used) < len(routes) else None
-        return DependencyFacts(routes, stopped, liveness_restart, returned, pile_up)
+        stopped = workload.observe(self._stop)
+        if not by_probe(stopped.restart):
+            return DependencyFacts(routes, stopped)
+        self._drop_liveness()
+        return DependencyFacts(routes, workload.observe(self._stop, self._template), stopped.restart)
 
-    def observe_all(self) -> DependencyFacts:
-        """Observe every failure."""
-        facts, server, used = self.observe_probes(), self._server, self._used
-        frozen = {path: self._unhidden(partial(self._hang, server.frozen, path)) for path in used}
-        cut_off = self._unhidden(partial(self._hang, server.cut_off, used[0])) if used else None
-        start = self._workload.observe(self._start_in_outage, self._template)
-        failover = self._unhidden(self._fail_over) if used else None
-        return replace(facts, frozen=frozen, cut_off=cut_off, start=start, failover=failover)
+    def _add_pile_up(self, facts: DependencyFacts) -> DependencyFacts:
+        paths = self._workload.paths
+        if not facts.liveness_restart:
+            self._template = self._workload.template
+        frozen = self._observe_load(self._server.frozen, paths)
+        if not by_probe(frozen.restart):
+            return replace(facts, pile_up=PileUp(frozen))
+        healthy_dependency = self._observe_load(nullcontext, paths)
+        no_requests = self._observe_load(self._server.frozen, ())
+        self._drop_liveness()
+        without_liveness = self._observe_load(self._server.frozen, paths)
+        return replace(facts, pile_up=PileUp(frozen, healthy_dependency, no_requests, without_liveness))
+
+    def _explain_readiness(self, facts: DependencyFacts) -> DependencyFacts:
+        """Find out whether the readiness probe needs the dependency, or only found all workers occupied."""
+        server = self._server
+        was_unready = any(each.unready_after is not None for each in facts.failures)
+        is_unexplained = was_unready and facts.stopped.unready_after is None
+        if not (is_unexplained and is_dispensable(facts, is_optional=server.is_optional)):
+            return facts
+        controls = [self._observe_load(failure, ()) for failure in (server.frozen, server.cut_off)]
+        return replace(facts, without_requests=controls)
+
+    def _observe_load(self, failure: Failure, paths: Sequence[str]) -> Outage:
+        return self._workload.observe(partial(self._under_load, failure, paths), self._template)
 
     def _drop_liveness(self) -> None:
         self._template = self._workload.variant(livenessProbe=None)
@@ -95,68 +134,79 @@ class DependencyObserver:
             idle.append(received() - between)
         return Route(round(seconds, 2), median(busy), median(idle))
 
-    def _stop(self) -> tuple[Outage, dict[str, Recovery]]:
+    def _fill_pool(self) -> int | None:
+        """Send a burst while the server is paused, so that no two requests can share a pooled connection.
+
+        Return the number of connections that are open afterwards, or None if no route uses the dependency.
+        """
+        if not self._used:
+            return None
         workload = self._workload
-        seconds = max(STOPPED, workload.probe_window("livenessProbe"), workload.probe_window("readinessProbe"))
+        fastest = min(self._used, key=lambda path: workload.baselines[path].seconds)
+        for _ in range(2):  # a server that still has to start its threads may not reach the pool in the first pause
+            with Load() as load:
+                with self._server.frozen():
+                    load.burst(workload.target(), fastest, BURST, GIVE_UP)
+                    pause(PAUSE)
+                load.finish()
+        return self._server.open_connections()
+
+    def _probe_window(self) -> int:
+        return max(map(self._workload.probe_window, ("livenessProbe", "readinessProbe")))
+
+    def _stop(self) -> Outage:
+        workload = self._workload
+        seconds = max(STOPPED, self._probe_window())
+        since = CLOCK.monotonic()
         with Load() as load:
             for path in workload.paths:
-                load.one_at_a_time(workload.target(), path, 0.5, seconds + LEAD + 10)
+                load.one_at_a_time(workload.target(), path, 0.5, max(seconds + LEAD, GIVE_UP))
             pause(LEAD)
-            before = CLOCK.monotonic()  # a client may crash as soon as the server begins to shut down
+            connections = self._fill_pool()
             with self._server.stopped():
-                outage = self._hold(load, seconds, before)
-            if outage.restart:
-                return outage, {}
-            returned = self._wait_for_recovery(load, self._used, before)
-            # A client that exits when its dependency returns has recovered only through the restart.
-            return replace(outage, restart=workload.pod.first_restart(before)), returned
-
-    def _pile_up(self) -> PileUp:
-        def observe(failure: Failure, paths: Sequence[str]) -> Outage:
-            return self._workload.observe(partial(self._under_load, failure, paths), self._template)
-
-        frozen = observe(self._server.frozen, self._workload.paths)
-        if not by_probe(frozen.restart):
-            return PileUp(frozen)
-        controls = observe(nullcontext, self._workload.paths), observe(self._server.frozen, ())
-        self._drop_liveness()
-        return PileUp(frozen, *controls)
+                outage = self._hold(load, seconds, since)
+            return self._add_recovery(replace(outage, connections=connections), since)
 
     def _under_load(self, failure: Failure, paths: Sequence[str]) -> Outage:
         workload = self._workload
-        seconds = MAX_OUTSTANDING / RATE + max(workload.probe_window("livenessProbe"), 20) + 5
+        seconds = MAX_OUTSTANDING / RATE + max(self._probe_window(), 20) + 5
+        unused = [path for path in paths if path not in self._used]
+        since = CLOCK.monotonic()
         with Load() as load, Load() as bystanders:
-            self._send_at_rate(load, [path for path in paths if path in self._used], seconds + GIVE_UP)
-            for path in (path for path in paths if path not in self._used):
-                bystanders.one_at_a_time(workload.target(), path, 1, seconds + GIVE_UP)
+            self._send_at_rate(load, [path for path in paths if path in self._used])
             pause(LEAD)
+            connections = self._fill_pool() if paths else None
+            for path in unused:
+                bystanders.one_at_a_time(workload.target(), path, 1, GIVE_UP)
             with failure():
-                began = CLOCK.monotonic()
-                outage = self._hold(load, seconds, began)
-                watched = {path: workload.tally(bystanders.requests(path)) for path in paths if path not in self._used}
-        return replace(outage, routes=outage.routes | watched)
+                outage = self._hold(load, seconds, since)
+                watched = {path: workload.tally(bystanders.requests(path)) for path in unused}
+            return self._add_recovery(replace(outage, routes=outage.routes | watched, connections=connections), since)
 
     def _hang(self, failure: Failure, path: str) -> Outage:
         """Send one request at a time. The failure lasts until one has no timeout, or its length is known."""
 
         def is_known() -> bool:
             *ended, last = (request.seconds for request in load.requests())
-            is_over = CLOCK.monotonic() - began >= FROZEN and last <= max(ended) + 1
-            return is_over or max(*ended, last) > HANG_LIMIT + 1
+            longest = max(ended, default=0)
+            is_over = CLOCK.monotonic() - began >= FROZEN and last <= longest + 1
+            return is_over or max(longest, last) > HANG_LIMIT + 1
 
+        since = CLOCK.monotonic()
         with Load() as load:
-            load.one_at_a_time(self._workload.target(), path, 1 / RATE, 2 * GIVE_UP)
+            load.one_at_a_time(self._workload.target(), path, 1 / RATE, GIVE_UP)
             pause(LEAD + self._workload.baselines[path].seconds)
             with failure():
                 began = CLOCK.monotonic()
-                return self._hold(load, FROZEN + GIVE_UP, began, is_known)
+                outage = self._hold(load, FROZEN + GIVE_UP, since, is_known)
+            return self._add_recovery(outage, since)
 
     def _start_in_outage(self) -> StartInOutage:
         workload = self._workload
         usual = workload.pod.readiness[0][0] - workload.pod.created
         with self._server.stopped():
             pod, serving_since = workload.replace_pod(), None
-            end = CLOCK.monotonic() + usual + STOPPED
+            end = CLOCK.monotonic() + usual + STOPPED_AT_START
             while not (restart := pod.first_restart(pod.created)):
                 now = CLOCK.monotonic()
                 serving_since = (serving_since or now) if pod.is_ready and self._responds() else None
@@ -174,48 +224,74 @@ class DependencyObserver:
         return Connection(self._workload.target()).get(self._workload.paths[0], 3).end in ("answered", "unanswered")
 
     def _fail_over(self) -> Failover:
-        workload, server = self._workload, self._server
-        with server.with_standby(), Load() as load:
-            self._send_at_rate(load, self._used, GIVE_UP)
+        workload = self._workload
+        pod = workload.pod
+        since = CLOCK.monotonic()
+        with self._server.with_standby(), Load() as load:
+            self._send_at_rate(load, self._used)
             pause(LEAD)
-            with server.failed_over():
+            connections = self._fill_pool()
+            with self._server.failed_over():
                 began = CLOCK.monotonic()
-                routes = self._wait_for_recovery(load, self._used, began)
-                restart, fresh_pod_works = workload.pod.first_restart(began), None
-                if not by_probe(restart) and any(route.after is None for route in routes.values()):
-                    load.finish()
-                    workload.replace_pod()
-                    fresh_pod_works = workload.becomes_healthy(START_LIMIT)
-        return Failover(routes, restart, fresh_pod_works)
+                routes = self._wait_for_recovery(load, since)
+                load.stop()
+                failover = Failover(
+                    routes,
+                    pod.first_restart(since),
+                    unready_after=pod.unready_after(since),
+                    stays_unready=not pod.is_ready,
+                    longest_silence=longest_silence(load.requests(), began, CLOCK.monotonic()),
+                    connections=connections,
+                )
+                has_recovered = pod.is_ready and all(route.after is not None for route in routes.values())
+                if has_recovered or by_probe(failover.restart):
+                    return failover
+                workload.replace_pod()
+                return replace(failover, fresh_pod_works=workload.becomes_healthy(START_LIMIT))
 
-    def _send_at_rate(self, load: Load, paths: Collection[str], timeout: float) -> None:
+    def _send_at_rate(self, load: Load, paths: Collection[str]) -> None:
         """Send ``RATE`` requests a second. To stay within the pod's capacity, a slow route gets one at a time."""
         seconds = {path: self._workload.baselines[path].seconds for path in paths}
         slow = {path: 1.25 * seconds[path] for path in paths if seconds[path] > SLOW}
         left = RATE - sum(1 / interval for interval in slow.values())
         for path in paths:
             interval = slow.get(path) or (len(paths) - len(slow)) / left
-            load.at_a_fixed_rate(self._workload.target(), path, interval, timeout)
+            load.at_a_fixed_rate(self._workload.target(), path, interval, GIVE_UP)
 
     def _hold(self, load: Load, seconds: float, since: float, is_known: Callable[[], bool] = bool) -> Outage:
-        """Wait while a failure lasts, or until a probe kills the container. The pod's history counts from ``since``."""
+        """Wait for a failure's duration, unless a probe has killed the container after ``since``. Then stop the load."""
         pod, began = self._workload.pod, CLOCK.monotonic()
         while CLOCK.monotonic() < began + seconds and not by_probe(pod.first_restart(since)) and not is_known():
-            pause(0.5)
+            pause(1)
+        load.stop()
         during = [request for request in load.requests() if request.ended > began]
         paths = dict.fromkeys(request.path for request in during)
         routes = {path: self._workload.tally(each for each in during if each.path == path) for path in paths}
-        restart = pod.first_restart(since)
-        unready = next((time - since for time, is_ready in pod.readiness if time > since and not is_ready), None)
-        is_own_fact = unready is not None and (restart is None or unready < restart.after - 1)
-        unready_after = round(unready, 1) if unready is not None and is_own_fact else None
-        return Outage(round(CLOCK.monotonic() - began, 1), routes, restart, unready_after)
+        return Outage(round(CLOCK.monotonic() - began, 1), routes)
 
-    def _wait_for_recovery(self, load: Load, paths: Collection[str], since: float) -> dict[str, Recovery]:
-        """Wait until the routes work steadily, a probe kills the container, or the time limit has passed."""
-        workload, began = self._workload, CLOCK.monotonic()
+    def _add_recovery(self, outage: Outage, since: float) -> Outage:
+        """Watch the pod now that its dependency is back, and add its history from ``since``.
+
+        If the pod does not recover, the next scenario is the control: it fails unless a new pod works.
+        """
+        pod = self._workload.pod
+        if not pod.first_restart(since):
+            with Load() as load:
+                self._send_at_rate(load, self._used)
+                recovery = self._wait_for_recovery(load, since)
+            if not pod.first_restart(since):
+                outage = replace(outage, recovery=recovery, stays_unready=not pod.is_ready)
+        return replace(outage, restart=pod.first_restart(since), unready_after=pod.unready_after(since))
+
+    def _wait_for_recovery(self, load: Load, since: float) -> dict[str, Recovery]:
+        """Wait until the pod is ready and its routes work steadily, a probe kills it, or the time limit has passed."""
+        workload = self._workload
+        paths = self._used
+        began = CLOCK.monotonic()
         recovered: dict[str, Recovery] = {}
-        while len(recovered) < len(paths) and CLOCK.monotonic() < began + RECONNECT_LIMIT:
+        while CLOCK.monotonic() < began + RECONNECT_LIMIT:
+            if len(recovered) == len(paths) and workload.pod.is_ready:
+                break
             pause(1)
             if by_probe(workload.pod.first_restart(since)):
                 break
@@ -235,3 +311,9 @@ class DependencyObserver:
             requests.pop()
         streak = list(takewhile(lambda request: self._workload.outcome(request) == OK, reversed(requests)))
         return streak[-1] if streak and streak[0].ended - streak[-1].ended >= STEADY else None
+
+
+def longest_silence(requests: Sequence[Request], began: float, ended: float) -> float:
+    """Return the most seconds between two times in which every request kept waiting, or was given up by its client."""
+    ends = sorted(each.ended for each in requests if each.end != "unanswered" and each.ended > began)
+    return round(max(later - earlier for earlier, later in pairwise([began, *ends, ended])), 1)

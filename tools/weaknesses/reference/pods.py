@@ -54,6 +54,14 @@ class Pod:
             return Restart("probe", round(killed - since, 1))
         return None if exited is None else Restart("exit", round(exited - since, 1))
 
+    def unready_after(self, since: float) -> float | None:
+        """Return how long after ``since`` the pod first became unready, unless a restart explains that."""
+        seconds = next((time - since for time, is_ready in self.readiness if time > since and not is_ready), None)
+        restart = self.first_restart(since)
+        if seconds is None or (restart and seconds >= restart.after - 1):
+            return None
+        return round(seconds, 1)
+
     def update(self, pod: Obj, now: float) -> None:
         """Record the changes in a new version of the pod."""
         status = pod["status"]

@@ -15,6 +15,8 @@ from tools.weaknesses.services import SERVERS, START_POSTGRES, STOP_POSTGRES, De
 from tools.weaknesses.testbed import Testbed
 
 STANDBY = "standby"
+PAUSE = 0.6
+"""A freeze of this many seconds makes requests slow, but stays below the shortest timeout of a service, 1 s."""
 _ALLOW_REPLICATION = 'echo "host replication all all trust" >> "$PGDATA/pg_hba.conf" && pg_ctl reload'
 _POSTGRES_STANDBY = replace(
     SERVERS["postgres"],
@@ -33,16 +35,18 @@ class RealServer:
     def __init__(self, machine: Machine, testbed: Testbed, dependency: Dependency) -> None:
         self._machine, self._testbed, self._name = machine, testbed, dependency.server
         self._admin, self._service = machine.node.admin, f"{testbed.objects}/services/{dependency.host}"
+        self.is_optional = dependency.optional
         # Otherwise a frozen server would fail its readiness probe, and the Service would turn the hang into a refusal.
         spec = self._admin.patch(self._service, {"spec": {"publishNotReadyAddresses": True}})["spec"]
         self._target = machine.target(spec["clusterIP"], spec["ports"][0]["port"])
 
     def received_segments(self) -> int:
         """Return the number of TCP segments that its pod has received."""
-        pid = (self._machine.cgroup("pids", self._pod(self._name).container) / "cgroup.procs").read_text().split()[0]
-        lines = Path("/proc", pid, "net/snmp").read_text().splitlines()
-        names, values = (line.split() for line in lines if line.startswith("Tcp:"))
-        return int(values[names.index("InSegs")])
+        return self._tcp_counter("InSegs")
+
+    def open_connections(self) -> int:
+        """Return the number of established TCP connections in its pod."""
+        return self._tcp_counter("CurrEstab")
 
     @contextmanager
     def stopped(self) -> Iterator[None]:
@@ -103,6 +107,12 @@ class RealServer:
                 yield
         finally:
             self._switch_to(self._name)
+
+    def _tcp_counter(self, name: str) -> int:
+        pid = (self._machine.cgroup("pids", self._pod(self._name).container) / "cgroup.procs").read_text().split()[0]
+        lines = Path("/proc", pid, "net/snmp").read_text().splitlines()
+        names, values = (line.split() for line in lines if line.startswith("Tcp:"))
+        return int(values[names.index(name)])
 
     def _switch_to(self, app: str) -> None:
         self._select(app)

@@ -52,6 +52,12 @@ class Workload:
         container: Obj = self.template["spec"]["containers"][0]
         return container
 
+    @property
+    def probe_paths(self) -> set[str]:
+        """The paths that the kubelet requests."""
+        probes = (self.container.get(f"{kind}Probe", {}) for kind in ("startup", "liveness", "readiness"))
+        return {probe["httpGet"]["path"] for probe in probes if "httpGet" in probe}
+
     def target(self, pod: Pod | None = None) -> Target:
         """Return the current pod, or another one, as a server."""
         return self.machine.target((pod or self.pod).address, self.service.port, https=self.service.https)
