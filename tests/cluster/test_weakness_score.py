@@ -3,9 +3,11 @@
 from dataclasses import replace
 
 import pytest
+from msgspec.structs import replace as replace_fields
 
 from tools.weaknesses import one_command, score
 from tools.weaknesses.__main__ import main
+from tools.weaknesses.capacity import Usage
 from tools.weaknesses.catalogue import CATALOGUE
 from tools.weaknesses.reference import store
 from tools.weaknesses.reference.criteria import Cell, Position, Weakness
@@ -16,14 +18,14 @@ from tools.weaknesses.services import Entry, Service
 
 DROPS, HOOK = "drops-requests-on-shutdown", "prestop-hook-fails"
 WEAK = score.Reference("web", {Weakness("no-timeout", "db")}, {})
-FIXED = score.Reference("web", set(), {}, is_fixed=True, works_after_idling=True, has_one_route=True, startup_seconds=9)
+FIXED = score.Reference("web", set(), {}, is_fixed=True, works_after_idling=True, has_one_route=True)
 
 
 def trial(*reported, number=1, command="", dependency="db:5432", seconds=100, exit_code=None, table=()):
     namespace = f"web-{number}"
     fix = {"command": command and f"kubectl -n {namespace} {command}"}
     document = {
-        "tests": [{"dependency": "db:5432", "seconds": seconds}],
+        "tests": [{"dependency": "db:5432", "seconds": seconds, "checks": []}],
         "weaknesses": [{"id": each, "dependency": dependency, "fix": fix} for each in reported],
         "dependencies": list(table),
     }
@@ -36,18 +38,24 @@ def disagreements(compared, check_of=lambda _: None):
     return [each for figure in figures if figure.met is False for each in figure.disagreements]
 
 
-NAMED, MISSED = (WEAK, trial("no-timeout")), (WEAK, trial())
+NAMED, MISSED = (WEAK, trial("no-timeout")), (WEAK, trial(exit_code=3))
+
+
+def named_in(count):
+    return [(replace(WEAK, name=f"web{number}"), trial("no-timeout")) for number in range(count)]
 
 
 @pytest.mark.parametrize(
     ("compared", "count"),
     [
-        pytest.param([NAMED] * 19 + [MISSED, (FIXED, trial(seconds=189))], 0, id="at the limits"),
-        pytest.param([NAMED] * 18 + [MISSED], 1, id="missed"),
+        pytest.param([*named_in(19), MISSED, (FIXED, trial(seconds=360))], 0, id="at the limits"),
+        pytest.param([*named_in(18), MISSED], 1, id="missed"),
+        pytest.param([NAMED] * 99 + [MISSED], 1, id="rounds count once"),
+        pytest.param([*named_in(99), (WEAK, trial())], 1, id="false pass"),
         pytest.param([NAMED] * 99 + [(WEAK, trial("no-timeout", "no-reconnect"))], 1, id="accused"),
         pytest.param([(WEAK, trial("no-timeout", dependency="cache:6379"))], 2, id="wrong dependency"),
         pytest.param([(FIXED, trial(exit_code=3))], 1, id="not tested"),
-        pytest.param([(FIXED, trial(seconds=190))], 1, id="slow"),
+        pytest.param([(FIXED, trial(seconds=361))], 1, id="slow"),
         pytest.param([(replace(FIXED, is_fixed=False), Trial("web", 1, "web-1", 2, 1, "usage", {}))], 1, id="no JSON"),
     ],
 )
@@ -60,10 +68,12 @@ def test_cells_are_read_from_the_json():
         {"path": "/a", "uses": True, "refused": None, "hang": {"outcome": "fails", "seconds": 31}, "failover": None},
         {"path": "/b", "uses": False, "refused": None, "hang": {"outcome": "works", "seconds": 0}, "failover": None},
     ]
+    routes[0]["unreachable"] = {"outcome": "hangs", "seconds": 65}
     reported = trial(table=[{"name": "db:5432", "at_start": "waits", "routes": routes}])
     cells = {
         Position("db", "", "at_start"): Cell("waits"),
         Position("db", "/a", "hang"): Cell("fails", 30),
+        Position("db", "/a", "unreachable"): Cell("hangs"),
         Position("db", "/b", "uses"): Cell("not used"),
         Position("db", "/b", "hang"): Cell("works"),
     }
@@ -138,20 +148,66 @@ def test_dependency_counts_as_found_only_if_no_option_named_it():
     assert len(figure.disagreements) == 1
 
 
+def test_check_that_passes_but_really_fails_is_counted():
+    run = replace_fields(run_of("web", found="db:5432", no_timeout="passed", no_reconnect="passed"), exit_code=1)
+
+    assert len(disagreements([*named_in(99), (WEAK, run)])) == 1
+
+
+def test_third_party_software_is_counted_separately():
+    stock = replace(WEAK, name="django", is_third_party=True)
+    advised = replace(stock, name="django-advised")
+
+    _, third_party, own, *_ = score.score_verdicts([*named_in(3), (stock, trial()), (advised, trial())])
+
+    assert "0 of 1" in third_party.text
+    assert "3 of 3" in own.text
+
+
 @pytest.mark.parametrize(
-    ("on_node", "locally", "agrees"),
+    ("is_real", "check", "disagrees"),
     [
-        ({"no_timeout": "failed"}, {"no_timeout": "failed"}, True),
-        ({"no_timeout": "failed"}, {"no_timeout": "passed"}, False),
-        ({"no_timeout": "passed"}, {}, False),
-        ({"cuts_requests_in_flight": "passed"}, {"cuts_requests_in_flight": "failed"}, False),
-        ({"ignores_sigterm": "failed"}, {"cuts_requests_in_flight": "failed"}, True),
+        (True, {"result": "failed"}, False),
+        (True, {"result": "passed"}, True),
+        (True, {"result": "not tested", "applies": False}, True),
+        (False, {"result": "passed"}, False),
+        (False, {"result": "not tested"}, True),
+        (False, {"result": "not tested", "applies": False}, False),
     ],
 )
-def test_local_run_is_compared_with_the_node(on_node, locally, agrees):
-    trials = [run_of("django", **on_node), run_of("django", "local", **locally)]
+def test_local_check_is_compared_with_the_real_failure(is_real, check, disagrees):
+    reference = score.Reference("django", {Weakness("no-timeout", "postgres")} if is_real else set(), {})
+    run = run_of("django", "local", found="postgres:5432")
+    run.document["tests"][0]["checks"].append({"id": "no-timeout", **check})
 
-    assert one_command.score_local(trials).met is agrees
+    *_, checks = one_command.score_local([(reference, run)])
+
+    assert any("no-timeout" in each for each in checks.disagreements) == disagrees
+
+
+@pytest.mark.parametrize(("real", "is_false_pass"), [(DROPS, False), ("ready-too-early", True)])
+def test_local_run_need_not_find_a_weakness_of_the_manifest(real, is_false_pass):
+    reference = score.Reference("django", {Weakness(real)}, {})
+
+    *verdicts, _ = one_command.score_local([(reference, run_of("django", "local"))])
+
+    assert any(each.met is False for each in verdicts) == is_false_pass
+
+
+@pytest.mark.parametrize(
+    ("pressure", "slowest", "met"), [(0.3, 0.1, True), (0.6, 0.1, False), (0.3, 3, False), (None, 0.1, None)]
+)
+def test_overload_is_reported(tmp_path, pressure, slowest, met):
+    results = Results(tmp_path)
+    results.add_load(Usage(30, 0.6, pressure, slowest))
+
+    assert score.score_load(results.load).met is met
+
+
+def test_longest_trials_come_first():
+    plan = plan_trials(select(["go-ready-too-early", "nginx", "nginx-advised"]), kinds=["routes"])
+
+    assert [each.entry.name for each in plan] == ["nginx", "nginx-advised", "go-ready-too-early"]
 
 
 def test_services_are_selected_by_group_or_glob():

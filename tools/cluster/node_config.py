@@ -82,6 +82,7 @@ def _kubelet(folder: Path, machine: Machine) -> dict[str, Any]:
         "kind": "KubeletConfiguration",
         "address": machine.address,
         "healthzPort": 0,
+        "maxPods": 250,  # `make weaknesses` runs more than the default of 110; PODS has 253 addresses
         "podLogsDir": f"{folder}/{machine.name}-logs",  # it removes those of pods that it does not know
         # clients must be authenticated and authorized by the API server, so untrusted pods cannot use it
         "authentication": {

@@ -18,7 +18,9 @@ from pathlib import Path
 
 from tools.cluster.node import Node
 from tools.weaknesses import one_command, score
+from tools.weaknesses.capacity import CORES
 from tools.weaknesses.catalogue import runtimes
+from tools.weaknesses.jobs import repeating
 from tools.weaknesses.reference import store
 from tools.weaknesses.reference.machine import Machine, open_machine
 from tools.weaknesses.reference.observer import Observer
@@ -28,8 +30,12 @@ from tools.weaknesses.services import Entry
 from tools.weaknesses.testbed import Testbed, open_testbed
 from tools.weaknesses.trials import TrialRunner
 
-PARALLEL = {"compare": 5, "observe": 24}
-"""Jobs at a time on two cores. Observations mostly wait, while each trial runs `simian` and a sidecar."""
+PARALLEL = {"compare": min(14 * CORES, 60), "observe": 60}
+"""The most jobs that fit on the node: each has up to four of its 250 pods, and a trial's pods request about 60m of CPU.
+
+Below that, the measured CPU load decides when a job starts.
+"""
+LOAD_PERIOD = 30
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -47,7 +53,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         chosen = [entry for entry in entries if entry.name in outdated or not options.outdated]
         with _open_node(folder, chosen) as (machine, testbed):
             failures = Observer(machine, testbed).observe(chosen, parallel)
-        _print(*(f"not observed: {failure}" for failure in failures))
+        _print(*(f"not observed: {failure}" for failure in failures), score.score_load(Results(folder).load))
         return int(bool(failures))
     with _open_node(folder, entries) as (machine, testbed):
         TrialRunner(machine, testbed, Results(folder)).run(plan, parallel)
@@ -62,7 +68,7 @@ def _parse(arguments: Sequence[str] | None) -> tuple[argparse.Namespace, list[En
     parser.add_argument("--services", nargs="*", default=(), help="names, globs, or own, framework or application")
     parser.add_argument("--rounds", type=int, default=ROUNDS, help="how often each framework is tested")
     parser.add_argument("--kinds", nargs="+", default=KINDS, choices=KINDS, help="which kinds of trials are run")
-    parser.add_argument("--parallel", type=int, help="how many trials or observations run at a time")
+    parser.add_argument("--parallel", type=int, help="the most jobs at a time on the node, and the most local runs")
     parser.add_argument("--results", type=Path, help="the folder for results; those that it has are not repeated")
     parser.add_argument("--outdated", action="store_true", help="observe only what is missing or no longer matches")
     options = parser.parse_args(arguments)
@@ -78,12 +84,15 @@ def _parse(arguments: Sequence[str] | None) -> tuple[argparse.Namespace, list[En
 
 @contextmanager
 def _open_node(folder: Path, entries: Sequence[Entry]) -> Iterator[tuple[Machine, Testbed]]:
-    """Start a node, and load every image before anything is measured."""
+    """Start a node, load every image before anything is measured, and record the machine's load."""
     folder.mkdir(parents=True, exist_ok=True)
     with Node() as node, open_testbed(node, folder, ()) as testbed:
         for runtime in sorted({runtime for entry in entries for runtime in runtimes(entry.service)}):
             testbed.load(runtime)
-        with open_machine(testbed) as machine:
+        with (
+            open_machine(testbed) as machine,
+            repeating(LOAD_PERIOD, lambda: Results(folder).add_load(machine.usage(LOAD_PERIOD))),
+        ):
             yield machine, testbed
 
 
@@ -128,10 +137,11 @@ def _print_score(entries: Sequence[Entry], plan: Sequence[Planned], results: Res
         *score.score_trials(compared, results.check),
         one_command.score_discovery(trials),
         *one_command.score_bare(everything),
-        one_command.score_local(trials),
+        *one_command.score_local(everything),
         score.score_durations(compared),
         score.score_survival(references.values()),
         score.score_memory(results.peak_memory),
+        score.score_load(results.load),
     ]
     _print(*score.weakness_table(list(references.values()), compared), "", *figures)
     return int(any(figure.met is False for figure in figures))

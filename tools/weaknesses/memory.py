@@ -3,31 +3,13 @@
 from __future__ import annotations
 
 import re
-import threading
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from pathlib import Path
 
 from tools.cluster.node import Node
 from tools.weaknesses.images import SIDECAR_VARIABLE
 
 _SIZES = re.compile(r"VmHWM:\s*(?P<peak>\d+) kB.*RssAnon:\s*(?P<private>\d+) kB", re.DOTALL)
-
-
-@contextmanager
-def sampling_memory(node: Node, record: Callable[[int], None]) -> Iterator[None]:
-    """Record ``peak_sidecar_memory`` every two seconds until the block ends."""
-    stopping = threading.Event()
-
-    def sample() -> None:
-        while not stopping.wait(2):
-            record(peak_sidecar_memory(node))
-
-    threading.Thread(target=sample, daemon=True).start()
-    try:
-        yield
-    finally:
-        stopping.set()
 
 
 def peak_sidecar_memory(node: Node) -> int:

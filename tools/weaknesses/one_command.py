@@ -6,19 +6,30 @@ These criteria were fixed before anything was measured. Do not adjust them to a 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from tools.weaknesses.catalogue import CATALOGUE
-from tools.weaknesses.results import Trial
-from tools.weaknesses.score import Compared, Figure, figure, justified
+from tools.weaknesses.reference.criteria import Weakness
+from tools.weaknesses.results import NOT_APPLICABLE, Trial
+from tools.weaknesses.score import MIN_SHARE, Compared, Figure, Reference, figure, justified, mistakes, score_verdicts
 
 MIN_FOUND = 0.9
 
 CUT_AT_SHUTDOWN = ("cuts-requests-in-flight", "cuts-keep-alive-connections")
 """These are not compared if the pod ignored SIGTERM, because only PID 1 survives a signal that it does not handle."""
 
-LOCAL_CHECKS = (
-    "ready-too-early",
-    *CUT_AT_SHUTDOWN,
+NEED_A_POD = (
+    "killed-while-starting",
+    "drops-requests-on-shutdown",
+    "prestop-hook-fails",
+    "grace-period-too-short",
+    "ignores-sigterm",
+)
+"""These depend on a manifest's hook, startup probe or grace period, or on being PID 1."""
+
+LIFECYCLE_CHECKS = ("ready-too-early", *CUT_AT_SHUTDOWN)
+DEPENDENCY_CHECKS = (
+    "optional-dependency-is-required",
     "crashes-without-dependency",
     "liveness-follows-dependency",
     "liveness-starved",
@@ -28,7 +39,6 @@ LOCAL_CHECKS = (
     "readiness-follows-dependency",
     "needs-dependency-to-start",
 )
-"""The checks that need no hook, startup probe or grace period from a manifest, and no declared dependency."""
 
 
 def score_discovery(trials: Sequence[Trial]) -> Figure:
@@ -50,20 +60,41 @@ def score_bare(compared: Compared) -> list[Figure]:
     concluded = ((t.exit_code in (0, 1), f"{t.title}: exit code {t.exit_code}") for _, t in bare)
     return [
         figure("with --context alone, trials that reached a verdict", concluded),
-        figure("with --context alone, reported weaknesses that are real", justified(bare)),
+        mistakes("with --context alone, false accusations", justified(bare), "reported weaknesses"),
     ]
 
 
-def score_local(trials: Sequence[Trial]) -> Figure:
-    """Compare each check's local result with the node's: passed, failed or not tested."""
-    on_node = {each.service: each for each in trials if each.kind == "routes" and each.round == 1}
+def score_local(compared: Compared) -> list[Figure]:
+    """Compare the local runs with the real failures on the node."""
+    local = [(_as_process(reference), trial) for reference, trial in compared if trial.kind == "local"]
+    return [
+        *score_verdicts(local, "locally, "),
+        figure("locally, checks that agree with the real failures", _local_checks(local), MIN_SHARE),
+    ]
 
-    def outcomes() -> Iterator[tuple[bool, str]]:
-        for local in (each for each in trials if each.kind == "local" and each.service in on_node):
-            here, there = local.results(), on_node[local.service].results()
-            skipped = CUT_AT_SHUTDOWN if there.get("ignores-sigterm") == "failed" else ()
-            for check in (each for each in LOCAL_CHECKS if each not in skipped):
-                own, other = here.get(check, "not tested"), there.get(check, "not tested")
-                yield own == other, f"{local.title}: {check}: {own}, but {other} on the node"
 
-    return figure("checks in which a local run agrees with the node", outcomes())
+def _as_process(reference: Reference) -> Reference:
+    """Return the part of a pod's reference that also holds for a local process."""
+    service = CATALOGUE[reference.name].service
+    unknown = set(NEED_A_POD)
+    if Weakness("ignores-sigterm") in reference.weaknesses:
+        unknown.update(CUT_AT_SHUTDOWN)
+    has_hook = service.pre_stop or "lifecycle" in service.container
+    if has_hook and Weakness("cuts-requests-in-flight") not in reference.weaknesses:
+        unknown.add("cuts-requests-in-flight")  # the pod's requests may have ended before the signal
+    weaknesses = {each for each in reference.weaknesses if each.id not in unknown}
+    return replace(reference, weaknesses=weaknesses, unknown=frozenset(unknown))
+
+
+def _local_checks(local: Compared) -> Iterator[tuple[bool, str]]:
+    """A check that was not tested never agrees. One that did not apply counts only if its weakness is real."""
+    for reference, trial in local:
+        hosts = [each.host for each in CATALOGUE[reference.name].service.dependencies]
+        checks = [Weakness(each) for each in LIFECYCLE_CHECKS if each not in reference.unknown]
+        checks += [Weakness(each, host) for host in hosts for each in DEPENDENCY_CHECKS]
+        results = trial.results()
+        for check in checks:
+            real = "failed" if check in reference.weaknesses else "passed"
+            result = results.get(check, "not tested")
+            if result != NOT_APPLICABLE or real == "failed":
+                yield result == real, f"{trial.title}: {check}: {result}, but it {real} in the real failures"

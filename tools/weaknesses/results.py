@@ -12,6 +12,7 @@ from typing import Literal
 from msgspec import Struct
 
 from tools.cluster.api import Obj
+from tools.weaknesses.capacity import Usage
 from tools.weaknesses.reference import store
 from tools.weaknesses.reference.criteria import (
     LIVENESS_WEAKNESSES,
@@ -26,6 +27,8 @@ from tools.weaknesses.reference.facts import DependencyFacts, Lifecycle
 Scope = Literal["startup", "shutdown", "probes", "dependency"]
 Kind = Literal["routes", "bare", "local"]
 """How a trial runs: on the node with the service's routes, on the node with ``--context`` alone, or as a process."""
+COLUMNS = ("refused", "hang", "unreachable", "failover")
+NOT_APPLICABLE = "not applicable"
 
 
 class Patch(Struct, frozen=True):
@@ -68,9 +71,14 @@ class Trial(Struct, frozen=True):
         """The reported weaknesses."""
         return {_weakness(each) for each in self.document.get("weaknesses", ())}
 
-    def results(self) -> dict[str, str]:
-        """Return the result of each check, by weakness id, for a service with at most one dependency."""
-        return {each["id"]: each["result"] for test in self.document.get("tests", ()) for each in test["checks"]}
+    def results(self) -> dict[Weakness, str]:
+        """Return the result of each check: ``passed``, ``failed``, ``not tested`` or ``NOT_APPLICABLE``."""
+        results = {}
+        for test in self.document.get("tests", ()):
+            for check in test["checks"]:
+                weakness = Weakness(check["id"], _host(test["dependency"]))
+                results[weakness] = check["result"] if check.get("applies", True) else NOT_APPLICABLE
+        return results
 
     def patches(self) -> Iterator[tuple[Weakness, str, Patch]]:
         """Return each weakness for which a patch was printed, with the command as printed.
@@ -92,7 +100,7 @@ class Trial(Struct, frozen=True):
             for route in dependency["routes"]:
                 if route["uses"] is False:
                     cells[Position(name, route["path"], "uses")] = Cell(NOT_USED)
-                measured = ((column, route[column]) for column in ("refused", "hang", "failover") if route[column])
+                measured = ((column, route[column]) for column in COLUMNS if route.get(column))
                 cells |= {Position(name, route["path"], key): Cell(c["outcome"], c["seconds"]) for key, c in measured}
         return cells
 
@@ -139,6 +147,16 @@ class Results:
         """Store a sidecar's peak memory, if it is the highest so far."""
         if peak > self.peak_memory:
             store.write(self.folder / "memory.json", peak)
+
+    @property
+    def load(self) -> list[Usage]:
+        """The machine's load in each period of the run, including any runs that it has resumed."""
+        file = self.folder / "load.json"
+        return store.read(file, list[Usage]) if file.exists() else []
+
+    def add_load(self, usage: Usage) -> None:
+        """Store the load in another period."""
+        store.write(self.folder / "load.json", [*self.load, usage])
 
     def _trial_file(self, service: str, number: int, kind: Kind) -> Path:
         return self.folder / "trials" / f"{service}.{kind}.{number}.json"

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from statistics import fmean
 
+from tools.weaknesses.capacity import Usage
 from tools.weaknesses.reference.criteria import (
     Cell,
     Position,
@@ -14,13 +16,16 @@ from tools.weaknesses.reference.criteria import (
     derive_weaknesses,
 )
 from tools.weaknesses.reference.facts import OK, Observation
+from tools.weaknesses.reference.machine import STARVED
 from tools.weaknesses.results import Patch, PatchCheck, Trial
 from tools.weaknesses.services import Entry
 
 MIN_SHARE = 0.95
 MAX_MEMORY = 48_000_000
 """The sidecar's container may use 64 MiB."""
-MAX_SECONDS_PER_DEPENDENCY = 180
+MAX_SECONDS_PER_DEPENDENCY = 360
+MAX_PRESSURE = 0.5
+"""A machine is overloaded if tasks wait for a core most of the time, or if an idle pod is ever starved."""
 
 
 @dataclass(frozen=True)
@@ -34,7 +39,9 @@ class Reference:
     is_fixed: bool = False
     works_after_idling: bool = False
     has_one_route: bool = False
-    startup_seconds: float = 0
+    is_third_party: bool = False
+    unknown: frozenset[str] = frozenset()
+    """The IDs of the weaknesses about which it says nothing, because the trial runs under other conditions."""
 
 
 @dataclass(frozen=True)
@@ -59,7 +66,7 @@ def derive_reference(entry: Entry, observation: Observation, *, is_fixed: bool) 
     """Apply the criteria to the facts about a service."""
     lifecycle, service = observation.lifecycle, entry.service
     optional = frozenset(dependency.host for dependency in service.dependencies if dependency.optional)
-    idle, startup = lifecycle.after_idling, lifecycle.startup
+    idle = lifecycle.after_idling
     return Reference(
         entry.name,
         derive_weaknesses(lifecycle, observation.dependencies, optional),
@@ -68,7 +75,7 @@ def derive_reference(entry: Entry, observation: Observation, *, is_fixed: bool) 
         is_fixed,
         works_after_idling=idle is not None and idle.count(OK) == idle.count(),
         has_one_route=len(service.routes) == 1,
-        startup_seconds=(startup and startup.ready_after) or 0,
+        is_third_party=entry.group != "own",
     )
 
 
@@ -97,18 +104,46 @@ def score_trials(compared: Compared, check_of: Callable[[Patch], PatchCheck | No
     printed = ((bool(t.document.get("tests")), f"{t.title}: {t.errors.strip()[-300:]}") for _, t in compared)
     return [
         figure("trials that ran tests", printed),
-        figure("real weaknesses that were named", _named(compared), MIN_SHARE),
-        figure("reported weaknesses that are real", justified(compared)),
+        *score_verdicts(compared),
         figure("printed patches that remove their weakness in a real failure", _patched(compared, check_of)),
         figure("trials of fixed services that pass", passes),
         figure("table cells that agree", _cells(compared), MIN_SHARE),
     ]
 
 
+def score_verdicts(compared: Compared, prefix: str = "") -> list[Figure]:
+    """Return the figures for misses, false accusations and false passes, with a prefix before each title."""
+    third_party = [(reference, trial) for reference, trial in compared if reference.is_third_party]
+    own = [(reference, trial) for reference, trial in compared if not reference.is_third_party]
+    return [
+        figure(f"{prefix}distinct real weaknesses that were named", _named(compared), MIN_SHARE),
+        figure("  in third-party software", _named(third_party), target=None),
+        figure("  in our own services", _named(own), target=None),
+        mistakes(f"{prefix}false accusations", justified(compared), "reported weaknesses"),
+        mistakes(f"{prefix}false passes", _earned_passes(compared), "trials that passed"),
+        mistakes(f"{prefix}checks that passed but really fail", _earned_checks(compared), "checks that passed"),
+    ]
+
+
+def score_load(periods: Sequence[Usage]) -> Figure:
+    """Return the evidence that the machine was not overloaded."""
+    pressures = [each.pressure for each in periods if each.pressure is not None]
+    if not pressures:
+        return Figure("the machine's load: CPU pressure was not measured", None)
+    slowest = max(each.slowest_response for each in periods)
+    text = (
+        f"the machine's load over {sum(each.seconds for each in periods) / 60:.0f} min: "
+        f"{100 * fmean(each.busy for each in periods):.0f} % of the cores used; "
+        f"mean CPU pressure {100 * fmean(pressures):.0f} % (highest {100 * max(pressures):.0f} %), "
+        f"limit {100 * MAX_PRESSURE:.0f} %; an idle pod responded within {slowest:.2f} s, limit {STARVED:g} s"
+    )
+    return Figure(text, fmean(pressures) <= MAX_PRESSURE and slowest <= STARVED)
+
+
 def score_durations(compared: Compared) -> Figure:
-    """Judge sound services with one route. The time for one start of the real pod is not counted."""
+    """Judge sound services with one route."""
     durations = [
-        (seconds - reference.startup_seconds, f"{trial.title}: {dependency}")
+        (seconds, f"{trial.title}: {dependency}")
         for reference, trial in compared
         if reference.has_one_route and not reference.weaknesses
         for dependency, seconds in trial.seconds_per_dependency().items()
@@ -143,15 +178,35 @@ def score_memory(peak: int) -> Figure:
 
 
 def _named(compared: Compared) -> Iterator[tuple[bool, str]]:
+    """Count a weakness once, also if the advised version retains it. Every trial that has it must name it."""
+    missed_by: dict[tuple[str, Weakness], list[str]] = {}
     for reference, trial in compared:
         for weakness in sorted(reference.weaknesses):
-            yield weakness in trial.weaknesses, f"{trial.title}: missed {weakness}"
+            titles = missed_by.setdefault((reference.name.removesuffix("-advised"), weakness), [])
+            if weakness not in trial.weaknesses:
+                titles.append(trial.title)
+    for (_, weakness), titles in missed_by.items():
+        yield not titles, f"{'; '.join(titles)}: missed {weakness}"
+
+
+def _earned_passes(compared: Compared) -> Iterator[tuple[bool, str]]:
+    for reference, trial in compared:
+        if trial.exit_code == 0:
+            real = ", ".join(map(str, sorted(reference.weaknesses)))
+            yield not real, f"{trial.title}: passed despite {real}"
+
+
+def _earned_checks(compared: Compared) -> Iterator[tuple[bool, str]]:
+    for reference, trial in compared:
+        for weakness, result in trial.results().items():
+            if result == "passed" and weakness.id not in reference.unknown:
+                yield weakness not in reference.weaknesses, f"{trial.title}: passed the check for {weakness}"
 
 
 def justified(compared: Compared) -> Iterator[tuple[bool, str]]:
     """Return for each reported weakness whether it is real."""
     for reference, trial in compared:
-        for weakness in sorted(trial.weaknesses):
+        for weakness in sorted(each for each in trial.weaknesses if each.id not in reference.unknown):
             yield weakness in reference.weaknesses, f"{trial.title}: accused of {weakness}"
 
 
@@ -176,12 +231,21 @@ def _cells(compared: Compared) -> Iterator[tuple[bool, str]]:
             yield cells_agree(real, cell), f"{trial.title}: {place}: real {real}, reported {cell or 'nothing'}"
 
 
-def figure(title: str, outcomes: Outcomes, target: float = 1) -> Figure:
-    """Return the share of the comparisons that agree."""
+def mistakes(title: str, outcomes: Outcomes, among: str) -> Figure:
+    """Return the number of comparisons that disagree, whose target is zero."""
+    outcomes = list(outcomes)
+    wrong = [text for agrees, text in outcomes if not agrees]
+    return Figure(f"{title}: {len(wrong)} of {len(outcomes)} {among}; target 0", not wrong if outcomes else None, wrong)
+
+
+def figure(title: str, outcomes: Outcomes, target: float | None = 1) -> Figure:
+    """Return the share of the comparisons that agree. Without a target, it only breaks down another figure."""
     outcomes = list(outcomes)
     if not outcomes:
         return Figure(f"{title}: none to measure", None)
     disagreements = [text for agrees, text in outcomes if not agrees]
     count, total = len(outcomes) - len(disagreements), len(outcomes)
-    text = f"{title}: {count} of {total} ({100 * count / total:.1f} %); target {100 * target:.0f} %"
-    return Figure(text, count >= target * total, disagreements)
+    text = f"{title}: {count} of {total} ({100 * count / total:.1f} %)"
+    if target is None:
+        return Figure(text, None)
+    return Figure(f"{text}; target {100 * target:.0f} %", count >= target * total, disagreements)

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from fnmatch import fnmatchcase
-from itertools import zip_longest
 from typing import NamedTuple, get_args
 
 from tools.weaknesses.catalogue import CATALOGUE
+from tools.weaknesses.local import runs_locally
 from tools.weaknesses.results import Kind, title_of
 from tools.weaknesses.services import Entry
 
-ROUNDS = 3
+ROUNDS = 1
 KINDS: tuple[Kind, ...] = get_args(Kind)
 
 
@@ -45,20 +45,30 @@ def select(patterns: Sequence[str]) -> list[Entry]:
 
 
 def plan_trials(entries: Sequence[Entry], rounds: int = ROUNDS, kinds: Collection[Kind] = KINDS) -> list[Planned]:
-    """Return the trials. Only frameworks are tested in more than one round, and as local processes.
+    """Return the trials, the longest first. Only frameworks are tested in more than one round.
 
     ``--context`` alone is tried on all but our own weak services, and on those whose other trial names a dependency.
-    The groups take turns, so that the services that are costly to start do not all start together.
     """
-    groups = [[entry for entry in entries if entry.group == group] for group in ("own", "framework", "application")]
-    mixed = [entry for turn in zip_longest(*groups) for entry in turn if entry]
+    frameworks = [entry for entry in entries if entry.group == "framework"]
     planned = [
-        *(Planned(entry) for entry in mixed),
-        *(Planned(entry, number) for number in range(2, rounds + 1) for entry in groups[1]),
-        *(Planned(entry, kind="local") for entry in groups[1]),
-        *(Planned(entry, kind="bare") for entry in mixed if not entry.weakness or entry.service.optional_options),
+        *(Planned(entry) for entry in entries),
+        *(Planned(entry, number) for number in range(2, rounds + 1) for entry in frameworks),
+        *(Planned(entry, kind="local") for entry in entries if runs_locally(entry)),
+        *(Planned(entry, kind="bare") for entry in entries if not entry.weakness or entry.service.optional_options),
     ]
-    return [each for each in planned if each.kind in kinds]
+    chosen = [each for each in planned if each.kind in kinds]
+    return sorted(chosen, key=lambda each: expected_minutes(each.entry, each.kind), reverse=True)
+
+
+def expected_minutes(entry: Entry, kind: Kind = "routes") -> int:
+    """Return a rough duration by which jobs are ordered. Weaknesses take time to confirm, and patches to check."""
+    service = entry.service
+    if kind == "bare":
+        return 1 + 3 * len(service.dependencies)
+    minutes = 1 + (4 + len(service.routes)) * len(service.dependencies)
+    if is_fixed(entry):
+        return minutes
+    return 2 * minutes + (3 if kind == "routes" else 0)
 
 
 def is_fixed(entry: Entry) -> bool:

@@ -31,8 +31,8 @@ NAMESPACE = "weaknesses"
 OBJECTS = f"{CORE}/namespaces/{NAMESPACE}"
 DEPLOYMENTS = f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments"
 DNS = resolver(NAMESPACE)
-TEST_LIMIT = 3600
-"""The seconds after which ``simian test`` is taken to be stuck."""
+TEST_LIMIT = 5400
+"""The seconds after which ``simian test`` is taken to be stuck. A weak service needs up to 1,200 per dependency."""
 
 
 @dataclass(frozen=True)

@@ -9,9 +9,9 @@ from collections.abc import Sequence
 from functools import partial
 
 from tools.cluster import build
-from tools.weaknesses.jobs import Job, run_jobs
+from tools.weaknesses.jobs import Job, repeating, run_jobs
 from tools.weaknesses.local import run_locally
-from tools.weaknesses.memory import sampling_memory
+from tools.weaknesses.memory import peak_sidecar_memory
 from tools.weaknesses.reference.facts import Lifecycle
 from tools.weaknesses.reference.lifecycle import observe_shutdown, observe_startup
 from tools.weaknesses.reference.machine import Machine
@@ -22,6 +22,9 @@ from tools.weaknesses.results import Patch, PatchCheck, Results, Trial
 from tools.weaknesses.selection import Planned
 from tools.weaknesses.services import Entry
 from tools.weaknesses.testbed import Run, Testbed
+
+MEMORY_INTERVAL = 10
+"""The kernel remembers a process's peak, so a sample need only come before the sidecar exits."""
 
 
 class TrialRunner:
@@ -34,9 +37,9 @@ class TrialRunner:
 
     def run(self, plan: Sequence[Planned], parallel: int) -> list[str]:
         """Run the planned trials, and return a message for each that could not be completed."""
-        jobs = [Job(each.title, partial(self._run_trial, each)) for each in plan]
-        with sampling_memory(self._machine.node, self._results.add_memory):
-            return run_jobs(jobs, parallel)
+        jobs = [Job(e.title, partial(self._run_trial, e), "local" if e.kind == "local" else "node") for e in plan]
+        with repeating(MEMORY_INTERVAL, lambda: self._results.add_memory(peak_sidecar_memory(self._machine.node))):
+            return run_jobs(jobs, parallel, self._machine.has_room)
 
     def _run_trial(self, planned: Planned) -> str:
         entry, number, kind = planned

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ctypes
-import os
 import socket
 import threading
 from collections.abc import Iterator
@@ -11,16 +10,24 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from tools.cluster.node import Node
 from tools.cluster.waiting import CLOCK, pause, until
+from tools.weaknesses.capacity import INTERVAL, CpuMeter, Usage
+from tools.weaknesses.jobs import repeating
 from tools.weaknesses.reference.client import Load, Target
 from tools.weaknesses.reference.pods import PodWatch
 from tools.weaknesses.services import SERVERS
 from tools.weaknesses.testbed import Testbed
 
 CGROUPS = Path("/sys/fs/cgroup")
-BUSY_SHARE = 0.6
-"""No pod is started while the node uses more than this share of the machine's cores."""
+BUSY_SHARE = 0.8
+"""No pod is started while the run uses more than this share of the machine's cores."""
+ADMISSION_SHARE = 0.65
+"""No job is started above this share, which leaves room for the pods that running jobs will start."""
+ADMISSION_WINDOWS = (2, 10)
+"""The seconds over which that share is measured: the last job's start, and one period of the default probes."""
 STARVED = 2.0
 """If the idle control pod takes this many seconds to respond, whatever was observed at the time is discarded."""
 KUBELET_DELAY = 10
@@ -40,6 +47,7 @@ class Machine:
         self.node, self.pods = node, PodWatch(node)
         self._in_network, self._control, self._turn = in_network, control, threading.Lock()
         self._freezer, self._is_closed = threading.Lock(), False
+        self.cpu = CpuMeter(CGROUPS / "cpuacct" / node.folder.name / "cpuacct.usage")
 
     def target(self, address: str, port: int, *, https: bool = False) -> Target:
         """Return a server in the node's network, which has no route to anywhere else."""
@@ -70,23 +78,31 @@ class Machine:
                 with suppress(OSError):  # the container has exited
                     state.write_text("THAWED")
 
+    def has_room(self) -> bool:
+        """Return whether the machine can afford another job. Jobs that are waiting to start a pod come first."""
+        is_calm = all(self.cpu.usage(seconds).busy < ADMISSION_SHARE for seconds in ADMISSION_WINDOWS)
+        return is_calm and not self._turn.locked()
+
     def wait_for_capacity(self) -> None:
         """Wait until the node can afford to start a pod. Callers take turns, at most two a second."""
-        usage = CGROUPS / "cpuacct" / self.node.folder.name / "cpuacct.usage"
-        limit = BUSY_SHARE * len(os.sched_getaffinity(0))
         with self._turn:
             for _ in range(20):  # a node that never calms down must not block everything
-                before = int(usage.read_text())
-                pause(0.5)
-                if (int(usage.read_text()) - before) / 0.5e9 < limit and self.pods.count_creating() < MAX_CREATING:
+                pause(INTERVAL)
+                if self.cpu.usage(INTERVAL).busy < BUSY_SHARE and self.pods.count_creating() < MAX_CREATING:
                     return
+
+    def usage(self, seconds: float) -> Usage:
+        """Return the load over the last ``seconds``, and its effect on the control pod."""
+        since = CLOCK.monotonic() - seconds
+        slowest = max((each.seconds for each in self._control.requests() if each.ended > since), default=0)
+        return replace(self.cpu.usage(seconds), slowest_response=slowest)
 
     @contextmanager
     def undisturbed(self, namespace: str) -> Iterator[None]:
         """Raise UnreliableError at the end of the block if the control pod or the kubelet was starved during it."""
         began = CLOCK.monotonic()
         yield
-        longest = max((each.seconds for each in self._control.requests() if each.ended > began), default=0)
+        longest = self.usage(CLOCK.monotonic() - began).slowest_response
         if longest > STARVED:
             raise UnreliableError(f"the machine is overloaded: an idle pod took {longest:.1f} s to respond")
         if (delay := self.pods.longest_delay(namespace, began)) > KUBELET_DELAY:
@@ -100,7 +116,8 @@ def open_machine(testbed: Testbed) -> Iterator[Machine]:
     # A Service without endpoints refuses connections with ICMP, which the kernel would limit to one a second.
     node.run("sh", "-c", "echo 0 > /proc/sys/net/ipv4/icmp_ratemask")
     with (
-        _cpu_weight_of(node),
+        _in_group_of(node, "cpu"),  # without the node's high weight, our clients would starve whenever it is busy
+        _in_group_of(node, "cpuacct"),  # our clients and the commands that we start are part of the load
         ThreadPoolExecutor(1, initializer=_enter_network, initargs=(node,)) as in_network,
         Load() as control,
     ):
@@ -110,7 +127,7 @@ def open_machine(testbed: Testbed) -> Iterator[Machine]:
             "the control pod", lambda: [p for p in machine.pods.running(testbed.namespace, "control") if p.is_ready]
         )
         control.one_at_a_time(machine.target(pod.address, SERVERS["backend"].port), "/healthz", 0.5, 60, reuse=True)
-        with closing(machine):
+        with closing(machine), repeating(INTERVAL, machine.cpu.record):
             yield machine
 
 
@@ -126,13 +143,14 @@ def _enter_network(node: Node) -> None:
 
 
 @contextmanager
-def _cpu_weight_of(node: Node) -> Iterator[None]:
-    """Share the node's high CPU weight. Otherwise the clients would starve whenever the node is busy."""
+def _in_group_of(node: Node, controller: str) -> Iterator[None]:
+    """Move this process into one of the node's control groups until the block ends."""
     groups = (line.split(":", 2) for line in Path("/proc/self/cgroup").read_text().splitlines())
-    own = next(path for _, controllers, path in groups if "cpu" in controllers.split(","))
-    before = CGROUPS / "cpu" / own.lstrip("/")
-    (CGROUPS / "cpu" / node.folder.name / "cgroup.procs").write_text("0")
+    own = next(path for _, controllers, path in groups if controller in controllers.split(","))
+    root = CGROUPS / controller
+    before = root / own.lstrip("/")
+    (root / node.folder.name / "cgroup.procs").write_text("0")
     try:
         yield
     finally:
-        ((before if before.is_dir() else CGROUPS / "cpu") / "cgroup.procs").write_text("0")
+        ((before if before.is_dir() else root) / "cgroup.procs").write_text("0")

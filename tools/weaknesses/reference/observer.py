@@ -16,7 +16,7 @@ from tools.weaknesses.reference.machine import Machine
 from tools.weaknesses.reference.outages import DependencyObserver
 from tools.weaknesses.reference.server import RealServer
 from tools.weaknesses.reference.workload import Workload
-from tools.weaknesses.selection import is_fixed
+from tools.weaknesses.selection import expected_minutes, is_fixed
 from tools.weaknesses.services import Dependency, Entry
 from tools.weaknesses.testbed import Testbed
 
@@ -33,8 +33,9 @@ class Observer:
 
     def observe(self, entries: Sequence[Entry], parallel: int) -> list[str]:
         """Observe the services, and return a message for each part that failed."""
-        jobs = [job for entry in entries for job in self._jobs(entry)]
-        return run_jobs(sorted(jobs, key=lambda job: job.name.endswith("-lifecycle")), parallel)  # the longest first
+        jobs = [job for entry in sorted(entries, key=expected_minutes, reverse=True) for job in self._jobs(entry)]
+        jobs.sort(key=lambda job: job.name.endswith("-lifecycle"))  # these are the shortest
+        return run_jobs(jobs, parallel, self.machine.has_room)
 
     def _jobs(self, entry: Entry) -> Iterator[Job]:
         parts: dict[str, Callable[[Workload], object]] = {"lifecycle": partial(_lifecycle, is_fixed=is_fixed(entry))}
@@ -67,7 +68,6 @@ class Observer:
 @contextmanager
 def deployed(machine: Machine, testbed: Testbed, entry: Entry, namespace: str) -> Iterator[Testbed]:
     """Provide a new namespace in which one replica of a service runs with its own servers."""
-    machine.wait_for_capacity()
     with testbed.in_namespace(namespace[-50:].lstrip("-")) as own:
         for dependency in entry.service.dependencies:
             own.start_server(dependency.server)

@@ -259,7 +259,7 @@ class DependencyObserver:
             load.at_a_fixed_rate(self._workload.target(), path, interval, GIVE_UP)
 
     def _hold(self, load: Load, seconds: float, since: float, is_known: Callable[[], bool] = bool) -> Outage:
-        """Wait for a failure's duration, unless a probe has killed the container after ``since``. Then stop the load."""
+        """Wait while a failure lasts, unless a probe has killed the container after ``since``. Then stop the load."""
         pod, began = self._workload.pod, CLOCK.monotonic()
         while CLOCK.monotonic() < began + seconds and not by_probe(pod.first_restart(since)) and not is_known():
             pause(1)
@@ -314,6 +314,6 @@ class DependencyObserver:
 
 
 def longest_silence(requests: Sequence[Request], began: float, ended: float) -> float:
-    """Return the most seconds between two times in which every request kept waiting, or was given up by its client."""
+    """Return the longest part of a period in which the server ended no request, in seconds."""
     ends = sorted(each.ended for each in requests if each.end != "unanswered" and each.ended > began)
     return round(max(later - earlier for earlier, later in pairwise([began, *ends, ended])), 1)
