@@ -75,7 +75,7 @@ def outcomes(row: Dependent) -> dict[str, str]:
 def failures(workloads: Sequence[Dependent]) -> dict[str, str]:
     """Return the heading of each column that these workloads have, by its key.
 
-    A published summary has no headings, so its keys stand in for them. Only the most common of those are shown.
+    A published summary has no headings, so its keys are used instead. Only the most common of those are shown.
     """
     columns = merge_columns([*(row.table.columns for row in workloads if row.table), ORIGINAL_COLUMNS])
     headings = {column.key: column.heading.capitalize() for column in columns}

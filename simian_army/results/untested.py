@@ -24,7 +24,7 @@ _TOPICS = {
     "liveness probes": ("killed-while-starting", "liveness-follows-dependency", "liveness-starved"),
     "readiness probes": ("ready-too-early", "readiness-follows-dependency"),
 }
-"""What a reader would expect a pass to cover, each with the checks that cover it."""
+"""The topics that a reader expects a pass to cover, each with the checks that cover it."""
 
 _NEVER_COVERED = ("error replies", "background threads", "simultaneous failures")
 
