@@ -16,6 +16,7 @@ from simian_army.core.model import Fault, Target
 from simian_army.core.optional_methods import default_fault_of
 from simian_army.core.plugins import Plugin, installed, pick
 from simian_army.core.protocols import Monkey, missing_members
+from simian_army.core.resilience import TEST_POD
 from simian_army.core.text import suggest
 
 Problem: TypeAlias = tuple[str, str, str]
@@ -204,6 +205,9 @@ def _wrong_params(arguments: Mapping[str, Any]) -> Iterator[Problem]:
     for prefix, entry in [("", arguments), *faults]:
         name, params = str(entry.get("fault")), entry.get("params")
         if name not in installed("fault") or not isinstance(params, Mapping):
+            continue
+        if name == TEST_POD and "successors" in params:  # even with `attended: true`, a monkey runs on a schedule
+            yield f"{prefix}params.successors", "a monkey cannot replace a route", "use `simian test --successor`"
             continue
         for key, text, hint in installed("fault")[name].options.find_param_problems(name, params):
             yield f"{prefix}params.{key}".rstrip("."), text, hint

@@ -53,3 +53,11 @@ def test_result_from_another_ledger_is_shown_as_self_reported(shop):
         text = visitor.get("/workload", id="shop/web").text
     assert "Failed: drops-requests-on-shutdown" in text.partition("Self-reported")[2]
     assert "Why it matters" not in text
+
+
+def test_open_weakness_shows_its_retest(shop):
+    weakness = replace(WEAKNESS, experiments=(Experiment(STOP, ("/cart",), conditions=Conditions(drain=12)),))
+    record_test(shop, replace(DROPS_REQUESTS, weaknesses=(weakness,)))
+    with visiting(shop) as visitor:
+        text = visitor.get("/workload", id="shop/web").text
+    assert "test shop/web --only shutdown --request /cart --drain 12" in text

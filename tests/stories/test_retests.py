@@ -5,10 +5,12 @@ import shlex
 
 import pytest
 
+from simian_army.app.context import read_config
 from simian_army.cli.common.still_open import parse_successors
-from simian_army.core.errors import UsageError
+from simian_army.core.errors import ConfigError, UsageError
 from simian_army.core.plugins import pick
 from simian_army.core.values import replace
+from simian_army.report.periods import NOT_YET
 from simian_army.resilience.runner import Runner
 from tests.results.experiments import ID, fails, passes
 from tests.stories.failures import simian
@@ -105,3 +107,22 @@ def test_successor_needs_an_attended_test_and_a_removed_path(change):
     find_problems = pick("fault", "test-pod").options.find_param_problems
     assert not list(find_problems("test-pod", params))
     assert list(find_problems("test-pod", params | change))
+
+
+def test_monkey_cannot_name_a_successor(shop):
+    fault = "{fault: test-pod, params: {attended: true, request: /b, successors: {/a: /b}}}"
+    shop.configure(f"{{name: tests, use: chaos, on: kubernetes, schedule: {{every: 1h}}, with: {fault}}}")
+    with pytest.raises(ConfigError, match="--successor"):
+        read_config(shop.config)
+
+
+@pytest.mark.slow
+def test_easier_pass_is_not_a_retest_in_a_period_report(fixed):
+    def is_retested():
+        return NOT_YET not in simian(fixed, "report", "--since", "1d", "--format", "json").stdout
+
+    record_test(fixed, fails("/a"))
+    record_test(fixed, passes("/b"))
+    assert not is_retested()
+    record_test(fixed, passes("/a"))
+    assert is_retested()
