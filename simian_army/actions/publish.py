@@ -24,6 +24,7 @@ from simian_army.platforms.kubernetes.kinds import PLATFORM
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.subjects import subject_facts
 from simian_army.platforms.kubernetes.workload_annotation import ChangedSpec, ChangesSpec, annotate_workload
+from simian_army.results.closing import without_doubtful_passes
 from simian_army.results.coverage import MAX_AGE
 from simian_army.results.published import ANNOTATION, Summary, parse_summary, write_summary
 from simian_army.results.record import read_record
@@ -82,7 +83,7 @@ def _publish(context: Context, workload: Target, report: ResilienceReport, time:
 
 def _passed_but_open(summary: Summary, report: ResilienceReport) -> list[str]:
     """Return the listed weaknesses that this run has passed. If a colleague found them, the ledger may lack them."""
-    passed = {(test.title, each) for test in report.tests for each in test.ruled_out}
+    passed = {(test.title, each) for test in without_doubtful_passes(report).tests for each in test.ruled_out}
     listed = ((test.title, each) for test in summary.tests for each in test.weaknesses)
     return [f"{weakness} ({title})" for title, weakness in listed if (title, weakness) in passed]
 

@@ -34,7 +34,7 @@ class Retest(Value):
 
 
 class Invocation(Value):
-    """What a retest takes over from the user's command, because an experiment does not record it.
+    """The parts of the user's command that a retest repeats, because an experiment does not record them.
 
     - ``options``: pairs of an option and its value, such as the port.
     - ``paths``: the paths to request for a weakness that is independent of the route.

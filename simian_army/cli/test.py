@@ -197,7 +197,7 @@ def test(
         raise UsageError("the workload name is empty; use the format NAMESPACE/NAME")
     tests = [DEPENDENCY if each is Only.DEPENDENCIES else str(each) for each in only or ()]
     addresses = [*(dependency or ()), *(optional or ()), *(required or ())]
-    strictness = Strictness(fail_on, tests, addresses)
+    strictness = Strictness(fail_on)
     if is_command(invocation, words := [workload, *(arguments or ())]):
         local = ProcessOptions(
             words=words,

@@ -26,6 +26,14 @@ That is several times what one run can find, and bounds the history of a path th
 """
 
 
+def without_doubtful_passes(report: ResilienceReport) -> ResilienceReport:
+    """Return the report as it counts in a history. If the run itself cannot pass, only its findings count."""
+    if not (report.no_request_succeeded or report.inconclusive):
+        return report
+    tests = (replace(test, is_complete=False, ruled_out=(), experiments=()) for test in report.tests)
+    return replace(report, tests=tuple(tests))
+
+
 def apply_report(unsettled: Unsettled, report: ResilienceReport) -> Unsettled:
     """Return what is unsettled after a report's passes and findings."""
     remaining = dict(settle(unsettled, report))
@@ -42,7 +50,7 @@ def settle(unsettled: Unsettled, report: ResilienceReport) -> Unsettled:
     """Return what is unsettled after a report's passes, with the routes that are gone replaced by their successors."""
     if not unsettled:
         return unsettled
-    tests = {test.title: test for test in report.tests}
+    tests = {test.title: test for test in without_doubtful_passes(report).tests}
     successors = tested_successors(report)
     remaining = {}
     for (title, weakness_id), experiments in unsettled.items():
@@ -68,7 +76,8 @@ def split_by_route(experiments: Iterable[Experiment]) -> tuple[Experiment, ...]:
 
 def tested_successors(report: ResilienceReport) -> Mapping[str, str]:
     """Return the successors that an experiment has judged, so that a mistyped path inherits no weakness."""
-    judged = (each for test in report.tests for each in test.experiments if each.found or each.ruled_out)
+    tests = without_doubtful_passes(report).tests
+    judged = (each for test in tests for each in test.experiments if each.found or each.ruled_out)
     routes = {route for each in judged for route in each.experiment.routes}
     return {old: new for old, new in report.successors.items() if new in routes}
 

@@ -18,7 +18,14 @@ from msgspec import Meta
 from simian_army.core.experiments import Conditions, Experiment
 from simian_army.core.resilience import ResilienceReport, ResilienceTest
 from simian_army.core.values import Value, replace
-from simian_army.results.closing import UNRECORDED, Unsettled, apply_report, settle, split_by_route
+from simian_army.results.closing import (
+    UNRECORDED,
+    Unsettled,
+    apply_report,
+    settle,
+    split_by_route,
+    without_doubtful_passes,
+)
 from simian_army.results.dependency_effects import Effects, effects_of
 
 ANNOTATION = "simian-army/test-summary"
@@ -105,7 +112,7 @@ def write_summary(report: ResilienceReport, uid: str, at: datetime, earlier: str
     known = before.tests if before and before.uid == uid else ()
     tests = {each.title: each for each in known if at - each.at <= max_age}
     unsettled = apply_report(_read_unsettled(tests.values()), _with_fingerprints(report, uid))
-    for published in _publishable(report, at):
+    for published in _publishable(without_doubtful_passes(report), at):
         old = tests.get(published.title)
         if old is None or _supersedes(published, old, unsettled):
             tests[published.title] = published

@@ -14,7 +14,7 @@ from simian_army.core.payloads import ResilienceData
 from simian_army.core.resilience import ResilienceReport, ResilienceTest, Weakness
 from simian_army.core.subjects import is_other_cluster
 from simian_army.core.values import Value, replace
-from simian_army.results.closing import apply_report
+from simian_army.results.closing import apply_report, without_doubtful_passes
 
 
 class PastTest(Value):
@@ -101,7 +101,7 @@ class WorkloadTests(Struct):
         if report.has_no_dependencies:
             self.without_dependencies = report.revision
         unsettled = apply_report({key: each.unsettled for key, each in self.weaknesses.items()}, report)
-        for test in report.tests:
+        for test in without_doubtful_passes(report).tests:
             past, earlier = PastTest(test, run, at, report.revision), self.latest.get(test.title)
             if test.result != "not tested" or earlier is None or earlier.test.result == "not tested":
                 self.latest[test.title] = past

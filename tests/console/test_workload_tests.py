@@ -5,9 +5,11 @@ import re
 
 import pytest
 
+from simian_army.core.experiments import STOP, Conditions, Experiment
+from simian_army.core.values import replace
 from tests.console.visitor import visiting
 from tests.stories.plotted_tests import PLOTTED, TEST, interruptions, simian
-from tests.stories.resilience_results import DRAINS, record_test
+from tests.stories.resilience_results import DRAINS, DROPS_REQUESTS, WEAKNESS, record_test
 
 __all__ = ["interruptions"]
 

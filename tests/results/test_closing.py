@@ -98,3 +98,13 @@ def test_full_summary_keeps_every_weakness():
 
     summary = parse_summary(published(*map(finding, range(1, 10))), NOW)
     assert [test.weaknesses for test in summary.tests] == [(ID,)] * 20
+
+
+@pytest.mark.parametrize("doubt", [{"no_request_succeeded": True}, {"inconclusive": "/a stopped working"}])
+def test_run_that_cannot_pass_closes_nothing(doubt):
+    doubtful = run(passes("/a"), **doubt)
+    assert is_open(fails("/a"), doubtful)
+    history = WorkloadTests()
+    history.add(doubtful, "run", NOW)
+    assert history.latest["dependency cart"].test.result == "not tested"
+    assert parse_summary(published(doubtful), NOW).tests[0].result == "not tested"

@@ -6,7 +6,7 @@ failed CI job could therefore pass, simply because the failing workload is skipp
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from enum import StrEnum
 from typing import Annotated
 
@@ -65,8 +65,6 @@ class Strictness(Value):
     """Applies ``--fail-on`` to `simian test`. ``only`` and ``dependencies`` are what its other options name."""
 
     fail_on: FailTestOn | None = None
-    only: Collection[str] = ()
-    dependencies: Sequence[str] = ()
 
     def exit_code(self, found: Result, reports: Iterable[ResilienceReport] = ()) -> int:
         """Return the result's exit code, or 1 after printing what should have been tested."""
