@@ -62,7 +62,7 @@ FailTestOnOption = Annotated[
 
 
 class Strictness(Value):
-    """Applies ``--fail-on`` to `simian test`. ``only`` and ``dependencies`` are what its other options name."""
+    """Applies ``--fail-on`` to `simian test`."""
 
     fail_on: FailTestOn | None = None
 
