@@ -6,7 +6,7 @@ import asyncio
 import time
 
 Timeout = asyncio.TimeoutError
-"""What ``asyncio.wait_for`` raises. Before Python 3.11, this is not the built-in ``TimeoutError``."""
+"""The error from ``asyncio.wait_for``. Before Python 3.11, this is not the built-in ``TimeoutError``."""
 
 
 def now() -> float:

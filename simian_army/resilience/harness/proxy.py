@@ -33,7 +33,7 @@ _OPEN, _CLOSED, _SILENT = "open", "closed", "silent"
 
 
 class Behaviour(NamedTuple):
-    """What a mode does.
+    """The effects of a mode.
 
     - ``old``, ``new``: how it breaks existing connections, and those accepted later. With None, they work.
     - ``listener``: whether attempts to connect are accepted, refused or left unanswered.

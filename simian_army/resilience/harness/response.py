@@ -21,7 +21,7 @@ _LONGEST_LOCATION = 200
 
 
 class Response:
-    """What is known about a response so far. See ``Request``; here, ``location`` is complete and may hold secrets."""
+    """A response, as far as it has arrived. See ``Request``; here, ``location`` is complete and may hold secrets."""
 
     def __init__(self) -> None:
         self.status = 0
