@@ -45,7 +45,7 @@ class Lane(Value, omit_defaults=True):
 class Plot(Value, omit_defaults=True):
     """The requests during one stage of a test, in buckets of ``step`` seconds.
 
-    - ``stage``: ``startup``, ``shutdown``, ``refusal``, ``hangs``, ``failover``, ``pile_up`` or ``cold_start``.
+    - ``stage``: ``startup``, ``shutdown``, ``slowed_shutdown``, or the stage of a kind of failure.
     - ``begin``: when the first bucket begins. Times are seconds after the stage's first mark, so this may be negative.
     - ``test``: the title of the test.
     - ``fixed``: for a retest with a patch, the IDs of the weaknesses that the patch fixed.
@@ -74,6 +74,6 @@ def merge_plots(earlier: Iterable[Plot], later: Iterable[Plot], limit: int = MAX
 
 
 def _subject(plot: Plot) -> tuple[object, ...]:
-    # Each route hangs in turn, and a stage that a liveness probe cuts short is repeated without that probe.
-    paths = tuple(lane.path for lane in plot.lanes) if plot.stage == "hangs" else ()
+    # Some failures take each route in turn, and one that a liveness probe cuts short is repeated without that probe.
+    paths = tuple(lane.path for lane in plot.lanes) if plot.time_of("outage") is not None else ()
     return plot.test, plot.stage, plot.fixed, paths, plot.time_of("probe") is None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
+from threading import Lock
 from typing import Any, Literal, Protocol, TypeAlias
 
 from simian_army.core.discovery import RequestPath, Source
@@ -317,6 +318,10 @@ class Progress(Protocol):
 
     def last_tested(self, title: str) -> float:
         """Return the Unix time at which the workload's test with this title last ran, or 0 if it never has."""
+        ...
+
+    def pool_lock(self, server: str, /) -> Lock:
+        """Return the lock that all tests of this process hold while they fill a connection pool to this server."""
         ...
 
     def wait(self, seconds: float) -> bool:

@@ -44,6 +44,7 @@ class ResilienceRun(Struct):
     write: Callable[..., None]
     is_ending: Callable[[], bool]
     began: float
+    pool_lock: Callable[[str], threading.Lock]
     report: ResilienceReport | None = None
     history: WorkloadTests = field(default_factory=WorkloadTests)
     plots: tuple[Plot, ...] = ()
@@ -113,11 +114,16 @@ class ResilienceRuns(Struct):
     is_ending: Callable[[HeldFault], bool]
     end: Callable[[str, Reason, str], object]
     _runs: dict[tuple[str, str], ResilienceRun] = field(default_factory=dict)
+    _pool_locks: dict[str, threading.Lock] = field(default_factory=dict)
+
+    def pool_lock(self, server: str) -> threading.Lock:
+        """Return the lock that lets one test at a time fill a connection pool to this server."""
+        return self._pool_locks.setdefault(server, threading.Lock())
 
     def start(self, held: HeldFault) -> None:
         """Start running the tests on a test pod that has just been created."""
         run = ResilienceRun(
-            self.context, held, self.write, lambda: self.is_ending(held), self.context.clock.monotonic()
+            self.context, held, self.write, lambda: self.is_ending(held), self.context.clock.monotonic(), self.pool_lock
         )
         self._runs[held.key] = run
         start_thread(lambda: self._run(run))

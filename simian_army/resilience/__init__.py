@@ -1,7 +1,7 @@
 """Resilience tests: how a service starts, stops and handles failing dependencies, on a replica that gets no traffic.
 
-A *scenario* (``scenarios/``) does something to a *replica* (``replica.py``) and returns typed observations
-(``observations.py``). A *check* (``checks/``) turns them into a weakness, a pass or "not tested". ``runner.py`` decides
-the order, and tries fixes. ``kubernetes/`` implements the replica as a test pod, in which ``harness/`` runs, and
-``local/`` implements it as a local process.
+A test consists of *experiments*: a start, a stop, or one of the ``failures/`` of a dependency. ``scenarios/`` carries
+them out on a *replica* (``replica.py``), which records one ``timeline.py``. A *check* (``checks/``) turns the
+observations into a weakness, a pass or "not tested". ``runner.py`` decides the order. ``kubernetes/`` implements the
+replica as a test pod, in which ``harness/`` runs as a sidecar, and ``local/`` implements it as a local process.
 """

@@ -2,36 +2,62 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Generic, Literal, TypeVar
 
+from simian_army.core.experiments import Experiment
 from simian_army.core.values import Value
 from simian_army.resilience.fixes import Fix
+from simian_army.resilience.outage import Trait
+from simian_army.resilience.traffic import Route
 
 Observed = TypeVar("Observed")
 
 
 class Verdict(Value):
-    """A check's conclusion from a scenario's observations.
+    """A check's conclusion from one experiment's observations.
 
     - ``is_shown``: True if the evidence belongs in the one-line result of the whole test.
     - ``is_needed``: False if the check cannot apply here, so that the test can pass without it.
+    - ``rules_out``: True if the experiment has shown that the service does not have the weakness.
+    - ``needs_repeat``: True for a finding that counts only if it repeats on a fresh replica.
+    - ``routes``: the paths that have the weakness, if not all. ``after``: earlier experiments that it may take.
+    - ``weight``: among equal verdicts on several experiments, the first with the highest weight is reported.
     """
 
     result: Literal["passed", "failed", "not tested"]
     evidence: str
     is_shown: bool = True
     is_needed: bool = True
+    rules_out: bool = False
+    needs_repeat: bool = False
+    routes: tuple[str, ...] = ()
+    after: tuple[Experiment, ...] = ()
+    weight: float = 0.0
+
+    @property
+    def is_missing(self) -> bool:
+        """True if the check applies, and was not tested."""
+        return self.result == "not tested" and self.is_needed
 
 
-def failed(evidence: str) -> Verdict:
-    """Return the verdict that the service has the weakness."""
-    return Verdict("failed", evidence)
+def failed(evidence: str, routes: Iterable[Route] = (), *, needs_repeat: bool = False) -> Verdict:
+    """Return the verdict that the service has the weakness, on these routes or on all.
+
+    Set ``needs_repeat`` if trouble in a real dependency could also explain the evidence.
+    """
+    paths = tuple(route.path for route in routes if route.path)
+    return Verdict("not tested" if needs_repeat else "failed", evidence, needs_repeat=needs_repeat, routes=paths)
 
 
-def passed(evidence: str, *, is_shown: bool = False) -> Verdict:
+def passed(evidence: str, *, is_shown: bool = False, weight: float = 0.0) -> Verdict:
     """Return the verdict that rules the weakness out. ``evidence`` continues the sentence "the pod ..."."""
-    return Verdict("passed", evidence, is_shown)
+    return Verdict("passed", evidence, is_shown, rules_out=True, weight=weight)
+
+
+def cannot_occur(reason: str) -> Verdict:
+    """Return the verdict for a weakness in something that the service lacks. That closes it, but earns no pass."""
+    return Verdict("not tested", reason, is_shown=False, is_needed=False, rules_out=True)
 
 
 def not_tested(reason: str) -> Verdict:
@@ -48,12 +74,13 @@ class Check(Value, Generic[Observed]):
     """One weakness: how to recognise it, and what to do about it.
 
     - ``id``: the name in reports and exemptions. It is stored, so it never changes.
-    - ``test``: the scenario whose observations the check reads. ``order`` is its place among that test's checks.
+    - ``test``: the test whose experiments the check reads. ``order`` is its place among that test's checks.
     - ``goal``: the behaviour that passes, as a row in reports. ``title``: the weakness as a headline, in which
       ``{dependency}`` stands for the dependency's name. Both default to the ID.
     - ``shown_by``: the plots that are its evidence, best first: the kind of a mark that they have, or their stage.
+      Only the plots of the experiments that showed the weakness are considered.
     - ``why``, ``evidence``: why the weakness matters, and what counts as having it; both appear in the manual.
-    - ``needs``: the fields of the observations that must have been measured before ``verdict`` is called.
+    - ``needs``: a dependency check reads the experiments whose failure has any of these traits.
     - ``verdict``: a pure function of the observations.
     - ``advice``, ``settings``: what to change, and the settings that have been shown to work, by library.
     - ``fix``: proposes a change to the manifest, which the runner tries. ``fix_summary`` names it in the manual, and
@@ -68,7 +95,7 @@ class Check(Value, Generic[Observed]):
     evidence: str
     verdict: Callable[[Observed], Verdict]
     advice: str
-    needs: tuple[str, ...] = ()
+    needs: Trait = Trait.RUNNING
     settings: Mapping[str, str] = {}
     fix: Callable[[Observed], Fix | None] | None = None
     fix_summary: str = ""

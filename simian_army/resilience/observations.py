@@ -9,8 +9,8 @@ from collections.abc import Sequence
 
 from simian_army.core.values import Value
 from simian_army.resilience.harness.messages import CLOSED, CONNECT, LAST_CALL, REFUSED, TRUNCATED, Request
-from simian_army.resilience.outage import Period
 from simian_army.resilience.replica import HookFailure, Termination
+from simian_army.resilience.timeline import Period
 from simian_army.resilience.traffic import ENOUGH, Route, usual_error
 
 IN_FLIGHT = 0.2
@@ -18,6 +18,9 @@ IN_FLIGHT = 0.2
 
 LONG_ENOUGH = 0.5
 """The seconds that a request must take to be reliably in flight when a process exits."""
+
+SHORTEST_SLOWED = 0.35
+"""The same for requests whose replies are delayed. Several of those overlap, so they can be shorter."""
 
 
 class Startup(Value):
@@ -27,6 +30,7 @@ class Startup(Value):
     - ``killed``: a container that a probe restarted in a first attempt. The other fields then describe a second
       attempt, in which it had more time, and ``first_attempt`` has the requests of the first.
     - ``before``: the requests from before it was ready, which no real client would have sent.
+    - ``can_be_restarted``: True if the replica has a probe that restarts it.
     """
 
     routes: Sequence[Route]
@@ -37,17 +41,20 @@ class Startup(Value):
     killed: str = ""
     first_attempt: Period | None = None
     before: Sequence[Request] = ()
+    can_be_restarted: bool = True
 
 
 class Shutdown(Value):
     """A replica's end, with the requests that were in flight at or after the time when it was ``deleted``.
 
     - ``drain``: how long after the deletion clients still open new connections.
-    - ``sleep``: how long its preStop hooks are meant to wait.
+    - ``has_hook``, ``sleep``: whether it has preStop hooks, and how long they are meant to wait.
     - ``is_capped``: True if the scenario allowed less than the replica's own grace period.
     - ``longer``: if a container was killed, how another replica ended with a longer grace period and no persistent
       connection, and ``longer_took`` how long it needed.
     - ``before``: the requests that ended before the deletion, for the plots.
+    - ``slowed``: if no request was in flight, another replica's end with delayed replies. Its ``slowed_by`` names the
+      dependency.
     """
 
     routes: Sequence[Route]
@@ -62,6 +69,9 @@ class Shutdown(Value):
     longer: Termination | None = None
     longer_took: float = 0.0
     before: Sequence[Request] = ()
+    slowed: Shutdown | None = None
+    slowed_by: str = ""
+    has_hook: bool = False
 
     @property
     def within_drain(self) -> list[Request]:
@@ -79,14 +89,37 @@ class Shutdown(Value):
         return min((each.start for each in self.requests if each.error == REFUSED), default=float("inf"))
 
     @property
+    def signalled(self) -> float:
+        """When the application got the stop signal, at the earliest."""
+        return max(self.deleted, self.termination.began) + (self.sleep if self._is_hook_sound else 0.0)
+
+    @property
     def cut_in_flight(self) -> list[Request]:
-        """The requests within the drain that the server had read, and never finished."""
-        finite = {route.index for route in self.routes if not route.is_endless}
-        return [
-            each
-            for each in self.within_drain
-            if each.route in finite and each.error in (CLOSED, TRUNCATED) and each.seconds >= IN_FLIGHT
-        ]
+        """The requests within the drain that the server had read, and then cut off or answered with an error."""
+        within = [each for each in self.within_drain if each.seconds >= IN_FLIGHT]
+        finite = (route for route in self.routes if not route.is_endless)
+        return sorted(each for route in finite for each in route.own(within) if self._is_lost(route, each))
+
+    @property
+    def finished_in_flight(self) -> list[Request]:
+        """The slow requests within the drain that were answered after the server had begun to stop."""
+        stopping = self.dropped[0].start if self.dropped else self.signalled
+        shortest = SHORTEST_SLOWED if self.slowed_by else LONG_ENOUGH
+        late = [each for each in self.within_drain if each.end > stopping + IN_FLIGHT and each.seconds >= shortest]
+        finite = (route for route in self.routes if route.path and not route.is_endless)
+        return [each for route in finite for each in route.own(late) if not each.has_failed]
+
+    @property
+    def sleep_outlasts_requests(self) -> bool:
+        """True if all requests within the drain ended during the preStop sleep, as slower ones would have."""
+        has_room = self.is_delayed and self.sleep >= self.drain + LONG_ENOUGH
+        return has_room and all(each.end <= self.signalled + IN_FLIGHT for each in self.within_drain)
+
+    @property
+    def needs_slower_requests(self) -> bool:
+        """True if nothing was learned about requests in flight, and slower requests could change that."""
+        is_settled = self.cut_in_flight or self.finished_in_flight or self.sleep_outlasts_requests
+        return not (is_settled or self.termination.killed) and any(route.can_be_cut for route in self.routes)
 
     @property
     def dropped(self) -> list[Request]:
@@ -108,7 +141,7 @@ class Shutdown(Value):
     @property
     def is_delayed(self) -> bool:
         """True if preStop hooks kept the stop signal from the application for the whole drain."""
-        return self.sleep >= self.drain and not self.termination.failed_hook
+        return self.sleep >= self.drain and self._is_hook_sound
 
     @property
     def served_until_the_end(self) -> bool:
@@ -159,3 +192,16 @@ class Shutdown(Value):
         is_refused = any(each.error == REFUSED for each in lost[:ENOUGH])
         what = "refuses connections" if is_refused else f"fails requests ({usual_error(lost[:ENOUGH])})"
         return f"{what} {max(0.0, lost[0].start - self.deleted):.2f} s after deletion"
+
+    @property
+    def _is_hook_sound(self) -> bool:
+        return not (self.termination.failed_hook or self.termination.unverified_hook)
+
+    def _is_lost(self, route: Route, request: Request) -> bool:
+        if request.error:
+            return request.error in (CLOSED, TRUNCATED)
+        if route.is_short(request):  # only a constant size shows that a shorter body was cut
+            return len(route.sizes) == 1
+        # A later request that gets an error was turned away, which is a different weakness.
+        was_in_flight = request.start < self.signalled <= request.end
+        return request.has_failed and was_in_flight and route.path not in self.readiness_paths

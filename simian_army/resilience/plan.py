@@ -8,6 +8,7 @@ from typing import Literal, TypeAlias
 from simian_army.core.discovery import RequestPath, Source
 from simian_army.core.resilience import (
     DEPENDENCY,
+    OUTAGE,
     SHORTEST_TIME_LIMIT,
     SHUTDOWN,
     STARTUP,
@@ -23,8 +24,10 @@ MAX_ROUTES = MAX_DEPENDENCIES = 10
 Need: TypeAlias = Literal["", "optional", "required"]
 """How the owner has declared a dependency, if at all."""
 
-_EXPECTED = {STARTUP: 15, SHUTDOWN: 15, DEPENDENCY: 170}
-_EXPECTED_PER_ROUTE = 25
+_EXPECTED = {STARTUP: 15, SHUTDOWN: 15, DEPENDENCY: 215}
+"""Without the outage, and with probes that have the default timing."""
+
+_EXPECTED_PER_ROUTE = 85
 _EXPECTED_SEARCH = 15
 _MAX_CANDIDATES = 4
 _LONGEST_LIMIT = 4 * 3600
@@ -109,6 +112,7 @@ class Plan(Value):
     - ``has_manifest``: False if there is no manifest that a fix could change.
     - ``watches_connections``: True if the servers to which a replica connects are added to the dependencies.
     - ``delayable``: if the shutdown test runs without dependency tests, the dependencies whose replies it may delay.
+    - ``failures``: the names of the only failures to try; empty for all.
     """
 
     endpoint: Endpoint
@@ -121,6 +125,7 @@ class Plan(Value):
     remedies: Remedies = Remedies()
     watches_connections: bool = False
     delayable: Sequence[Dependency] = ()
+    failures: Sequence[str] = ()
 
     @property
     def tests(self) -> tuple[ResilienceTest, ...]:
@@ -140,8 +145,9 @@ class Plan(Value):
 
     def expected_for(self, name: str) -> int:
         """Return how long one test usually takes on a sound service that starts quickly."""
-        more_routes = len(self.endpoint.paths[1:]) if name == DEPENDENCY else 0
-        return _EXPECTED[name] + more_routes * _EXPECTED_PER_ROUTE
+        if name != DEPENDENCY:
+            return _EXPECTED[name]
+        return _EXPECTED[name] + self._outage + len(self.endpoint.paths[1:]) * _EXPECTED_PER_ROUTE
 
     @property
     def expected(self) -> int:
@@ -173,8 +179,14 @@ class Plan(Value):
             return
         yield (
             f"Dependency tests send at most {self.settings.rate:g} requests a second, "
-            f"with at most {self.settings.outstanding} outstanding."
+            f"with at most {self.settings.outstanding} outstanding, and refuse connections for {self._outage} s."
         )
+        if burst := self.settings.burst:
+            pace = "at that rate" if self.settings.burst_rate else "all together"
+            yield (
+                "To fill the connection pool before a failover and before requests pile up, they also send a burst of "
+                f"up to {counted(burst, 'request')}, {pace} (resilience.burst)."
+            )
         covered = max(0, int(self.time_limit - self._expected_for_lifecycle) // self.expected_for(DEPENDENCY))
         if covered < len(self.testable):
             yield (
@@ -187,8 +199,14 @@ class Plan(Value):
             return self.settings.timeout.total_seconds()
         hang, reconnect = self.settings.hang.total_seconds(), self.settings.reconnect.total_seconds()
         routes = len(self.endpoint.paths or self.endpoint.candidates[:1])
-        longest = self.expected_for(DEPENDENCY) + routes * hang + 3 * reconnect
+        # Each route may wait in two failures, three kinds of recovery may fail, and a new pod may wait out an outage.
+        # Doubling that leaves time for the controls.
+        longest = self.expected_for(DEPENDENCY) + 2 * routes * hang + 4 * reconnect + self._outage
         return min(max(SHORTEST_TIME_LIMIT.total_seconds(), 600 + 2 * longest * dependencies), _LONGEST_LIMIT)
+
+    @property
+    def _outage(self) -> int:
+        return round((self.settings.outage or OUTAGE).total_seconds())
 
     @property
     def _expected_for_lifecycle(self) -> int:

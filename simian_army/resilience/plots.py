@@ -1,4 +1,4 @@
-"""Summarize a scenario's requests for the report's plots. No check reads these summaries.
+"""Summarize an experiment's requests for the report's plots. No check reads these summaries.
 
 Times are Unix times on the replica's clock, and durations are in seconds.
 """
@@ -12,7 +12,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from simian_army.core.request_plots import MAX_BUCKETS, MAX_LANES, Lane, Mark, Plot
 from simian_army.resilience.harness.messages import CONNECT, TIMEOUT, WAITING, Request
 from simian_army.resilience.observations import Shutdown, Startup
-from simian_army.resilience.outage import SLOW, ColdStart, Outage, Period
+from simian_army.resilience.outage import ColdStart, Outage
+from simian_army.resilience.registry import all_failures
+from simian_army.resilience.timeline import SLOW, Period
 from simian_army.resilience.traffic import Route, usual_error
 
 _STEPS = (0.1, 0.2, 0.25, 0.5, 1.0, 2.0, 3.0, 5.0, 10.0)
@@ -22,11 +24,13 @@ _BEFORE_DELETION = 2.0
 
 
 def plots_of(observed: Startup | Shutdown | Outage) -> list[Plot]:
-    """Return a plot for each stage that has been observed, unless it saw no requests."""
+    """Return a plot for each replica that was observed, unless it saw no requests."""
     if isinstance(observed, Startup):
         plots = list(_startup(observed))
+    elif isinstance(observed, Shutdown):
+        plots = [_shutdown(each) for each in (observed, observed.slowed) if each]
     else:
-        plots = [_shutdown(observed)] if isinstance(observed, Shutdown) else list(_outage(observed))
+        plots = list(_outage(observed))
     return [plot for plot in plots if plot.lanes]
 
 
@@ -45,29 +49,26 @@ def _shutdown(shutdown: Shutdown) -> Plot:
         answered = (each.end for each in shutdown.requests if not each.has_failed)
         marks["kill" if termination.killed else "exit"] = max(termination.ended, deleted, *answered)
     before = [each for each in shutdown.before if each.end >= deleted - _BEFORE_DELETION]
-    return _plot("shutdown", shutdown.routes, [*before, *shutdown.within_drain, *shutdown.persistent], marks)
+    stage = "slowed_shutdown" if shutdown.slowed_by else "shutdown"
+    return _plot(stage, shutdown.routes, [*before, *shutdown.within_drain, *shutdown.persistent], marks)
 
 
 def _outage(outage: Outage) -> Iterator[Plot]:
-    routes = outage.routes
-    if (restart := outage.probe_restart) and restart.period:
-        yield _failure(restart.stage, routes, restart.period)
-    if outage.refusal:
-        yield _failure("refusal", routes, outage.refusal, outage.recovery)
-    for period in (outage.hangs or {}).values():
-        yield _failure("hangs", routes, period)
-    if outage.failover:
-        yield _failure("failover", routes, outage.failover)
-    if outage.pile_up:
-        yield _failure("pile_up", routes, outage.pile_up)
-    if outage.cold_start and outage.cold_start.period:
-        yield _cold_start(routes, outage.cold_start, outage.cold_start.period)
+    routes = outage.usage.routes
+    stage = all_failures()[outage.experiment.event].stage
+    if outage.probe_restart:
+        yield _failure(stage, routes, outage.probe_restart.period)
+    if outage.start:
+        yield _cold_start(stage, outage, outage.start)
+    else:
+        yield _failure(stage, routes, outage.period, outage.recovery)
 
 
 def _failure(stage: str, routes: Sequence[Route], period: Period, recovery: Period | None = None) -> Plot:
-    during = [*period.requests, *(recovery.requests if recovery else ())]
+    requested = {each.route for each in period.requests}
+    during = [*period.requests, *(each for each in (recovery.requests if recovery else ()) if each.route in requested)]
     # The lead-in shows these routes when healthy, so it starts after the last trace of the previous failure.
-    own = [each for each in period.before if each.route in {request.route for request in during}]
+    own = [each for each in period.before if each.route in requested]
     known = _by_index(routes)
     since = max((each.end for each in own if period.affects(known[each.route], each)), default=0.0)
     marks = {"outage": period.began, **_effects(period)}
@@ -76,13 +77,14 @@ def _failure(stage: str, routes: Sequence[Route], period: Period, recovery: Peri
     return _plot(stage, routes, [*(each for each in own if each.end > since), *during], marks)
 
 
-def _cold_start(routes: Sequence[Route], start: ColdStart, period: Period) -> Plot:
+def _cold_start(stage: str, outage: Outage, start: ColdStart) -> Plot:
+    period = outage.period
     marks = {"start": period.began, "outage": period.began, "ready": start.ready, **_effects(period)}
     requests = list(period.requests)
-    if recovery := start.recovery:
+    if recovery := outage.recovery:
         marks |= {"return": period.ended} | _effects(recovery)
         requests += recovery.requests
-    return _plot("cold_start", routes, requests, marks)
+    return _plot(stage, outage.usage.routes, requests, marks)
 
 
 def _effects(period: Period) -> dict[str, float]:

@@ -1,4 +1,4 @@
-"""The list of all checks, from which tests, exemptions and the manual are derived."""
+"""The lists of all checks and failures, from which tests, tables, exemptions and the manual are derived."""
 
 from __future__ import annotations
 
@@ -6,23 +6,36 @@ from collections.abc import Mapping
 from functools import cache
 from importlib import import_module
 from pkgutil import iter_modules
+from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP
-from simian_army.resilience import checks
+from simian_army.resilience import checks, failures
 
 if TYPE_CHECKING:
     from simian_army.resilience.check import Check
+    from simian_army.resilience.scenarios.failure import Failure
 
 
 @cache
 def all_checks() -> Mapping[str, Check[Any]]:
     """Return the ``CHECK`` of each module in ``checks/``, by ID, in the order in which they are reported."""
-    found = [import_module(f"{checks.__name__}.{module.name}").CHECK for module in iter_modules(checks.__path__)]
+    found = [module.CHECK for module in _modules_of(checks)]
     found.sort(key=lambda check: ((STARTUP, SHUTDOWN, DEPENDENCY).index(check.test), check.order))
     return {check.id: check for check in found}
 
 
 def checks_of(test: str) -> list[Check[Any]]:
-    """Return the checks that read one scenario's observations."""
+    """Return the checks of one test."""
     return [check for check in all_checks().values() if check.test == test]
+
+
+@cache
+def all_failures() -> Mapping[str, Failure]:
+    """Return the ``FAILURE`` of each module in ``failures/``, by name, in the order in which they are tried."""
+    found = sorted((module.FAILURE for module in _modules_of(failures)), key=lambda failure: failure.order)
+    return {failure.name: failure for failure in found}
+
+
+def _modules_of(package: ModuleType) -> list[ModuleType]:
+    return [import_module(f"{package.__name__}.{module.name}") for module in iter_modules(package.__path__)]

@@ -8,16 +8,17 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
-from typing import Literal, Protocol
+from typing import Protocol
 
 import msgspec
 
 from simian_army.core.clock import Clock
 from simian_army.core.errors import SimianError
 from simian_army.core.resilience import Progress, VerifiedPatch
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
 from simian_army.resilience.fixes import Fix
-from simian_army.resilience.harness.messages import Request, Step, Tick
+from simian_army.resilience.harness.messages import TICK, Request, Step, Tick
+from simian_army.resilience.timeline import Period, Restart, Timeline
 
 POLL_EVERY, POLL_RARELY = 0.5, 2.0
 """A long wait polls less and less often. Measurements are timed by the sidecar, so they lose no precision."""
@@ -25,7 +26,6 @@ POLL_EVERY, POLL_RARELY = 0.5, 2.0
 STEP_TIMEOUT = 90.0
 """How long to wait for the sidecar to begin a step. In a pod, this can take as long as the kubelet's sync period."""
 
-_THROTTLED = 429
 _TICK = msgspec.json.Decoder(Tick)
 
 
@@ -33,27 +33,24 @@ class NotTested(SimianError):
     """Raised when a scenario cannot continue. The message gives the reason and, if known, a remedy."""
 
 
+class NotApplicable(NotTested):
+    """Raised if an experiment could show nothing about this service, so that its test can pass without it."""
+
+
 class Stopped(SimianError):
     """Raised to abort the tests when the engine ends the run."""
 
 
 class Setup(Value):
-    """How to start a replica: its sidecar's first step, the dependency to proxy, and changes to its manifest."""
+    """How to start a replica: its sidecar's first step, the dependency to proxy, and changes to its manifest.
+
+    ``is_disposable`` is True if the replica's shutdown will not be observed.
+    """
 
     step: Step
     dependency: str = ""
     fixes: tuple[Fix, ...] = ()
-
-
-class Restart(Value):
-    """An exit of a container that was not asked to stop.
-
-    The ``cause`` is a failed ``probe``, the process's own ``exit``, or ``unknown``, such as a signal or an eviction.
-    """
-
-    container: str
-    cause: Literal["probe", "exit", "unknown"]
-    exit_code: int | None = None
+    is_disposable: bool = False
 
 
 class HookFailure(Value):
@@ -72,6 +69,7 @@ class Termination(Value):
     - ``exit_code``: an exit code that reports a problem, otherwise 0.
     - ``began``: when the platform began to stop the containers, or 0 if that is not known.
     - ``may_lack_handler``: True if the stop signal itself ended the process, which it cannot do to a container's PID 1.
+    - ``unverified_hook``: a container whose preStop hook may have failed without the platform reporting it.
     """
 
     grace: int
@@ -81,6 +79,7 @@ class Termination(Value):
     failed_hook: HookFailure | None = None
     began: float = 0.0
     may_lack_handler: bool = False
+    unverified_hook: str = ""
 
 
 class Lifecycle(Value):
@@ -95,21 +94,24 @@ class Lifecycle(Value):
     sleep: float = 0.0
     liveness_window: float = 0.0
     readiness_window: float = 0.0
+    has_hook: bool = False
+    has_startup_probe: bool = False
 
 
 class Replica(ABC):
     """A running replica, and its state when it was last polled.
 
-    - ``tick``: the sidecar's latest report.
+    - ``timeline``: everything that it has done so far.
     - ``started``, ``ready``: when the application first started and first became ready, or 0 until then.
     - ``unready``: the containers whose readiness probe is failing now.
     """
 
     def __init__(self, clock: Clock, progress: Progress) -> None:
         self.clock, self.progress = clock, progress
-        self.tick, self.started, self.ready = Tick(), 0.0, 0.0
+        self.timeline = Timeline()
+        self.started = self.ready = 0.0
         self.unready: Sequence[str] = ()
-        self._finished: list[Request] = []
+        self._failed_starts = 0
         self._offset: float | None = None
         self._step = 0
 
@@ -149,13 +151,37 @@ class Replica(ABC):
             NotTested: the replica has failed, or can no longer be observed.
         """
 
+    @property
+    def tick(self) -> Tick:
+        """The sidecar's latest report."""
+        return self.timeline.tick
+
     def now(self) -> float:
         """Estimate the time on the replica's clock. It lags by the shortest delay with which a tick has arrived."""
         return self.clock.monotonic() + (self._offset or 0.0)
 
     def requests(self, since: float = 0.0) -> list[Request]:
         """Return the requests that began at or after ``since``, oldest first, including those still in flight."""
-        return sorted(each for each in (*self._finished, *self.tick.waiting) if each.start >= since)
+        return self.timeline.requests(since)
+
+    def note_healthy_start(self) -> None:
+        """Count the exits so far as attempts to start, which no later failure can have caused."""
+        self._failed_starts += self.timeline.exits
+        self.timeline.exits = 0
+
+    def period_since(self, began: float) -> Period:
+        """Return the timeline from ``began`` until now, with the cause of any exit.
+
+        Raises:
+            NotTested: neither the application nor its probes are known to have caused the exit.
+        """
+        period = self.timeline.since(began)  # finding the cause takes time
+        if self.timeline.exits and not self.timeline.restart:
+            self.timeline.restart = self.last_restart()
+        restart = self.timeline.restart
+        if restart and restart.cause == "unknown":
+            raise NotTested(f"container {restart.container} was stopped for an unknown reason")
+        return replace(period, restart=restart)
 
     def wait_until(self, condition: Callable[[], object], seconds: float, rarely: float = POLL_RARELY) -> bool:
         """Poll for up to ``seconds``, and return whether the condition was met. ``rarely`` is the longest pause.
@@ -168,8 +194,9 @@ class Replica(ABC):
         while not condition():
             if (waited := self.clock.monotonic() - began) >= seconds:
                 return False
-            self.pause(min(max(POLL_EVERY, waited / 8), rarely))
+            self.pause(min(max(POLL_EVERY, waited / 8), rarely, seconds - waited + TICK))
             self._poll()
+            self.timeline.add_state(self.unready, self.restarts() - self._failed_starts)
         return True
 
     def pause(self, seconds: float) -> None:
@@ -198,10 +225,9 @@ class Replica(ABC):
         return [tick for tick in ticks if tick.number > self.tick.number]
 
     def _add_ticks(self, ticks: Iterable[Tick]) -> None:
-        for self.tick in ticks:
-            # A server that limits our rate says nothing about its health.
-            self._finished += [request for request in self.tick.requests if request.status != _THROTTLED]
-            offset = self.tick.time - self.clock.monotonic()
+        for tick in ticks:
+            self.timeline.add_tick(tick)
+            offset = tick.time - self.clock.monotonic()
             self._offset = offset if self._offset is None else max(offset, self._offset)
 
 

@@ -40,6 +40,8 @@ class Route(Value):
     - ``keeps_alive``: True if the server offers to keep the connection open after a response.
     - ``is_endless``: True if its response is a stream that does not end.
     - ``found_in``: where the tests have found the path; None if a user gave it.
+    - ``location``: where it redirects to, if it does.
+    - ``sizes``: the sizes of its bodies, if they have no length and end with the connection.
     """
 
     index: int = CONNECT
@@ -49,11 +51,18 @@ class Route(Value):
     keeps_alive: bool = False
     is_endless: bool = False
     found_in: Source | None = None
+    location: str = ""
+    sizes: frozenset[int] = frozenset()
 
     @property
     def is_probe(self) -> bool:
         """True if the path was taken from a probe. It does no real work, and may return an error on purpose."""
         return self.found_in is not None and self.found_in.kind == "probe"
+
+    @property
+    def can_be_cut(self) -> bool:
+        """True if its requests do real work and have an end, so that losing one in flight is a weakness."""
+        return bool(self.path) and not (self.is_endless or self.is_probe)
 
     @property
     def noun(self) -> str:
@@ -67,6 +76,10 @@ class Route(Value):
     def works(self, request: Request) -> bool:
         """Return whether a request got a complete response, with a status that a healthy replica returns too."""
         return not request.has_failed and (not self.statuses or request.status in self.statuses)
+
+    def is_short(self, request: Request) -> bool:
+        """Return whether a body without a length was smaller than all healthy ones, so that it may have been cut."""
+        return not request.has_failed and 0 <= request.unframed < min(self.sizes, default=0)
 
     def streak(self, requests: Iterable[Request]) -> list[Request]:
         """Return the finished requests after the last one that did not work."""
@@ -84,6 +97,11 @@ class Route(Value):
 def finished(requests: Iterable[Request]) -> list[Request]:
     """Return the requests that are no longer in flight."""
     return [each for each in requests if each.error != WAITING]
+
+
+def has_error_status(failures: Iterable[Request]) -> bool:
+    """Return whether any of these requests got a whole response, whose error a real dependency may have caused."""
+    return any(not each.error for each in failures)
 
 
 def usual_error(failures: Sequence[Request]) -> str:

@@ -20,21 +20,31 @@ class App:
     uses_store: tuple = ("/products", "/slow")
     slow: float = 2
     workers: int = 1000
+    failure_status: int = 503
+    body_has_length: bool = True
 
     listens_after_sigterm: float = 5
     draining_status: int = 200
     finishes_requests: bool = True
+    closes_pool_first: bool = False
     announces_close: bool = True
     exits_after: float = 0  # once it has stopped listening, and finished its requests
 
     connects_at_start: str = ""  # or "exits", "waits" or "gives up", if it cannot
     timeout: float = 2
+    limits_connecting: bool = True
+    pool_size: int = 1000
+    opens_at_start: int = 0  # connections
+    leaks_timed_out: bool = False
+    exits_after_timeout: float = NEVER  # seconds after the first one
     validates_after: float = NEVER  # of idleness; the validation has a timeout of 1 s
     reconnects: bool = True
     drops_timed_out: bool = True
     has_fallback: bool = False
     exits_after_failures: float = NEVER
     readiness_uses_store: bool = False
+    readiness_ignores_errors: bool = False
+    readiness_reconnects: bool = True
     liveness_uses_store: bool = False
 
 
@@ -48,7 +58,8 @@ class Process:
         self.server, self.tasks, self.writers, self.pool = None, set(), set(), []
         self.began = self.last_call = self.loop.time()
         self.responses = self.busy = self.failures = self.refusals = 0
-        self.is_terminating = self.is_broken = self.has_connection = False
+        self.is_terminating = self.is_broken = self.has_failed = False
+        self.slots = asyncio.Semaphore(app.pool_size)
         self._spawn(self._start())
 
     def terminate(self):
@@ -78,11 +89,16 @@ class Process:
                 return 404
             if path in probes:
                 is_down = probes[path] and not await self._call_store()
+                if path == "/ready":
+                    is_down &= not app.readiness_ignores_errors
+                    is_down |= self.has_failed and not app.readiness_reconnects
                 return 503 if is_down else app.draining_status if self.is_terminating else 200
             await asyncio.sleep(app.slow if path == "/slow" else 0.01)
             is_cold = self.loop.time() < self.began + app.warm_after
             if is_cold or (path in app.uses_store and not await self._call_store() and not app.has_fallback):
-                return 503
+                return app.failure_status
+            if app.closes_pool_first and self.is_terminating:
+                return 500
             self.responses += 1
             return app.draining_status if self.is_terminating else app.status(self.responses)
 
@@ -98,6 +114,7 @@ class Process:
                 self.is_broken = True
                 break
             await asyncio.sleep(1)
+        await asyncio.gather(*(self._call_store() for _ in range(self.app.opens_at_start)))
         await asyncio.sleep(self.app.listens_after)
         self.server = await asyncio.start_server(lambda *ends: self._spawn(self._serve(*ends)), HOST, self.port)
         return None
@@ -117,11 +134,17 @@ class Process:
                 path = (await reader.readuntil(b"\r\n\r\n")).split()[1].decode()
                 self.busy += 1
                 try:
+                    if not self.app.body_has_length:
+                        writer.write(b"HTTP/1.0 200 OK\r\n\r\nfirst half")
+                        await self.respond(path)
+                        writer.write(b"second half")
+                        break
                     status = await self.respond(path)
                 finally:
                     self.busy -= 1
                 closes = self.app.announces_close and not self.is_listening
                 ending = "Connection: close\r\n" if closes else ""
+                ending += "Location: /login?token=secret\r\n" if status == 302 else ""
                 writer.write(f"HTTP/1.1 {status} -\r\nContent-Length: 0\r\n{ending}\r\n".encode())
                 if closes:
                     break
@@ -138,28 +161,59 @@ class Process:
             self.failures = 0
             return True
         self.failures, self.is_broken = self.failures + 1, self.is_broken or not self.app.reconnects
+        self.has_failed = True
         if self.failures >= self.app.exits_after_failures:
             self.end(1)
         return False
 
     async def _ping(self, timeout):  # noqa: ASYNC109 - the subject of the tests
-        if self.has_connection and not self.pool and not self.app.drops_timed_out:  # its only one is in use
-            return await asyncio.sleep(timeout, result=False)
+        limit = None if timeout == NEVER else timeout
         try:
-            reader, writer = self.pool.pop() if self.pool else await asyncio.open_connection(HOST, self.store_port)
-        except OSError:
-            self.refusals += 1
+            async with asyncio.timeout(limit):
+                await self.slots.acquire()
+        except TimeoutError:
             return False
-        self.writers.add(writer)
-        self.has_connection = True
-        writer.write(b"ping")
+        frees_slot = True
         try:
-            is_usable = works = bool(await asyncio.wait_for(reader.read(100), None if timeout == NEVER else timeout))
+            if not (connection := self.pool.pop() if self.pool else await self._connect(limit)):
+                return False
+            return await self._query(connection, limit)
+        except TimeoutError:
+            frees_slot = not self.app.leaks_timed_out
+            if self.app.exits_after_timeout != NEVER:
+                self.loop.call_later(self.app.exits_after_timeout, self.end, 1)
+            return False
+        finally:
+            if frees_slot:
+                self.slots.release()
+
+    async def _connect(self, limit):
+        try:
+            async with asyncio.timeout(limit if self.app.limits_connecting else None):
+                while True:
+                    with suppress(TimeoutError):  # the kernel would retransmit, but in real time
+                        async with asyncio.timeout(1.01):
+                            return await asyncio.open_connection(HOST, self.store_port)
         except OSError as error:
-            works, is_usable = False, isinstance(error, TimeoutError) and not self.app.drops_timed_out
-        if is_usable:
-            self.pool.append((reader, writer))
-        else:
-            self.has_connection = False
-            writer.close()
-        return works
+            self.refusals += not isinstance(error, TimeoutError)
+            return None
+
+    async def _query(self, connection, limit):
+        reader, writer = connection
+        self.writers.add(writer)
+        writer.write(b"ping")
+        is_usable = False
+        try:
+            async with asyncio.timeout(limit):
+                is_usable = bool(await reader.read(100))
+        except TimeoutError:
+            is_usable = not self.app.drops_timed_out
+            raise
+        except OSError:
+            pass
+        finally:
+            if is_usable:
+                self.pool.append(connection)
+            else:
+                writer.close()
+        return is_usable

@@ -5,6 +5,7 @@ Only the kubelet is imitated. tests/e2e/test_weaknesses_node.py and `make weakne
 
 import asyncio
 import socket
+import threading
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, replace
 from unittest.mock import patch
@@ -16,8 +17,9 @@ from simian_army.resilience.harness import clock
 from simian_army.resilience.harness.messages import Forward, Spec, encode
 from simian_army.resilience.harness.sidecar import Sidecar
 from simian_army.resilience.plan import Dependency, Endpoint, Plan
-from simian_army.resilience.replica import HookFailure, Lifecycle, Replica, Restart, Termination
+from simian_army.resilience.replica import HookFailure, Lifecycle, Replica, Termination
 from simian_army.resilience.runner import Runner
+from simian_army.resilience.timeline import Restart
 from tests.resilience.scripted_app import HOST, Process
 from tests.resilience.virtual_time import VirtualLoop
 
@@ -59,6 +61,7 @@ class SimulatedReplica(Replica):
     def __init__(self, world, setup):
         super().__init__(world.loop, world)
         self.world, self.pod, self.setup = world, world.pod_with(setup.fixes), setup
+        self.app = world.apps.get(len(world.replicas), world.app)
         self.step, self.log, self.history, self.processes = setup.step, [], [], []
         self.failures, self.is_ready, self.is_gone = {"/ready": 0, "/alive": 0}, False, False
         forwards = [Forward(HOST, world.proxy_port, HOST, world.store_port)] if setup.dependency else []
@@ -71,7 +74,9 @@ class SimulatedReplica(Replica):
 
     def lifecycle(self):
         pod = self.pod
-        return Lifecycle(pod.grace, pod.sleep, WINDOW * bool(pod.liveness), WINDOW * bool(pod.readiness))
+        return Lifecycle(
+            pod.grace, pod.sleep, WINDOW * bool(pod.liveness), WINDOW * bool(pod.readiness), bool(pod.sleep)
+        )
 
     def restarts(self):
         return len(self.history)
@@ -117,10 +122,12 @@ class SimulatedReplica(Replica):
     def refusals(self):
         return sum(each.refusals for each in self.processes) + self.sidecar.client.refusals
 
-    sees_closed = True
+    @property
+    def sees_closed(self):
+        return self.world.sees_closed
 
     def is_busy(self):
-        return bool(self.world.peers)
+        return self.world.loop.time() < self.world.busy_until
 
     def peers(self):
         return dict.fromkeys(self.world.peers, True)
@@ -130,7 +137,7 @@ class SimulatedReplica(Replica):
         await asyncio.sleep(0.3)
         self.started = world.loop.unix_time()
         while True:
-            process = Process(world.app, world.port, world.proxy_port if self.setup.dependency else 0)
+            process = Process(self.app, world.port, world.proxy_port if self.setup.dependency else 0)
             self.processes.append(process)
             probes = [asyncio.ensure_future(each(process)) for each in (self._probe_readiness, self._probe_liveness)]
             try:
@@ -177,6 +184,10 @@ class World:
         self.stops_at, self.is_stopped = lambda _report, _activity: False, False
         self.kubelet_delays = iter(())
         self.peers, self.can_fail_over, self.history = (), True, {}
+        self.apps = {}  # for the replicas that behave differently, by their position
+        self.busy_until = 0
+        self.sees_closed = True
+        self.lock = threading.Lock()
         self.discovery, self.secret_headers = None, ()
         self.plan = Plan(
             Endpoint(8080, tuple(paths), protocol, ("/ready",)),
@@ -189,7 +200,12 @@ class World:
         """Run these tests, or all, and return their results."""
         plan = self.plan
         if only:
-            self.plan = plan = values.replace(plan, names=only, dependencies=plan.dependencies * ("dependency" in only))
+            self.plan = plan = values.replace(
+                plan,
+                names=only,
+                dependencies=plan.dependencies * ("dependency" in only),
+                delayable=plan.dependencies * ("dependency" not in only),
+            )
         with ExitStack() as stack:
             self.loop = stack.enter_context(closing(VirtualLoop()))
             self.port, self.proxy_port = (stack.enter_context(_reserved()).getsockname()[1] for _ in range(2))
@@ -201,6 +217,14 @@ class World:
             report = ResilienceReport("shop/Deployment/web", tests=plan.tests)
             Runner(plan, self, self, self.loop, report, self.discovery).run()
         return self.reports[-1].tests
+
+    def fail(self, *failures):
+        """Run only these experiments on the dependency, and return the test's result."""
+        self.plan = values.replace(self.plan, failures=failures)
+        return self.run("dependency")[0]
+
+    def pool_lock(self, _server):
+        return self.lock
 
     def pod_with(self, changes):
         pod = self.pod

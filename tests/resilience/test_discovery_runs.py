@@ -114,6 +114,7 @@ def test_without_a_working_path_nothing_passes_or_fails():
     world = without_path(App(missing=("/", "/ready", "/alive")), Pod(readiness="tcp"))
     assert [test.result for test in world.run(STARTUP, SHUTDOWN)] == ["not tested"] * 2
     assert (world.reports[-1].paths, len(world.replicas)) == ((), 1)
+    assert world.reports[-1].no_request_succeeded
 
 
 def test_other_protocol_gets_no_request():
@@ -139,6 +140,15 @@ def test_report_records_that_there_is_no_dependency(peers, expected):
     world = without_dependencies(App(), *peers)
     world.run(STARTUP, DEPENDENCY)
     assert world.reports[-1].has_no_dependencies is expected
+
+
+@pytest.mark.parametrize(("app", "sees_closed"), [(App(**NO_ROOT), True), (App(), False)])
+def test_probe_path_or_blind_kernel_cannot_show_that_there_is_no_dependency(app, sees_closed):
+    world = without_dependencies(app)
+    world.plan = replace(world.plan, endpoint=without_path(app).plan.endpoint)
+    world.sees_closed = sees_closed
+    world.run(STARTUP, DEPENDENCY)
+    assert not world.reports[-1].has_no_dependencies
 
 
 def test_run_is_never_reported_as_finished_before_its_last_dependency():

@@ -6,10 +6,10 @@ from msgspec.json import encode
 from simian_army.core.request_plots import MAX_BUCKETS, MAX_LANES, MAX_PLOTS, Plot, merge_plots
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP
 from simian_army.resilience.harness.messages import WAITING, Request
-from simian_army.resilience.outage import Outage, Period
-from simian_army.resilience.plan import Dependency
 from simian_army.resilience.plots import plots_of
+from simian_army.resilience.timeline import Period
 from simian_army.resilience.traffic import Route
+from tests.resilience.outages import outage
 from tests.resilience.scripted_app import App
 from tests.resilience.simulation import Pod, World
 
@@ -24,7 +24,7 @@ def kinds(plot):
 
 
 def test_shutdown_is_plotted_before_and_after_the_fix():
-    before, after = plots_from(World(App(listens_after_sigterm=0)), SHUTDOWN)
+    before, after = plots_from(World(App(listens_after_sigterm=0, uses_store=())), SHUTDOWN)
     deletion = round(-before.begin / before.step)
     products = before.lanes[0]
     assert (products.path, products.error) == ("/products", "connection refused")
@@ -48,14 +48,14 @@ def test_every_failure_of_a_dependency_is_plotted_with_its_restarts():
     restarted, repeated, *others = (plot for plot in plots if not plot.fixed)
     assert (restarted.stage, kinds(restarted)) == ("refusal", ["outage", "probe"])
     assert (repeated.stage, kinds(repeated)) == ("refusal", ["outage", "return"])
-    assert [plot.stage for plot in others] == ["hangs", "failover", "cold_start"]
+    assert [plot.stage for plot in others] == ["hangs", "unreachable", "failover", "pile_up", "cold_start"]
     assert repeated.lanes[0].ok[0]
     assert [kinds(plot) for plot in plots if plot.fixed and plot.stage == "refusal"] == [["outage", "return"]]
 
 
 def test_unanswered_request_is_waiting_and_has_not_failed():
     hang = Period(100, 160, [Request(100, 160, error=WAITING)], before=[Request(99, 99.1, status=200)])
-    (plot,) = plots_of(Outage(Dependency("cache"), [Route(0, "/")], hangs={0: hang}))
+    (plot,) = plots_of(outage("hang", hang))
     (lane,) = plot.lanes
     assert (sum(lane.ok), sum(lane.failed), lane.waiting[0], lane.waiting[-1], lane.longest) == (1, 0, 0, 1, 60)
 
@@ -63,7 +63,7 @@ def test_unanswered_request_is_waiting_and_has_not_failed():
 def test_plot_is_bounded_and_keeps_the_routes_that_fail():
     routes = [Route(index, f"/{index}") for index in range(20)]
     requests = [Request(100 + n / 10, 100.1 + n / 10, n % 20, 500 if n % 20 == 19 else 200) for n in range(20_000)]
-    (plot,) = plots_of(Outage(Dependency("cache"), routes, refusal=Period(100, 2100, requests)))
+    (plot,) = plots_of(outage("refusal", Period(100, 2100, requests), routes=routes))
     assert len(plot.lanes) == MAX_LANES
     assert len(plot.lanes[0].ok) <= MAX_BUCKETS
     assert (plot.lanes[-1].path, sum(plot.lanes[-1].failed)) == ("/19", 1000)

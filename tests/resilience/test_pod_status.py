@@ -6,7 +6,8 @@ import pytest
 
 from simian_army.resilience.kubernetes import pod_status
 from simian_army.resilience.kubernetes.lifecycle import lifecycle_of
-from simian_army.resilience.replica import HookFailure, Restart
+from simian_army.resilience.replica import HookFailure
+from simian_army.resilience.timeline import Restart
 
 DELETED = 1_800_000_000
 SLEEPS = {"lifecycle": {"preStop": {"exec": {"command": ["sleep", "5"]}}}}

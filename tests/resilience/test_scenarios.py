@@ -51,7 +51,7 @@ WEAK = {
     "optional-dependency-is-required": (World(App(), need="optional"), False),
     "no-timeout": (World(App(timeout=NEVER, validates_after=0.5)), False),
     "liveness-starved": (World(App(workers=3, timeout=5), LIVE), True),
-    "keeps-dead-connections": (World(App(drops_timed_out=False)), False),
+    "keeps-dead-connections": (World(App(drops_timed_out=False, pool_size=1)), False),
     "needs-dependency-to-start": (World(App(has_fallback=True, connects_at_start="exits")), False),
 }
 
@@ -253,7 +253,7 @@ def test_new_pod_that_its_first_request_crashes_exits():
 
 
 def test_failover_is_not_tested_where_the_kernel_cannot_imitate_it():
-    world = World(App(drops_timed_out=False))
+    world = World(App(drops_timed_out=False, pool_size=1))
     world.can_fail_over = False
     (test,) = world.run(DEPENDENCY)
     assert (results(test)["keeps-dead-connections"], cells(test)["/products"][2]) == ("not tested", None)
@@ -261,7 +261,7 @@ def test_failover_is_not_tested_where_the_kernel_cannot_imitate_it():
 
 @pytest.mark.slow
 def test_dependency_test_keeps_to_its_limits():
-    world = World(App(timeout=30), LIVE, paths=("/products", "/"), outstanding=20)
+    world = World(App(timeout=30), LIVE, paths=("/products", "/"), outstanding=20, burst_rate=5)
     world.run(DEPENDENCY)
     for requests in ([each for each in replica.requests() if each.route >= 0] for replica in world.replicas):
         assert max(sum(0 <= other.start - each.start < 0.99 for other in requests) for each in requests) <= 5
@@ -269,11 +269,11 @@ def test_dependency_test_keeps_to_its_limits():
 
 
 @pytest.mark.slow
-def test_sound_service_needs_two_pods_and_three_minutes():
+def test_sound_service_needs_four_pods_and_six_minutes():
     world = World(App(timeout=5), LIVE)
     (test,) = world.run(DEPENDENCY)
-    assert (test.result, len(world.replicas)) == ("passed", 2)
-    assert test.seconds < 180  # of virtual time
+    assert (test.result, len(world.replicas)) == ("passed", 4)
+    assert test.seconds < 360  # of virtual time
 
 
 @pytest.mark.slow

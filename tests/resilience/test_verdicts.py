@@ -2,18 +2,16 @@
 
 import pytest
 
-from simian_army.core.resilience import DEPENDENCY, SHUTDOWN
 from simian_army.resilience.harness.messages import CLOSED, CONNECT, REFUSED, RESET, TRUNCATED, WAITING, Request
+from simian_army.resilience.judging import judge
 from simian_army.resilience.observations import Shutdown
-from simian_army.resilience.outage import Outage, Period
-from simian_army.resilience.plan import Dependency
 from simian_army.resilience.replica import HookFailure, Termination
-from simian_army.resilience.runner import judge
+from simian_army.resilience.timeline import Period
 from simian_army.resilience.traffic import Route
+from tests.resilience.outages import PRODUCTS, outage
 
 DROPS, HOOK, IN_FLIGHT = "drops-requests-on-shutdown", "prestop-hook-fails", "cuts-requests-in-flight"
 KEEP_ALIVE, SIGTERM, GRACE = "cuts-keep-alive-connections", "ignores-sigterm", "grace-period-too-short"
-PRODUCTS = Route(0, "/products", frozenset({200}), 0.01, keeps_alive=True)
 EXITED, KILLED = Termination(30, ended=6), Termination(30, ended=30, killed=("app",))
 
 
@@ -41,7 +39,7 @@ SERVES, REFUSES = [*steady(0, 2.5), *LISTENS], steady(0.1, 2.5, error=REFUSED)
 CLOSES_AT_5 = [*SERVES, Request(5, 5, CONNECT, error=REFUSED)]
 CUT_STREAM = Request(1, 6, status=200, error=TRUNCATED)
 SHUTDOWNS = {
-    "503 while draining": (shutdown(*LISTENS, *steady(0, 2.5, 503)), {DROPS: "failed"}),
+    "503 while draining": (shutdown(*LISTENS, *steady(0, 2.5, 503)), {DROPS: "repeat"}),
     "503 on the readiness path": (
         shutdown(*LISTENS, *steady(0, 2.5, 503), readiness_paths=["/products"]),
         {DROPS: "not tested"},
@@ -67,6 +65,24 @@ SHUTDOWNS = {
     ),
     "no request at all": (shutdown(), {DROPS: "not tested", IN_FLIGHT: "not tested", KEEP_ALIVE: "not tested"}),
     "only quick requests": (shutdown(*SERVES), {DROPS: "passed", IN_FLIGHT: "not tested"}),
+    "slow request ended during the sleep": (
+        shutdown(*SERVES, Request(1, 3, status=200), sleep=5),
+        {IN_FLIGHT: "not tested"},
+    ),
+    "500 in flight": (shutdown(*REFUSES, Request(-1, 1, status=500)), {IN_FLIGHT: "repeat"}),
+    "500 in flight, behind a sleep": (shutdown(*SERVES, Request(1, 6, status=500), sleep=5), {IN_FLIGHT: "repeat"}),
+    "503 in flight on the readiness path": (
+        shutdown(*REFUSES, Request(-1, 1, status=503), readiness_paths=["/products"]),
+        {IN_FLIGHT: "not tested"},
+    ),
+    "shorter body of varying size": (
+        shutdown(*SERVES, Request(-1, 1, status=200, unframed=5), route=Route(0, "/", sizes=frozenset({8, 9}))),
+        {IN_FLIGHT: "not tested"},
+    ),
+    "the hook's Event may be lost": (
+        shutdown(*REFUSES, end=Termination(30, ended=1, unverified_hook="app"), has_hook=True),
+        {HOOK: "not tested"},
+    ),
     "stream cut": (shutdown(*SERVES, CUT_STREAM), {DROPS: "passed", IN_FLIGHT: "failed"}),
     "endless stream cut": (
         shutdown(*SERVES, CUT_STREAM, route=Route(0, "/events", is_endless=True)),
@@ -80,7 +96,7 @@ SHUTDOWNS = {
     "hook dies with its server": (shutdown(*REFUSES, end=hook_failed(0.4)), {HOOK: "passed", DROPS: "failed"}),
     "promised, then cut": (shutdown(*CLOSES_AT_5, *reused(0, 6, CLOSED)), {KEEP_ALIVE: "failed"}),
     "promised, then closed while idle": (shutdown(*CLOSES_AT_5, *reused(0, 6)), {KEEP_ALIVE: "passed"}),
-    "closed together with the listener": (shutdown(*CLOSES_AT_5, *reused(0, 5, CLOSED)), {KEEP_ALIVE: "passed"}),
+    "closed together with the listener": (shutdown(*CLOSES_AT_5, *reused(0, 5, CLOSED)), {KEEP_ALIVE: "not tested"}),
     "kept alive until the kill": (
         shutdown(*CLOSES_AT_5, *reused(0, 30, CLOSED), end=KILLED, longer=Termination(60, ended=5), longer_took=5),
         {KEEP_ALIVE: "failed", SIGTERM: "passed", GRACE: "not tested"},
@@ -91,55 +107,57 @@ SHUTDOWNS = {
 }
 
 
-def outage(route=PRODUCTS, **fields):
-    refusal = Period(0, 45, steady(0, 45, 503), refusals=(100, 100))
-    return Outage(Dependency("cache"), [route], **{"calling": frozenset({0}), "refusal": refusal, **fields})
-
-
 REDIRECT = Route(0, "/account", frozenset({302}))
+FAILS = Period(0, 45, steady(0, 45, 503), refusals=(100, 100))
+WORKS = Period(0, 45, steady(0, 45), refusals=(100, 100))
+CRASHES, DEAD = "crashes-without-dependency", "keeps-dead-connections"
 OUTAGES = {
     "login redirect": (
-        outage(REDIRECT, calling=frozenset(), refusal=Period(0, 45, steady(0, 45, 302)), hangs={}),
-        {"no-timeout": "not tested", "crashes-without-dependency": "not tested"},
+        outage("hang", Period(0, 45, steady(0, 45, 302)), routes=[REDIRECT], calling=frozenset()),
+        {"no-timeout": "not tested", CRASHES: "not tested"},
     ),
-    "refusals that happen anyway": (outage(idle_refusals=5), {"crashes-without-dependency": "not tested"}),
+    "refusals in the background": (outage("refusal", WORKS, calling=frozenset()), {CRASHES: "passed"}),
+    "refusals that happen anyway": (
+        outage("refusal", WORKS, calling=frozenset(), idle_refusals=5),
+        {CRASHES: "not tested"},
+    ),
     "reconnects, on a kernel without counters": (
-        outage(refusal=Period(0, 45, steady(0, 45, 503)), recovery=Period(45, 50, steady(45, 50), opened=1)),
-        {"crashes-without-dependency": "passed", "no-reconnect": "passed"},
+        outage("refusal", Period(0, 45, steady(0, 45, 503)), Period(45, 50, steady(45, 50), opened=1)),
+        {CRASHES: "passed", "no-reconnect": "passed"},
     ),
-    "cached during the hang": (outage(hangs={0: Period(0, 12, steady(0, 12))}), {"no-timeout": "not tested"}),
-    "fire and forget": (outage(hangs={0: Period(0, 12, steady(0, 12, calls=1))}), {"no-timeout": "passed"}),
+    "cached during the hang": (outage("hang", Period(0, 12, steady(0, 12))), {"no-timeout": "not tested"}),
+    "fire and forget": (outage("hang", Period(0, 12, steady(0, 12, calls=1))), {"no-timeout": "passed"}),
     "only the request in flight hangs": (
-        outage(hangs={0: Period(0, 65, [Request(-1, 65, error=WAITING)])}),
+        outage("hang", Period(0, 65, [Request(-1, 65, error=WAITING)])),
         {"no-timeout": "failed"},
     ),
-    "hangs only after a failover": (
-        outage(hangs={0: Period(0, 12, steady(0, 12, 503))}, failover=Period(0, 65, [Request(0, 65, error=WAITING)])),
-        {"no-timeout": "failed", "keeps-dead-connections": "not tested"},
+    "hangs after a failover": (
+        outage("failover", Period(0, 150, [Request(80, 150, error=WAITING)])),
+        {"no-timeout": "failed", DEAD: "repeat"},
     ),
-    "a new pod fails as well": (
-        outage(failover=Period(0, 150, steady(0, 150, 503))),
-        {"keeps-dead-connections": "not tested"},
+    "fails after a failover": (outage("failover", Period(0, 150, steady(0, 150, 503))), {DEAD: "repeat"}),
+    "unready after a failover": (
+        outage("failover", Period(0, 150, steady(0, 150), ends_ready=False)),
+        {DEAD: "repeat"},
     ),
-    "rate limit": (outage(recovery=Period(0, 150)), {"no-reconnect": "not tested"}),
+    "rate limit": (outage("refusal", FAILS, Period(0, 150)), {"no-reconnect": "not tested"}),
     "really down": (
-        outage(recovery=Period(0, 150, steady(0, 150, 503), unreachable=9)),
+        outage("refusal", FAILS, Period(0, 150, steady(0, 150, 503), unreachable=9)),
         {"no-reconnect": "not tested"},
     ),
-    "long liveness window": (outage(liveness_window=600), {"liveness-follows-dependency": "not tested"}),
+    "long liveness window": (
+        outage("refusal", FAILS, liveness_window=600),
+        {"liveness-follows-dependency": "not tested"},
+    ),
 }
-CASES = {
-    name: (test, *case)
-    for test, cases in ((SHUTDOWN, SHUTDOWNS), (DEPENDENCY, OUTAGES))
-    for name, case in cases.items()
-}
+CASES = SHUTDOWNS | OUTAGES
 
 
-@pytest.mark.parametrize(("test", "observed", "expected"), CASES.values(), ids=CASES)
-def test_verdict(test, observed, expected):
-    verdicts = judge(test, observed)
-    assert {name: verdicts[name].result for name in expected} == expected
+@pytest.mark.parametrize(("observed", "expected"), CASES.values(), ids=CASES)
+def test_verdict(observed, expected):
+    verdicts = judge("stop" if isinstance(observed, Shutdown) else observed.experiment.event, observed)
+    assert {name: "repeat" if verdicts[name].needs_repeat else verdicts[name].result for name in expected} == expected
 
 
 def test_works_means_the_same_status_as_before():
-    assert outage(refusal=Period(0, 45, steady(0, 45, 302))).if_refused(PRODUCTS).outcome == "fails"
+    assert Period(0, 45, steady(0, 45, 302)).cell(PRODUCTS, 40).outcome == "fails"

@@ -21,7 +21,7 @@ from simian_army.core.values import Value
 from simian_army.report.model import Status
 from simian_army.report.resilience.figures import Figure, figure_of, plots_showing
 from simian_army.resilience.local.service import is_local
-from simian_army.resilience.registry import all_checks
+from simian_army.resilience.registry import all_checks, all_failures
 from simian_army.results.dependency_table import measured_dependencies
 from simian_army.results.exemptions import accept_command
 from simian_army.results.resilience import patch_command
@@ -216,7 +216,10 @@ def _plots(report: ResilienceReport, test: ResilienceTest) -> list[Plot]:
 
 def _evidence(plots: Sequence[Plot], weakness: Weakness) -> list[Plot]:
     check = all_checks().get(weakness.id)
-    return plots_showing([plot for plot in plots if not plot.fixed], check.shown_by) if check else []
+    failures = all_failures()
+    stages = [failures[each.event].stage for each in weakness.experiments if each.event in failures]
+    own = [plot for plot in plots if not plot.fixed and (plot.stage in stages or not stages)]
+    return plots_showing(own, [*check.shown_by, *stages]) if check else []
 
 
 def _repetition(plot: Plot, retests: Sequence[Plot]) -> Plot | None:

@@ -8,6 +8,7 @@ from itertools import count
 
 from simian_army.core.request_plots import Lane, Plot
 from simian_army.core.values import Value
+from simian_army.resilience.registry import all_failures
 
 KEYS = {"ok": "succeeded", "slow": "still waiting", "lost": "failed", "early": "failed while not ready"}
 """Maps the CSS class of each kind of bar to its label in the legend."""
@@ -18,11 +19,7 @@ MOST_PLOTS = 3
 _CAPTIONS = {
     "startup": "While it starts",
     "shutdown": "While it shuts down",
-    "refusal": "While {} refuses connections",
-    "hangs": "While {} hangs, with one request at a time",
-    "failover": "After a silent failover of {}",
-    "pile_up": "While {} hangs and requests pile up",
-    "cold_start": "While it starts without {}",
+    "slowed_shutdown": "While it shuts down, with delayed replies from a dependency",
 }
 _MARKS = {
     "start": "started",
@@ -134,7 +131,8 @@ def figure_of(plot: Plot, retest: Plot | None, dependency: str, *, is_local: boo
         )
         for heading, each in plots.items()
     ]
-    return Figure(_CAPTIONS.get(plot.stage, "During the test").format(dependency), charts, axis.ticks())
+    captions = _CAPTIONS | {failure.stage: failure.caption for failure in all_failures().values()}
+    return Figure(captions.get(plot.stage, "During the test").format(dependency), charts, axis.ticks())
 
 
 class _Axis(Value):

@@ -3,24 +3,30 @@
 from __future__ import annotations
 
 from simian_army.core.resilience import DEPENDENCY
+from simian_army.core.values import replace
 from simian_army.resilience.check import Check, Verdict, failed, not_tested, passed
-from simian_army.resilience.outage import Outage
+from simian_army.resilience.outage import Outage, Trait
+from simian_army.resilience.timeline import Period
 
 
 def verdict(outage: Outage) -> Verdict:
-    """Look for an exit during any failure."""
-    for verb, period in outage.failures:
-        if (restart := period.restart) and restart.cause == "exit":
-            return failed(
-                f"container {restart.container} exited (code {restart.exit_code}) "
-                f"{period.seconds:.0f} s after {outage.name} began to {verb}"
-            )
-    if (recovery := outage.recovery) and (restart := recovery.restart) and restart.cause == "exit":
-        return failed(f"container {restart.container} exited with code {restart.exit_code} when {outage.name} returned")
+    """Look for an exit during or after the failure."""
+    if exited := _describe_exit(outage.period):
+        return failed(f"{exited} after {outage.onset}")
+    if outage.recovery and (exited := _describe_exit(outage.recovery)):
+        return failed(f"{exited} after {outage.name} had ceased to {outage.verb}")
+    if (relapse := outage.relapse) and (exited := _describe_exit(relapse.period)):
+        evidence = f"{exited} after {outage.name} had ceased to {relapse.verb}, although it had recovered at first"
+        return replace(failed(evidence), after=relapse.earlier)
     if reason := outage.not_exercised:
         return not_tested(reason)
-    seconds = outage.refusal.seconds if outage.refusal else 0.0
-    return passed(f"kept running through an outage of {seconds:.0f} s", is_shown=True)
+    return passed(f"kept running through an outage of {int(outage.period.seconds)} s", is_shown=True)
+
+
+def _describe_exit(period: Period) -> str:
+    if not (restart := period.restart) or restart.cause != "exit":
+        return ""
+    return f"container {restart.container} exited (code {restart.exit_code}) {period.seconds:.0f} s"
 
 
 CHECK = Check(
@@ -32,8 +38,8 @@ CHECK = Check(
     shown_by=("crash",),
     why="All pods exit together, including for requests that do not need the dependency, and the restart back-off "
     "prolongs the outage by up to five minutes.",
-    evidence="The process exits while the dependency is failing",
-    needs=("refusal",),
+    evidence="The process exits during or after any failure of the dependency",
+    needs=Trait.RUNNING,
     verdict=verdict,
     advice="Handle connection errors: fail the request, keep running, and reconnect.",
     settings={

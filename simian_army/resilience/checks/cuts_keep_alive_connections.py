@@ -6,7 +6,7 @@ from itertools import pairwise
 
 from simian_army.core.resilience import SHUTDOWN
 from simian_army.core.text import counted
-from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
+from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, not_applicable, not_tested, passed
 from simian_army.resilience.observations import Shutdown
 
 
@@ -16,7 +16,7 @@ def verdict(shutdown: Shutdown) -> Verdict:
     if not any(route.path and not route.is_endless for route in shutdown.routes):
         return not_applicable("no HTTP request with a finite response was sent")
     if not any(route.keeps_alive for route in shutdown.routes):
-        return passed("keeps no connection open between requests")
+        return cannot_occur("keeps no connection open between requests")
     if not requests:
         return not_applicable("no persistent connection was open at the deletion")
     promises = [
@@ -32,7 +32,7 @@ def verdict(shutdown: Shutdown) -> Verdict:
                 f"{cut.end - shutdown.deleted:.1f} s after deletion"
             )
     if requests[-1].error:
-        return passed("closed a keep-alive connection during a request, which a client must retry", is_shown=True)
+        return cannot_occur("closed a busy keep-alive connection together with its listener, which HTTP allows")
     return passed("ended its keep-alive connection without losing a request")
 
 

@@ -2,31 +2,44 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from simian_army.core.resilience import SHUTDOWN
 from simian_army.core.text import counted
-from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
+from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, not_applicable, not_tested, passed
 from simian_army.resilience.fixes import LongerGracePeriod
-from simian_army.resilience.observations import IN_FLIGHT, LONG_ENOUGH, Shutdown
+from simian_army.resilience.observations import Shutdown
+from simian_army.resilience.traffic import Route, has_error_status, usual_error
 
 
 def verdict(shutdown: Shutdown) -> Verdict:
-    """Check that every request from the drain was answered to its last byte."""
+    """Check that every request from the drain was answered to its last byte, and without an error."""
+    shutdown = shutdown.slowed or shutdown
+    delay = f", while the replies of {shutdown.slowed_by} were delayed" if shutdown.slowed_by else ""
     if cut := shutdown.cut_in_flight:
         if shutdown.termination.killed and shutdown.is_capped:
             return not_tested("requests were still in flight when the test stopped waiting for the pod")
-        ending = "was killed" if shutdown.termination.killed else "exited"
-        paths = ", ".join(route.path for route in shutdown.routes if route.own(cut))
-        return failed(
-            f"{ending} {max(each.end for each in cut) - shutdown.deleted:.1f} s after deletion, "
-            f"with {counted(len(cut), 'request')} to {paths} in flight"
-        )
-    finite = [route for route in shutdown.routes if route.path and not route.is_endless]
-    answered = [each for route in finite for each in route.own(shutdown.within_drain) if not each.has_failed]
-    if lost := shutdown.dropped:  # a request that ended before the server began to stop shows nothing
-        answered = [each for each in answered if each.end > lost[0].start + IN_FLIGHT]
-    if (longest := max((each.seconds for each in answered), default=0.0)) < LONG_ENOUGH:
-        return not_applicable("no request was in flight at the exit; add --request with a path that takes a second")
-    return passed(f"finished its requests in flight, which took up to {longest:.1f} s", is_shown=True)
+        routes = [route for route in shutdown.routes if route.own(cut)]
+        return failed(f"{_describe_loss(shutdown, routes)}{delay}", routes, needs_repeat=has_error_status(cut))
+    if answered := shutdown.finished_in_flight:
+        if any(route.is_short(each) for route in shutdown.routes for each in route.own(answered)):
+            return not_tested("a response was shorter than usual, but without a Content-Length it may have been whole")
+        longest = max(each.seconds for each in answered)
+        return passed(f"finished its requests in flight, which took up to {longest:.1f} s{delay}", is_shown=True)
+    if shutdown.sleep_outlasts_requests:
+        return cannot_occur("finished its requests during the preStop sleep, before the stop signal")
+    return not_applicable(
+        "no request was in flight at the exit; add --request with a path that takes a second or uses a dependency"
+    )
+
+
+def _describe_loss(shutdown: Shutdown, routes: Sequence[Route]) -> str:
+    cut = shutdown.cut_in_flight
+    requests = f"{counted(len(cut), 'request')} to {', '.join(route.path for route in routes)}"
+    when = f"{max(each.end for each in cut) - shutdown.deleted:.1f} s after deletion"
+    if all(each.has_failed and not each.error for each in cut):
+        return f"answered {requests} in flight with {usual_error(cut)}, {when}"
+    return f"{'was killed' if shutdown.termination.killed else 'exited'} {when}, with {requests} in flight"
 
 
 def fix(shutdown: Shutdown) -> LongerGracePeriod | None:
@@ -41,13 +54,14 @@ CHECK = Check(
     order=3,
     goal="Finishes the requests in flight",
     title="Cuts off requests in flight when it exits",
-    shown_by=("shutdown",),
+    shown_by=("slowed_shutdown", "shutdown"),
     why="Slow requests, uploads and streams break off in every rollout, and a client cannot tell whether they took "
     "effect.",
-    evidence="A request or stream that began within `drain` is cut when the process exits",
+    evidence="A request or stream that began within `drain` is cut when the process exits, or a request in flight "
+    "at the stop signal gets an error status, on two pods in a row",
     verdict=verdict,
-    advice="On SIGTERM, stop accepting connections, and exit only when the requests in flight have finished. Make sure "
-    "that the signal reaches the server, and that the grace period outlasts the slowest request.",
+    advice="On SIGTERM, stop accepting connections, and close pools and exit only when the requests in flight have "
+    "finished. Make sure that the signal reaches the server, and that the grace period outlasts the slowest request.",
     fix=fix,
     fix_summary="Longer grace period, if the container was killed",
     split_from="drops-requests-on-shutdown",

@@ -6,7 +6,7 @@ from simian_army.core.resilience import SHUTDOWN
 from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
 from simian_army.resilience.fixes import LOAD_BALANCERS, PreStopSleep, sleep_for
 from simian_army.resilience.observations import Shutdown
-from simian_army.resilience.traffic import ENOUGH, NO_PATH
+from simian_army.resilience.traffic import ENOUGH, NO_PATH, has_error_status
 
 
 def verdict(shutdown: Shutdown) -> Verdict:
@@ -16,7 +16,7 @@ def verdict(shutdown: Shutdown) -> Verdict:
         if shutdown.hook_at_fault:
             return not_applicable("requests were lost because the preStop hook failed")
         note = "; its preStop hook ended with the server that it had stopped" if hook else ""
-        return failed(f"{shutdown.describe_drop()}{note}")
+        return failed(f"{shutdown.describe_drop()}{note}", needs_repeat=has_error_status(shutdown.dropped[:1]))
     if shutdown.lacks_path:
         return not_tested(NO_PATH)
     if shutdown.is_too_late:

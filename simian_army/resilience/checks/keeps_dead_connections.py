@@ -3,31 +3,42 @@
 from __future__ import annotations
 
 from simian_army.core.resilience import DEPENDENCY
+from simian_army.core.text import counted
 from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
-from simian_army.resilience.outage import Outage
-from simian_army.resilience.traffic import usual_error
+from simian_army.resilience.outage import Outage, Trait
+from simian_army.resilience.timeline import Period
+from simian_army.resilience.traffic import Route, usual_error
 
 
 def verdict(outage: Outage) -> Verdict:
-    """Check that requests move to new connections after the old ones have gone dead."""
-    if not (failover := outage.failover) or failover.restart:
+    """Check that requests and the readiness probe move to new connections after the old ones have gone dead."""
+    period = outage.period
+    routes = outage.usage.used_routes
+    if period.restart:
         return not_applicable("a restart replaced the pod's connections")
-    cells = {route: cell for route in outage.used_routes if (cell := outage.after_failover(route))}
-    for route in (route for route, cell in cells.items() if cell.outcome == "fails"):
-        late = failover.late_requests(route)
-        failures = [each for each in late if not route.works(each)]
-        if len(failures) > len(late) / 2 and outage.fresh_replica_works and not failover.unreachable:
-            return failed(
-                f"{len(failures)} of the last {len(late)} requests to {route.path} failed ({usual_error(failures)}), "
-                f"up to {failover.seconds:.0f} s after a silent failover of {outage.name}, while a new pod works"
-            )
-    outcomes = {cell.outcome for cell in cells.values()}
-    if outcomes == {"recovers"}:
-        slowest = max(cell.seconds for cell in cells.values())
-        return passed(f"recovered {slowest:.1f} s after a silent failover", is_shown=True)
-    if "hangs" in outcomes:
-        return not_applicable("requests on the dead connections never returned")
-    return not_tested(f"the pod had only partly recovered {failover.seconds:.0f} s after a silent failover")
+    failover = "a silent failover"
+    if outage.pool:
+        failover += f" with {counted(outage.pool.connections, 'connection')} open"
+    if period.serves(routes):
+        slowest = max(period.recovered_after(route) or 0.0 for route in routes)
+        return passed(f"recovered {slowest:.1f} s after {failover}", is_shown=True)
+    if period.unreachable:
+        return not_tested(f"the sidecar could not reach {outage.name}, so the failover was not tested")
+    later = f"{period.seconds:.0f} s after {failover}"
+    if stuck := {route: evidence for route in routes if (evidence := _describe_failures(route, period))}:
+        return failed(f"{next(iter(stuck.values()))}, up to {later}, while a new pod works", stuck, needs_repeat=True)
+    if not period.ends_ready:
+        return failed(f"the readiness probe still fails {later}, while a new pod is ready", needs_repeat=True)
+    return not_tested(f"the pod had only partly recovered {later}")
+
+
+def _describe_failures(route: Route, period: Period) -> str:
+    """Describe a route's late requests if most of them failed; otherwise return an empty string."""
+    late = period.late_requests(route)
+    failures = [each for each in late if not route.works(each)]
+    if len(failures) <= len(late) / 2 or period.recovered_after(route) is not None:
+        return ""
+    return f"{len(failures)} of the last {len(late)} requests to {route.path} failed ({usual_error(failures)})"
 
 
 CHECK = Check(
@@ -39,15 +50,20 @@ CHECK = Check(
     shown_by=("failover",),
     why="The dependency has failed over and is healthy, but the service keeps failing until the kernel gives up on "
     "the old connections, which takes about 15 minutes.",
-    evidence="After a silent failover, most requests still fail in the last half of `reconnect` (150 s), while a new "
-    "pod works",
-    needs=("failover",),
+    evidence="After a silent failover under a full pool, most requests still fail or go unanswered in the last half of "
+    "`reconnect` (150 s), or the pod stays unready. A fresh pod works, and then does the same",
+    needs=Trait.DEAD_CONNECTIONS,
     verdict=verdict,
-    advice="Close a connection when a call on it times out, instead of using it again.",
+    advice="Close a connection when a call on it times out, instead of returning it to the pool. A deadline around the "
+    "request answers the caller, but may not free the connection.",
     settings={
         "JDBC": "`socketTimeout`",
-        "libpq": "`tcp_user_timeout`, `keepalives_idle` and `keepalives_interval`",
-        "node-postgres": "`query_timeout`",
+        "libpq (psycopg, ActiveRecord)": "`tcp_user_timeout`, `keepalives_idle` and `keepalives_interval`",
+        "asyncpg": "`command_timeout` on the pool, and `timeout` in `acquire()`",
+        "node-postgres": "`query_timeout`, with `pool.query()` or `release(error)`",
+        "mysql2 for Node.js": "no setting closes the connection, so call `destroy()` when a query's `timeout` expires",
         "ioredis": "`socketTimeout` as well as `commandTimeout`",
+        "redis-py": "`socket_timeout`",
+        "pgx": "a deadline on the query's context",
     },
 )

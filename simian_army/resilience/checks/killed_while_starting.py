@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from simian_army.core.resilience import STARTUP
-from simian_army.resilience.check import Check, Verdict, failed, passed
+from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, passed
 from simian_army.resilience.fixes import StartupProbe
 from simian_army.resilience.observations import Startup
 
@@ -15,6 +15,8 @@ def verdict(startup: Startup) -> Verdict:
         return failed(
             f"a failing probe restarts container {startup.killed} while it is starting; with more time it is {ready}"
         )
+    if not startup.can_be_restarted:
+        return cannot_occur(f"has no liveness or startup probe, and was {ready}")
     return passed(f"was {ready}", is_shown=True)
 
 

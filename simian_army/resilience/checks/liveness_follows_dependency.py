@@ -3,29 +3,38 @@
 from __future__ import annotations
 
 from simian_army.core.resilience import DEPENDENCY
-from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
-from simian_army.resilience.outage import Outage
+from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, not_applicable, not_tested, passed
+from simian_army.resilience.outage import Outage, Trait
 
 
 def verdict(outage: Outage) -> Verdict:
     """Report a restart by the probe that waiting requests do not explain."""
-    restart, refusal = outage.probe_restart, outage.refusal
-    if restart and restart.without_requests:
+    if restart := outage.probe_restart:
+        if not restart.without_requests:
+            return passed("was not restarted while no request was waiting")
         return failed(
-            f"the liveness probe restarted container {restart.container} {restart.after:.0f} s after {outage.name} "
-            f"began to {restart.failure}"
+            f"the liveness probe restarted container {restart.container} {restart.period.seconds:.0f} s after "
+            f"{outage.onset}"
         )
-    if not outage.liveness_window:
-        return passed("has no liveness probe")
-    if not refusal or refusal.restart:
-        return not_applicable("the process exited before the liveness probe could fail")
-    if refusal.seconds < outage.liveness_window:
-        return not_tested(
-            f"the outage of {refusal.seconds:.0f} s was too short for the liveness probe to have an effect"
-        )
+    if outage.relapse and (late := outage.relapse.period.restart) and late.cause == "probe":
+        return not_tested(f"the liveness probe restarted container {late.container}, but only in one of two pods")
     if reason := outage.not_exercised:
-        return not_tested(reason)
-    return passed(f"was not restarted during an outage of {refusal.seconds:.0f} s")
+        return without_probe(outage) or not_tested(reason)
+    return without_probe(outage) or passed(f"was not restarted during an outage of {int(outage.period.seconds)} s")
+
+
+def without_probe(outage: Outage) -> Verdict | None:
+    """Return the verdict if no liveness probe had the chance to restart the replica."""
+    period = outage.period
+    if outage.is_probe_removed:
+        return not_applicable("the liveness probe had been removed, so that it would hide no other weakness")
+    if not outage.lifecycle.liveness_window:
+        return cannot_occur("has no liveness probe")
+    if period.restart:
+        return not_applicable("the process exited before the liveness probe could fail")
+    if period.seconds < outage.lifecycle.liveness_window:
+        return not_tested(f"the outage of {period.seconds:.0f} s was too short for the liveness probe to take effect")
+    return None
 
 
 CHECK = Check(
@@ -37,7 +46,7 @@ CHECK = Check(
     shown_by=("probe",),
     why="The kubelet restarts all pods together, which repairs nothing and prolongs the outage.",
     evidence="The liveness probe restarts the container while the dependency is failing, even with no request waiting",
-    needs=("refusal",),
+    needs=Trait.RUNNING,
     verdict=verdict,
     advice="Make the liveness probe check only the process, not its dependencies.",
     fix=Outage.tcp_liveness_probe,

@@ -5,35 +5,33 @@ from __future__ import annotations
 from simian_army.core.resilience import DEPENDENCY
 from simian_army.core.text import counted
 from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
-from simian_army.resilience.outage import Outage, ProbeRestart
+from simian_army.resilience.checks.liveness_follows_dependency import without_probe
+from simian_army.resilience.outage import Outage, ProbeRestart, Trait
 
 
 def verdict(outage: Outage) -> Verdict:
     """Report a restart by the probe that needs both the failure and the requests."""
     if restart := outage.probe_restart:
-        return _explain(restart, outage.name)
-    if not outage.liveness_window:
-        return passed("has no liveness probe")
-    if not (pile_up := outage.pile_up):
-        return not_tested(outage.no_route or "the test ended before requests could pile up")
-    if pile_up.restart:
-        return not_applicable("the process exited before the liveness probe could fail")
-    if pile_up.seconds < outage.liveness_window:
-        return not_tested(f"the hang of {pile_up.seconds:.0f} s was too short for the liveness probe to have an effect")
-    return passed(f"stayed alive with up to {counted(pile_up.most_waiting, 'request')} waiting", is_shown=True)
+        return _explain(restart, outage)
+    if unproven := without_probe(outage):
+        return unproven
+    if reason := outage.usage.no_route:
+        return not_tested(reason)
+    waiting = outage.period.most_waiting
+    return passed(f"stayed alive with up to {counted(waiting, 'request')} waiting", is_shown=True, weight=waiting)
 
 
-def _explain(restart: ProbeRestart, name: str) -> Verdict:
+def _explain(restart: ProbeRestart, outage: Outage) -> Verdict:
     if restart.without_requests:
         return not_applicable("the liveness probe fails even when no request is waiting")
     if restart.when_healthy:
         return not_tested(
-            f"the test's requests make the liveness probe fail even while {name} is healthy; "
+            f"the test's requests make the liveness probe fail even while {outage.name} is healthy; "
             "request a quicker path, or lower resilience.rate in a configuration file"
         )
     return failed(
-        f"with {counted(restart.waiting, 'request')} waiting, the liveness probe restarted container "
-        f"{restart.container} {restart.after:.0f} s after {name} began to {restart.failure}"
+        f"with {counted(restart.period.most_waiting, 'request')} waiting, the liveness probe restarted container "
+        f"{restart.container} {restart.period.seconds:.0f} s after {outage.onset}"
     )
 
 
@@ -48,7 +46,7 @@ CHECK = Check(
     "together.",
     evidence="Waiting requests make the liveness probe restart the container, although neither the same load with a "
     "healthy dependency nor a hang without requests does",
-    needs=("refusal",),
+    needs=Trait.RUNNING,
     verdict=verdict,
     advice="Answer the liveness probe outside the workers that serve requests, or use a TCP probe.",
     fix=Outage.tcp_liveness_probe,

@@ -4,48 +4,49 @@ from __future__ import annotations
 
 from simian_army.core.resilience import DEPENDENCY
 from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
-from simian_army.resilience.outage import ColdStart, Outage, Period
+from simian_army.resilience.outage import Outage, Trait
+from simian_army.resilience.timeline import Period
 
 
 def verdict(outage: Outage) -> Verdict:
     """Check that a new pod needs no more than a running one, and catches up when the dependency returns."""
-    if not (start := outage.cold_start):
-        return not_tested("no pod was started during an outage")
-    if (problem := _problem(start)) and outage.is_dispensable:
-        return failed(f"a new pod {problem} while {outage.name} is down, although {outage.why_dispensable}")
-    if start.recovery and (stuck := _after_return(outage, start.recovery)):
-        return stuck
-    if problem and outage.is_need_unknown:
+    usage = outage.usage
+    if (problem := _problem(outage)) and usage.is_dispensable:
+        return failed(f"a new pod {problem} while {outage.name} is down, although {usage.why_dispensable}")
+    if outage.recovery and not outage.recovery.serves(usage.routes):
+        return _explain(outage, outage.recovery)
+    if problem and usage.is_need_unknown:
         return not_applicable(f"a new pod {problem} without {outage.name}, but it is unknown whether it needs it")
     if problem:
         return passed(f"{problem} at startup without {outage.name}, which is required, so that is acceptable")
     return passed(f"starts without {outage.name}")
 
 
-def _problem(start: ColdStart) -> str:
-    if start.restart:
-        return (
-            "is restarted by a probe"
-            if start.restart.cause == "probe"
-            else f"exits with code {start.restart.exit_code}"
-        )
-    return "does not become ready" if start.outcome == "waits" else "" if start.works else "fails its requests"
+def _problem(outage: Outage) -> str:
+    if restart := outage.period.restart:
+        return "is restarted by a probe" if restart.cause == "probe" else f"exits with code {restart.exit_code}"
+    if not outage.start or outage.start.outcome == "waits":
+        return "does not become ready"
+    return "" if outage.start.works else "fails its requests"
 
 
-def _after_return(outage: Outage, recovery: Period) -> Verdict | None:
-    """Return a verdict if the new pod did not serve after the dependency had returned."""
-    stuck = [route for route in outage.routes if recovery.recovered_after(route) is None]
-    if not stuck:
-        return None
-    if recovery.restart or recovery.unreachable:
-        return not_applicable("the new pod was restarted, or the sidecar could not reach the dependency")
-    if recovery.requests and all(any(map(route.works, recovery.late_requests(route))) for route in stuck):
+def _explain(outage: Outage, recovery: Period) -> Verdict:
+    """Return the verdict on a new pod that did not serve after the dependency had returned."""
+    if recovery.restart:
+        return not_applicable("the new pod was restarted")
+    if recovery.unreachable:
+        return not_tested(f"the sidecar could not reach {outage.name}, so the new pod's recovery was not tested")
+    stuck = [route for route in outage.usage.routes if recovery.recovered_after(route) is None]
+    is_flapping = all(any(map(route.works, recovery.late_requests(route))) for route in stuck)
+    if recovery.ends_ready and (is_flapping or recovery.throttled):
         return not_tested(
             f"the new pod had only partly recovered {recovery.seconds:.0f} s after {outage.name} returned"
         )
     return failed(
         f"a pod that started while {outage.name} was down still does not serve {recovery.seconds:.0f} s after it "
-        "returned"
+        "returned",
+        stuck,
+        needs_repeat=True,
     )
 
 
@@ -58,8 +59,9 @@ CHECK = Check(
     shown_by=("cold_start",),
     why="Running pods survive the outage, but no rollout, scale-up or replaced node does.",
     evidence="A new pod cannot start while a dispensable dependency is down. Or a pod that was started while a "
-    "dependency of any kind was down still does not serve after that dependency has returned",
-    needs=("cold_start",),
+    "dependency of any kind was down still does not serve after that dependency has returned. In both cases, a "
+    "start with the dependency succeeds",
+    needs=Trait.START,
     verdict=verdict,
     advice="Connect to this dependency on first use or in the background, and keep retrying, instead of connecting "
     "once at startup.",

@@ -4,40 +4,45 @@ from __future__ import annotations
 
 from simian_army.core.resilience import DEPENDENCY
 from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
-from simian_army.resilience.outage import Outage, Period
-from simian_army.resilience.traffic import Route, usual_error
+from simian_army.resilience.outage import Outage, Trait
+from simian_army.resilience.timeline import Period
+from simian_army.resilience.traffic import usual_error
 
 
 def verdict(outage: Outage) -> Verdict:
-    """Check that each route that uses the dependency works again once it has returned."""
-    if not (recovery := outage.recovery) or not outage.affected_routes:
-        return not_tested(outage.no_route)
-    if recovery.restart:
+    """Check that the replica is ready, and that the routes that use the dependency work, once that has returned."""
+    usage = outage.usage
+    if not (recovery := outage.recovery) or recovery.restart:
         return not_applicable("a restart replaced the pod's connections")
-    times = {route: recovery.recovered_after(route) for route in outage.affected_routes}
-    if stuck := [route for route, seconds in times.items() if seconds is None]:
-        return _explain(outage, recovery, stuck)
-    if outage.no_route:
-        return not_tested(outage.no_route)
+    if not recovery.serves(usage.routes):
+        return _explain(outage, recovery)
+    if (relapse := outage.relapse) and not relapse.period.restart:
+        return not_tested(f"the pod recovered when {outage.name} ceased to {relapse.verb}, but then stopped serving")
+    if usage.no_route:
+        return not_tested(usage.no_route)
     if not recovery.opened:
         return not_tested(
             f"requests work, but the pod did not reconnect to {outage.name} within {recovery.seconds:.0f} s"
         )
-    slowest = max(seconds or 0.0 for seconds in times.values())
-    return passed(f"recovered {slowest:.1f} s after the dependency returned", is_shown=True)
+    slowest = max(recovery.recovered_after(route) or 0.0 for route in usage.affected_routes)
+    return passed(f"recovered {slowest:.1f} s after an outage of {int(outage.period.seconds)} s", is_shown=True)
 
 
-def _explain(outage: Outage, recovery: Period, stuck: list[Route]) -> Verdict:
+def _explain(outage: Outage, recovery: Period) -> Verdict:
     if recovery.unreachable:
         return not_tested(f"the sidecar could not reach {outage.name}, so reconnection was not tested")
-    for route in stuck:
-        # A success among the late requests means that a pool is still replacing its connections.
-        if (late := recovery.late_requests(route)) and not any(map(route.works, late)):
-            return failed(
-                f"requests to {route.path} still fail {outage.reconnect_limit:g} s after {outage.name} recovered "
-                f"({usual_error(late)})"
-            )
-    return not_tested(f"after {outage.reconnect_limit:g} s, the pod had only partly recovered, or was rate-limiting")
+    later = f"{recovery.seconds:.0f} s after {outage.name} ceased to {outage.verb}"
+    if outage.is_cut_short:
+        return not_tested(f"the pod had not recovered {later}, and the test did not wait any longer")
+    late = {route: recovery.late_requests(route) for route in outage.usage.routes if route.path}
+    # A success among the late requests means that a pool is still replacing its connections.
+    if stuck := [route for route, requests in late.items() if requests and not any(map(route.works, requests))]:
+        paths = ", ".join(route.path for route in stuck)
+        evidence = f"requests to {paths} still fail {later} ({usual_error(late[stuck[0]])}), while a new pod works"
+        return failed(evidence, stuck, needs_repeat=True)
+    if not recovery.ends_ready:
+        return failed(f"the readiness probe still fails {later}, while a new pod is ready", needs_repeat=True)
+    return not_tested(f"{later}, the pod had only partly recovered, or was rate-limiting")
 
 
 CHECK = Check(
@@ -48,8 +53,10 @@ CHECK = Check(
     title="Does not reconnect when {dependency} returns",
     shown_by=("refusal",),
     why="A short outage of the dependency lasts until every pod has been restarted by hand.",
-    evidence="Requests still fail `reconnect` (150 s) after the dependency has returned",
-    needs=("recovery",),
+    evidence="Requests or the readiness probe still fail `reconnect` (150 s) after the dependency has returned from "
+    "any failure. A fresh pod works, and then does the same",
+    needs=Trait.DOWN,
     verdict=verdict,
-    advice="Reconnect when a connection fails, or use a connection pool that does so automatically.",
+    advice="Reconnect when a connection fails, or use a connection pool that does so automatically. That includes "
+    "the connection of the health check. Release or close a pooled connection after every error and timeout.",
 )

@@ -3,22 +3,24 @@
 from __future__ import annotations
 
 from simian_army.core.resilience import DEPENDENCY
-from simian_army.resilience.check import Check, Verdict, failed, not_tested, passed
-from simian_army.resilience.outage import Outage
+from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, not_applicable, not_tested, passed
+from simian_army.resilience.outage import Outage, Trait
 
 
 def verdict(outage: Outage) -> Verdict:
     """Check the owner's declaration against the table."""
-    if outage.dependency.need != "optional":
-        return passed(f"may require {outage.name}, since it is not declared optional")
-    for route in outage.used_routes:
-        refused, hung = outage.if_refused(route), outage.if_hung(route)
-        if refused and refused.outcome != "works":
-            return failed(f"{outage.name} is declared optional, but {route.path} {refused.outcome} while it is down")
-        if hung and hung.outcome == "fails":  # a request that never returns is no-timeout
-            return failed(f"{outage.name} is declared optional, but {route.path} fails while it hangs")
-    if outage.no_route:
-        return not_tested(outage.no_route)
+    if outage.usage.dependency.need != "optional":
+        return cannot_occur(f"{outage.name} is not declared optional")
+    for route, outcome in outage.outcomes.items():
+        if outage.period.is_throttled(route):
+            return not_tested(f"{route.path} returned HTTP 429, which the test's own rate may have caused")
+        if outcome == "hangs" and Trait.SILENCE in outage.traits:
+            return not_applicable(f"requests to {route.path} never returned")
+        if outcome != "works":
+            effect = f"{route.path} {outcome} once it begins to {outage.verb}"
+            return failed(f"{outage.name} is declared optional, but {effect}", [route])
+    if reason := outage.usage.no_route:
+        return not_tested(reason)
     return passed(f"served every route without {outage.name}", is_shown=True)
 
 
@@ -31,7 +33,7 @@ CHECK = Check(
     shown_by=("refusal", "hangs"),
     why="An outage that the team has planned to survive takes the service down.",
     evidence="The dependency is declared optional, and a route fails without it",
-    needs=("refusal",),
+    needs=Trait.ERRORS | Trait.SILENCE,
     verdict=verdict,
     advice="Catch this dependency's errors and timeouts, and answer without it. If the route cannot, declare the "
     "dependency required.",

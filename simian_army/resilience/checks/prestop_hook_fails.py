@@ -3,28 +3,41 @@
 from __future__ import annotations
 
 from simian_army.core.resilience import SHUTDOWN
-from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
+from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, not_applicable, not_tested, passed
 from simian_army.resilience.fixes import LOAD_BALANCERS, NativeSleep, sleep_for
 from simian_army.resilience.observations import Shutdown
+from simian_army.resilience.traffic import has_error_status
 
 
 def verdict(shutdown: Shutdown) -> Verdict:
     """Report a failed hook only if clients notice it."""
     hook = shutdown.termination.failed_hook
     if not hook:
-        if not shutdown.termination.ended:
-            return not_tested("the pod's exit was not observed")
-        return passed("has no preStop hook that failed")
+        return _without_failure(shutdown)
     problem = f"the preStop hook of container {hook.container} fails"
     if not shutdown.hook_at_fault:
         return passed(f"has a preStop hook that ends with container {hook.container}", is_shown=True)
     if shutdown.dropped:
-        return failed(f"{problem}, so the pod {shutdown.describe_drop()}")
+        return failed(
+            f"{problem}, so the pod {shutdown.describe_drop()}", needs_repeat=has_error_status(shutdown.dropped[:1])
+        )
     if shutdown.cut_in_flight:
-        return failed(f"{problem}, so the pod exits with requests in flight")
+        return failed(
+            f"{problem}, so the pod exits with requests in flight",
+            needs_repeat=has_error_status(shutdown.cut_in_flight),
+        )
     if not shutdown.served_until_the_end:
         return not_applicable(f"{problem}, but it is unclear whether requests were lost")
     return passed(f"lost no request, although {problem}", is_shown=True)
+
+
+def _without_failure(shutdown: Shutdown) -> Verdict:
+    end = shutdown.termination
+    if not end.ended:
+        return not_tested("the pod's exit was not observed")
+    if end.unverified_hook and (shutdown.dropped or shutdown.cut_in_flight):
+        return not_tested(f"the kubelet may have dropped the Event about the hook of container {end.unverified_hook}")
+    return passed("ran its preStop hook") if shutdown.has_hook else cannot_occur("has no preStop hook")
 
 
 def fix(shutdown: Shutdown) -> NativeSleep | None:

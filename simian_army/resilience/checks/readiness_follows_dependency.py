@@ -3,34 +3,38 @@
 from __future__ import annotations
 
 from simian_army.core.resilience import DEPENDENCY
-from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
+from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, not_applicable, not_tested, passed
 from simian_army.resilience.fixes import TcpProbe
-from simian_army.resilience.outage import Outage
+from simian_army.resilience.outage import Outage, Trait
 
 
 def verdict(outage: Outage) -> Verdict:
     """Report a pod that leaves the Service although it could still serve."""
-    if not outage.readiness_window:
-        return passed("has no readiness probe")
-    if not (refusal := outage.refusal) or refusal.restart:
+    period = outage.period
+    if not outage.lifecycle.readiness_window:
+        return cannot_occur("has no readiness probe")
+    if period.restart:
         return not_applicable("the process exited before the readiness probe could fail")
-    if refusal.unready:
-        return _explain(
-            outage, f"unready {refusal.unready_after:.0f} s after {outage.name} began to refuse connections"
-        )
-    if refusal.seconds < outage.readiness_window:
-        return not_applicable(f"the outage of {refusal.seconds:.0f} s was too short for the readiness probe to fail")
+    if period.unready:
+        return _explain(outage, f"unready {period.unready_after:.0f} s after {outage.onset}")
+    if period.seconds < outage.lifecycle.readiness_window:
+        return not_applicable(f"the outage of {period.seconds:.0f} s was too short for the readiness probe to fail")
     if reason := outage.not_exercised:
         return not_tested(reason)
-    return passed(f"stayed ready during an outage of {refusal.seconds:.0f} s")
+    return passed(f"stayed ready during an outage of {int(period.seconds)} s")
 
 
 def _explain(outage: Outage, unready: str) -> Verdict:
-    if outage.is_dispensable:
-        return failed(f"the readiness probe makes the pod {unready}, although {outage.why_dispensable}")
-    if outage.is_need_unknown:
+    usage = outage.usage
+    if usage.is_need_unknown:
         return not_applicable(f"the pod turned {unready}, but it is unknown whether it could serve without it")
-    return passed(f"turned unready without {outage.name}, which it needs", is_shown=True)
+    if not usage.is_dispensable:
+        return passed(f"turned unready without {outage.name}, which it needs", is_shown=True, weight=1)
+    if outage.unready_without_requests:
+        return failed(f"the readiness probe makes the pod {unready}, although {usage.why_dispensable}")
+    if outage.unready_without_requests is None:
+        return not_applicable(f"the pod turned {unready}, possibly because of the waiting requests")
+    return passed(f"turned {unready}, but only while requests occupied its workers", is_shown=True, weight=1)
 
 
 CHECK = Check(
@@ -41,11 +45,11 @@ CHECK = Check(
     title="Stops getting traffic when {dependency} fails",
     shown_by=("unready",),
     why="All pods leave the Service together, so a failure that they could serve through becomes a full outage.",
-    evidence="The pod turns unready without a dispensable dependency",
-    needs=("refusal",),
+    evidence="The pod turns unready during any failure of a dispensable dependency, even with no request waiting",
+    needs=Trait.RUNNING,
     verdict=verdict,
     advice="Leave this dependency out of the readiness check. If the pod should not serve without it, declare the "
     "dependency required.",
-    fix=lambda outage: TcpProbe(outage.refusal.unready, "readiness") if outage.refusal else None,
+    fix=lambda outage: TcpProbe(outage.period.unready, "readiness"),
     fix_summary="TCP readiness probe",
 )

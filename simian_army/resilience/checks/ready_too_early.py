@@ -5,7 +5,7 @@ from __future__ import annotations
 from simian_army.core.resilience import STARTUP
 from simian_army.resilience.check import Check, Verdict, failed, not_tested, passed
 from simian_army.resilience.observations import Startup
-from simian_army.resilience.traffic import ENOUGH, NO_PATH, failed_share, usual_error
+from simian_army.resilience.traffic import ENOUGH, NO_PATH, failed_share, has_error_status, usual_error
 
 
 def verdict(startup: Startup) -> Verdict:
@@ -18,7 +18,9 @@ def verdict(startup: Startup) -> Verdict:
             seconds = failures[-1].end - startup.ready
             return failed(
                 f"{len(failures)} {route.noun} failed in the {seconds:.1f} s after the pod became ready "
-                f"({usual_error(failures)})"
+                f"({usual_error(failures)})",
+                [route],
+                needs_repeat=has_error_status(failures),
             )
     evidence = failed_share(startup.requests, startup.routes[0].noun)
     if sum(each.has_failed for each in startup.requests) >= ENOUGH:
@@ -39,7 +41,7 @@ CHECK = Check(
     title="Reports ready before it can serve requests",
     shown_by=("startup",),
     why="Each new pod gets traffic before it can serve it, so every rollout and scale-up fails requests.",
-    evidence="Requests fail after the pod reports ready, and succeed later",
+    evidence="Requests fail after the pod reports ready, and succeed later. Error statuses must repeat on a second pod",
     verdict=verdict,
     advice="Add a readiness probe that succeeds only once the application can serve requests.",
 )

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 
+from simian_army.resilience.harness import clock
 from simian_army.resilience.harness.client import Client
 from simian_army.resilience.harness.messages import BURST_HOLD, BURST_RATE, Burst, Request, Step
 from simian_army.resilience.harness.proxy import Proxy
@@ -42,8 +43,7 @@ class BurstSender:
         routes = [route for route, limit in enumerate(step.limits) if limit]
         self.progress = Burst(concurrent=self._client.concurrency())
         for route in itertools.islice(itertools.cycle(routes), step.burst):
-            if self.progress.sent:
-                await asyncio.sleep(1 / (step.burst_rate or BURST_RATE))
+            await asyncio.sleep(self._client.last_start + 1 / (step.burst_rate or BURST_RATE) - clock.now())
             if self.progress.failed or self._client.concurrency() >= step.burst:
                 return
             task = self._client.start(route)

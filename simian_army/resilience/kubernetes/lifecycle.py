@@ -25,6 +25,8 @@ def lifecycle_of(pod: Json, containers: Sequence[Json], age: float) -> Lifecycle
         sleep=min((sleep_of(each) for each in items_at(pod, "spec.containers")), default=0.0),
         liveness_window=max((probe_window(each.get("livenessProbe"), age) for each in containers), default=0.0),
         readiness_window=max((probe_window(each.get("readinessProbe"), age) for each in containers), default=0.0),
+        has_hook=any(at(each, "lifecycle.preStop") for each in containers),
+        has_startup_probe=any(each.get("startupProbe") for each in containers),
     )
 
 

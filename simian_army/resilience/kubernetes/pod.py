@@ -19,7 +19,8 @@ from simian_army.resilience.harness.messages import TICK, Step, encode
 from simian_army.resilience.kubernetes import pod_status
 from simian_army.resilience.kubernetes.events import covers_exit, seconds_without_kill
 from simian_army.resilience.kubernetes.lifecycle import grace_of, lifecycle_of
-from simian_army.resilience.replica import POLL_EVERY, Lifecycle, NotTested, Replica, Restart, Termination
+from simian_army.resilience.replica import POLL_EVERY, Lifecycle, NotTested, Replica, Termination
+from simian_army.resilience.timeline import Restart
 
 EVENTS_EVERY = 2.0
 """The shortest time between reads of the pod's Events, in seconds. Each read scans all Events in the namespace."""

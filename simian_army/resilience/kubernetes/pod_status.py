@@ -12,7 +12,8 @@ from simian_army.core.resilience import SIDECAR
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.pod_states import containers_of
 from simian_army.resilience.kubernetes.lifecycle import only_sleeps
-from simian_army.resilience.replica import HookFailure, Restart, Termination
+from simian_army.resilience.replica import HookFailure, Termination
+from simian_army.resilience.timeline import Restart
 
 _KILLED, _TERMINATED = 137, 143  # a JVM also returns 143 after its shutdown hooks
 

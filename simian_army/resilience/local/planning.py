@@ -64,7 +64,8 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
     Raises:
         Refused: there is nothing to test.
     """
-    needs = choices.dependencies if DEPENDENCY in choices.names else {}
+    is_tested = DEPENDENCY in choices.names
+    needs = choices.dependencies if is_tested or SHUTDOWN in choices.names else {}
     with ExitStack() as ports:
         redirects = {
             str(each): redirect(service.command, each, ports.enter_context(_proxy_address())) for each in needs
@@ -76,12 +77,13 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
         plan = Plan(
             _endpoint(service),
             choices.names,
-            dependencies,
+            dependencies if is_tested else (),
             replace(choices.settings, drain=DRAIN),
             choices.exempt,
             unobservable=dict(_unobservable(service)),
             has_manifest=False,
             remedies=REMEDIES,
+            delayable=() if is_tested else dependencies,
         )
         if not plan.tests:
             raise Refused("there is no dependency to test; add --dependency HOST:PORT")
@@ -117,7 +119,7 @@ def _proxy_address() -> Iterator[Address]:
 
 
 def _unobservable(service: Service) -> Iterator[tuple[str, str]]:
-    yield "drops-requests-on-shutdown", f"{NOT_HERE}, because a pod's preStop sleep can prevent it; test the Deployment"
+    yield "drops-requests-on-shutdown", f"{NOT_HERE}, because a preStop sleep can prevent it; test the Deployment"
     yield "prestop-hook-fails", f"{NOT_HERE}, because hooks run only in a cluster"
     lacking = [f"--{probe} PATH" for probe in ("liveness", "readiness") if not getattr(service, probe)]
     reason = f"{NOT_HERE} without probes; add {' and '.join(lacking)}"

@@ -27,7 +27,8 @@ from simian_army.resilience.local.addresses import LOOPBACK
 from simian_army.resilience.local.planning import LocalPlan
 from simian_army.resilience.local.probes import Prober
 from simian_army.resilience.local.process import Exit, Process
-from simian_army.resilience.replica import POLL_EVERY, Lifecycle, NotTested, Replica, Restart, Setup, Termination
+from simian_army.resilience.replica import POLL_EVERY, Lifecycle, NotTested, Replica, Setup, Termination
+from simian_army.resilience.timeline import Restart
 
 CONTAINER = "app"
 """The name under which the checks know the process."""

@@ -43,5 +43,9 @@ class _Progress(Struct):
         del title
         return 0.0
 
+    def pool_lock(self, server: str) -> threading.Lock:
+        del server  # no other test runs in this process
+        return threading.Lock()
+
     def wait(self, seconds: float) -> bool:
         return self.clock.wait(self.stop, seconds) or self.clock.monotonic() > self.deadline

@@ -13,6 +13,7 @@ TERMS = {
     "the test pod's log": "the measurement",
     "test pod": "process",
     "pod": "process",
+    "two pods": "two processes",
     f"container {CONTAINER}": "the process",
     "after deletion": "after the stop signal",
     "deletion": "stop signal",
@@ -32,7 +33,12 @@ def reword(text: str) -> str:
 
 def reword_report(report: ResilienceReport) -> ResilienceReport:
     """Reword the evidence and the notes. The advice stays, because the service will run in a pod."""
-    return replace(report, tests=tuple(map(_reword_test, report.tests)), notes=tuple(map(reword, report.notes)))
+    return replace(
+        report,
+        tests=tuple(map(_reword_test, report.tests)),
+        notes=tuple(map(reword, report.notes)),
+        inconclusive=reword(report.inconclusive),
+    )
 
 
 def _reword_test(test: ResilienceTest) -> ResilienceTest:
@@ -41,4 +47,5 @@ def _reword_test(test: ResilienceTest) -> ResilienceTest:
         evidence=reword(test.evidence),
         weaknesses=tuple(replace(each, evidence=reword(each.evidence)) for each in test.weaknesses),
         checks=tuple(replace(each, evidence=reword(each.evidence)) for each in test.checks),
+        experiments=tuple(replace(each, problem=reword(each.problem)) for each in test.experiments),
     )

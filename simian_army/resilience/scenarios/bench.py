@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+import math
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 
 from msgspec import Struct, field
 
@@ -11,9 +13,9 @@ from simian_army.core.values import replace
 from simian_army.resilience.discovery import Peer
 from simian_army.resilience.fixes import Fix
 from simian_army.resilience.harness.messages import CONNECT, FORWARD, UNFINISHED, Request, Step
-from simian_army.resilience.outage import Period
-from simian_army.resilience.plan import Plan
+from simian_army.resilience.plan import Dependency, Plan
 from simian_army.resilience.replica import NotTested, Replica, Replicas, Setup
+from simian_army.resilience.timeline import Period
 from simian_army.resilience.traffic import ENOUGH, Route, failed_share, finished, usual_error
 
 RATE = 20
@@ -39,10 +41,14 @@ class KilledWhileStarting(NotTested):
         self.container, self.attempt = container, attempt
 
 
+class NotServing(NotTested):
+    """Raised if a running replica does not become ready or serve its routes, although no dependency is failing."""
+
+
 def first_setup(plan: Plan) -> Setup:
     """Return the setup of the first replica that a plan needs."""
     if plan.testable and all(test.name == DEPENDENCY for test in plan.tests):
-        return Setup(Step(), plan.testable[0].name)
+        return Setup(Step(), plan.testable[0].name, is_disposable=True)
     return Setup(traffic(first_routes(plan), RATE))
 
 
@@ -67,8 +73,7 @@ class Bench(Struct):
     - ``announce``: a callback that tells the user what is being done.
     - ``needed``: the changes without which the service does not start. ``trial``: the fixes that are being tried.
     - ``speaks_http``: whether the port answers HTTP, once that is known.
-    - ``has_served``: True once any replica has served requests.
-    - ``idle``: the current replica, if it is healthy, has no proxy, and may be used by the next scenario.
+    - ``breakdown``: how the service stopped working without any failure of ours, if it did.
     - ``has_searched``: True once a replica without a path has been examined for one.
     """
 
@@ -79,11 +84,29 @@ class Bench(Struct):
     needed: tuple[Fix, ...] = ()
     trial: tuple[Fix, ...] = ()
     speaks_http: bool | None = None
-    has_served: bool = False
-    idle: Replica | None = None
+    breakdown: str = ""
     has_searched: bool = False
     _latest: Replica | None = None
+    _setup: Setup = Setup(Step())
+    _idle: Replica | None = None
+    _served: set[str] = field(default_factory=set)
     _peers: set[Peer] = field(default_factory=set)
+
+    @property
+    def paths(self) -> tuple[str, ...]:
+        """The routes' paths; empty if only connections are opened."""
+        return tuple(route.path for route in self.routes if route.path)
+
+    @property
+    def has_served(self) -> bool:
+        """True once any replica has served its routes."""
+        return bool(self._served)
+
+    @property
+    def has_seen_all_peers(self) -> bool:
+        """True if a route that does real work was served, on a kernel that would have shown its connections."""
+        is_exercised = self.has_served and any(route.path and not route.is_probe for route in self.routes)
+        return is_exercised and self._latest is not None and self._latest.tick.network.sees_closed
 
     @property
     def lacks_path(self) -> bool:
@@ -95,10 +118,49 @@ class Bench(Struct):
         """The servers to which any replica has connected without the proxy."""
         return self._peers | {Peer(*each) for each in (self._latest.tick.network.contacted if self._latest else ())}
 
-    def start(self, step: Step, dependency: str = "", *changes: Fix) -> Replica:
-        """Return a new replica once its sidecar is running."""
-        self.idle, self._peers = None, self.peers
-        replica = self._latest = self.replicas.start(Setup(step, dependency, (*self.needed, *self.trial, *changes)))
+    def offer(self, replica: Replica) -> None:
+        """Let the next experiment ``take`` the current replica, which is healthy."""
+        self._idle = replica
+
+    def take(self, dependency: str = "", *changes: Fix) -> Replica | None:
+        """Return the offered replica, if it proxies this dependency and has these changes."""
+        idle, self._idle = self._idle, None
+        wanted = (dependency, (*self.needed, *self.trial, *changes))
+        return idle if (self._setup.dependency, self._setup.fixes) == wanted else None
+
+    def discard(self) -> None:
+        """Make the next experiment start a fresh replica."""
+        self._idle = None
+
+    @contextmanager
+    def trying(self, fixes: tuple[Fix, ...]) -> Iterator[None]:
+        """Start all replicas with these fixes meanwhile."""
+        self.trial = fixes
+        self.announce("")
+        try:
+            yield
+        finally:
+            self.trial = ()
+
+    @contextmanager
+    def turn_to_fill(self, replica: Replica, dependency: Dependency) -> Iterator[None]:
+        """Wait until no other test is filling a pool to this dependency, and keep the others waiting meanwhile."""
+        lock = replica.progress.pool_lock(dependency.server or dependency.name)
+        if not lock.acquire(blocking=False):
+            self.announce(f"waiting for another test to finish its burst to {dependency.name}")
+            replica.wait_until(lambda: lock.acquire(blocking=False), math.inf)  # the run's time limit applies
+        try:
+            yield
+        finally:
+            lock.release()
+
+    def start(self, step: Step, dependency: str = "", *changes: Fix, will_stop: bool = False) -> Replica:
+        """Return a new replica once its sidecar is running. Set ``will_stop`` to observe a proxied one's shutdown."""
+        self.discard()
+        self._peers = self.peers
+        fixes = (*self.needed, *self.trial, *changes)
+        self._setup = Setup(step, dependency, fixes, is_disposable=bool(dependency) and not will_stop)
+        replica = self._latest = self.replicas.start(self._setup)
         if not replica.wait_until(lambda: replica.tick.number, PENDING_LIMIT):
             raise NotTested(f"the test pod did not start within {PENDING_LIMIT:g} s: {replica.waiting_reason()}")
         if missing := replica.tick.missing_headers:
@@ -108,41 +170,78 @@ class Bench(Struct):
             )
         return replica
 
-    def serve(self, dependency: str = "", *changes: Fix) -> Replica:
+    def serve(self, dependency: str = "", *changes: Fix, will_stop: bool = False) -> Replica:
         """Return a new replica once it is ready and serves every route without errors.
 
         Raises:
             NotTested: the replica does not start, become ready or serve requests in time.
             KilledWhileStarting: a probe restarted a container during startup.
         """
-        rate = self.plan.settings.rate if dependency else RATE
-        replica = self.start(Step() if dependency else traffic(self.routes, rate), dependency, *changes)
-        if not self.wait_for_start(replica, lambda: self._expect_running(replica) and replica.ready, START_LIMIT):
-            reason, remedy = replica.waiting_reason(), self.plan.remedies.cannot_start
-            raise NotTested(f"the test pod did not become ready within {START_LIMIT:g} s: {reason}; {remedy}")
-        since = replica.begin(traffic(self.routes, rate)) if dependency else replica.ready
-        self._wait_for_baseline(replica, since, self.plan.remedies.fails_when_proxied if dependency else "")
-        self.has_served = True
+        step = Step() if dependency else traffic(self.routes, RATE)
+        replica = self.start(step, dependency, *changes, will_stop=will_stop)
+        with self._noting_breakdown(replica):
+            if not self.wait_for_start(replica, lambda: self._expect_running(replica) and replica.ready, START_LIMIT):
+                raise NotServing(
+                    f"the test pod did not become ready within {START_LIMIT:g} s: {replica.waiting_reason()}; "
+                    f"{self.plan.remedies.cannot_start}"
+                )
+            since = replica.begin(traffic(self.routes, self.plan.settings.rate)) if dependency else replica.ready
+            self._wait_for_baseline(replica, since)
         if self._finds_paths(replica):
-            return self.serve(dependency, *changes)
+            return self.serve(dependency, *changes, will_stop=will_stop)
+        self._served.add(dependency)
+        replica.note_healthy_start()
         return replica
 
+    def expect_serving(self, replica: Replica) -> None:
+        """Wait until the current replica serves every route again, after errors that no failure of ours explains.
+
+        Raises:
+            NotTested: the errors continue.
+        """
+        with self._noting_breakdown(replica):
+            self._wait_for_baseline(replica, replica.begin(traffic(self.routes, self.plan.settings.rate)))
+
     def wait_for_start(self, replica: Replica, condition: Callable[[], object], seconds: float) -> bool:
-        """Wait like ``Replica.wait_until``, and beyond the limit while the starting replica has an open connection.
+        """Wait like ``Replica.wait_until``, and beyond the limit while the starting replica keeps a dependency busy.
 
         It may be migrating a database, which must not be interrupted.
         """
 
         def is_migrating() -> bool:
-            return not replica.ready and bool(replica.tick.open or replica.tick.network.peers)
+            return not replica.ready and replica.tick.is_busy
 
-        while not replica.wait_until(condition, seconds):
-            if not is_migrating():
-                return False
-            self.announce("waiting for the test pod to finish starting, because it is connected to a dependency")
-        return True
+        if not replica.wait_until(condition, seconds) and is_migrating():
+            self.announce("waiting for the test pod to finish starting, because it may be migrating a database")
+            replica.wait_until(lambda: condition() or not is_migrating(), math.inf)  # the run's time limit applies
+            return replica.wait_until(condition, CANDIDATE_LIMIT)
+        return bool(condition())
 
-    def _wait_for_baseline(self, replica: Replica, since: float, remedy: str = "") -> None:
+    @contextmanager
+    def _noting_breakdown(self, replica: Replica) -> Iterator[None]:
+        """Set ``breakdown`` if the current replica fails to do what an equal one has done before."""
+        dependency = self._setup.dependency
+        try:
+            yield
+        except KilledWhileStarting:
+            raise
+        except NotTested as error:
+            is_broken = isinstance(error, NotServing) or bool(replica.restarts())
+            if is_broken and self.has_served and not self.trial:
+                if not dependency or dependency in self._served:
+                    self.breakdown = f"the service worked at first, and then stopped without any test failure: {error}"
+                else:  # the proxy may be the cause, as it is if a certificate does not match
+                    with suppress(NotTested):
+                        self.serve()
+            raise
+
+    def _remedy(self) -> str:
+        dependency = self._setup.dependency
+        if dependency in self._served:
+            return "check the service and its real dependencies, and run the test again"
+        return (dependency and self.plan.remedies.fails_when_proxied) or "check --request, --port and --header"
+
+    def _wait_for_baseline(self, replica: Replica, since: float) -> None:
         """Wait until every route is served, and record how. A stream that outlasts the timeout is endless."""
         routes = [replace(route, statuses=frozenset()) for route in self.routes]
 
@@ -164,16 +263,14 @@ class Bench(Struct):
         if streams := endless():
             self.routes = [replace(route, is_endless=route.is_endless or route.index in streams) for route in routes]
             step = traffic(self.routes, self.plan.settings.rate)._replace(abandons=True)
-            self._wait_for_baseline(replica, replica.begin(step), remedy)
+            self._wait_for_baseline(replica, replica.begin(step))
             return
         for route in unserved():
             requests = finished(route.own(replica.requests(since)))
             failed = f"{failed_share(requests, route.noun)} ({usual_error([r for r in requests if r.has_failed])})"
             place = f"{route.path} on port" if route.path else "port"
-            raise NotTested(
-                f"the baseline check failed for {place} {self.plan.endpoint.port}: {failed}; "
-                f"{remedy or 'check --request, --port and --header'}"
-            )
+            port = self.plan.endpoint.port
+            raise NotServing(f"the baseline check failed for {place} {port}: {failed}; {self._remedy()}")
         self.routes = [_measured(route, route.streak(replica.requests(since))) for route in routes]
 
     def _finds_paths(self, replica: Replica) -> bool:
@@ -239,5 +336,11 @@ def _measured(route: Route, requests: Sequence[Request]) -> Route:
     # The first requests to a new replica are often much slower than the rest.
     latency = max(each.seconds for each in requests[len(requests) // 2 :])
     keeps_alive = bool(route.path) and not (route.is_endless or any(each.closes for each in requests))
-    statuses = frozenset(each.status for each in requests)
-    return replace(route, statuses=statuses, latency=latency, keeps_alive=keeps_alive)
+    return replace(
+        route,
+        statuses=frozenset(each.status for each in requests),
+        latency=latency,
+        keeps_alive=keeps_alive,
+        location=requests[-1].location,
+        sizes=frozenset(each.unframed for each in requests if each.unframed >= 0),
+    )

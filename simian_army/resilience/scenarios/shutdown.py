@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from simian_army.core.values import replace
 from simian_army.resilience.fixes import LongerGracePeriod
@@ -12,7 +12,8 @@ from simian_army.resilience.observations import LONG_ENOUGH, Shutdown
 from simian_army.resilience.replica import NotTested, Replica
 from simian_army.resilience.scenarios.bench import RATE, Bench, traffic
 from simian_army.resilience.scenarios.periods import SETTLE, hold
-from simian_army.resilience.traffic import finished
+from simian_army.resilience.scenarios.slow_replies import slow_down
+from simian_army.resilience.traffic import Route, finished
 
 LONGEST_EXIT = 60
 """How long to wait for a replica to exit after the drain or its preStop sleep, if its grace period is longer."""
@@ -25,35 +26,65 @@ LEADS = (2.0, 5.0, 12.0, 24.0)
 """How long the traffic runs before the deletion. The next value is tried if the sidecar's log is later than that."""
 
 
-def shut_down(bench: Bench) -> Iterator[Shutdown]:
-    """Observe a shutdown. If a container is killed, also observe whether more time would have let it exit."""
-    replica = bench.idle or bench.serve()
-    bench.idle = None
-    first = _observe(bench, replica, keeps_alive=True)
+def shut_down(bench: Bench, drain: float) -> Iterator[Shutdown]:
+    """Observe a shutdown, in which clients keep connecting for ``drain`` seconds.
+
+    If a container is killed, also observe whether more time would have let it exit. If all routes were too quick to be
+    in flight, also observe a shutdown with delayed replies from a dependency.
+    """
+    first = _observe_all_routes(bench, bench.take() or bench.serve(), drain)
     for _ in range(REPEATS):
         if first.is_too_late and not first.dropped:
             yield first
             bench.announce("repeating the shutdown, because the kubelet reacted late")
-            first = _observe(bench, bench.serve(), keeps_alive=True)
+            first = _observe_all_routes(bench, bench.serve(), drain)
     yield first
     if first.termination.killed and not first.is_capped:
         longer = LongerGracePeriod(max(first.termination.grace, math.ceil(first.sleep)) + MORE_GRACE)
         bench.announce(f"stopping a test pod with {longer.summary}")
-        second = _observe(bench, bench.serve("", longer), keeps_alive=False, grace=longer.seconds)
+        replica = bench.serve("", longer)
+        second = _observe(bench, replica, _traffic(bench.routes), drain, grace=longer.seconds)
         yield replace(first, longer=second.termination, longer_took=second.termination.ended - second.deleted)
+    elif first.needs_slower_requests:
+        yield replace(first, slowed=_observe_slowed(bench, drain))
 
 
-def _observe(bench: Bench, replica: Replica, *, keeps_alive: bool, grace: int = 0) -> Shutdown:
-    lifecycle, drain, routes = replica.lifecycle(), bench.plan.settings.drain.total_seconds(), bench.routes
+def _observe_all_routes(bench: Bench, replica: Replica, drain: float) -> Shutdown:
+    # The slowest route keeps its connection busiest, and a server closes idle connections without harm.
+    reusable = sorted((route for route in bench.routes if route.keeps_alive), key=lambda each: each.latency)
+    step = _traffic(bench.routes)._replace(keep_alive=tuple(route.index for route in reusable[-1:]))
+    return _observe(bench, replica, step, drain)
+
+
+def _observe_slowed(bench: Bench, drain: float) -> Shutdown | None:
+    """Stop a replica under the first route that a dependency can slow down; return None if there is none."""
+    for dependency in (each for each in (*bench.plan.dependencies, *bench.plan.delayable) if not each.problem):
+        bench.announce(f"delaying the replies of {dependency.name}, to have requests in flight")
+        try:
+            replica = bench.serve(dependency.name, will_stop=True)
+        except NotTested:
+            if bench.breakdown:
+                raise
+            continue
+        if slowed := slow_down(replica, [route for route in bench.routes if route.can_be_cut]):
+            route, step = slowed
+            return replace(_observe(bench, replica, step, drain), routes=[route], slowed_by=dependency.name)
+    return None
+
+
+def _traffic(routes: Sequence[Route]) -> Step:
+    return traffic(routes, RATE + 5 * len(routes[1:]))
+
+
+def _observe(bench: Bench, replica: Replica, step: Step, drain: float, *, grace: int = 0) -> Shutdown:
+    lifecycle = replica.lifecycle()
+    routes = bench.routes
     # With a grace period of 0, a pod would vanish before its containers do.
     tried = [fix.seconds for fix in bench.trial if isinstance(fix, LongerGracePeriod)]
     longest = max([math.ceil(max(drain, lifecycle.sleep)) + LONGEST_EXIT, *tried])
     grace = grace or min(max(lifecycle.grace, 1), longest)
-    # The slowest route keeps its connection busiest, and a server closes idle connections without harm.
-    reusable = sorted((route for route in routes if route.keeps_alive and keeps_alive), key=lambda each: each.latency)
-    step = traffic(routes, RATE + 5 * len(routes[1:]))
-    step = step._replace(connects=True, keep_alive=tuple(route.index for route in reusable[-1:]))
-    deleted = _begin_last_requests(replica, step, drain, max(route.latency for route in routes))
+    slowest = max(route.latency for route in routes)
+    deleted = _begin_last_requests(bench, replica, step._replace(connects=True), drain, slowest)
     termination = replica.stop(grace)
     return Shutdown(
         routes=routes,
@@ -61,6 +92,7 @@ def _observe(bench: Bench, replica: Replica, *, keeps_alive: bool, grace: int = 
         drain=drain,
         requests=[each for each in finished(replica.requests()) if each.end >= deleted],
         termination=termination,
+        has_hook=lifecycle.has_hook,
         sleep=lifecycle.sleep,
         is_capped=grace < lifecycle.grace,
         lacks_path=bench.lacks_path,
@@ -69,7 +101,7 @@ def _observe(bench: Bench, replica: Replica, *, keeps_alive: bool, grace: int = 
     )
 
 
-def _begin_last_requests(replica: Replica, step: Step, drain: float, slowest: float) -> float:
+def _begin_last_requests(bench: Bench, replica: Replica, step: Step, drain: float, slowest: float) -> float:
     """Start traffic that ends just after the drain, and wait for the moment to delete the replica. Return that time.
 
     The end must be set in advance, because the kubelet stops updating a terminating pod's volumes.
@@ -84,7 +116,8 @@ def _begin_last_requests(replica: Replica, step: Step, drain: float, slowest: fl
             cycle, early = slowest + 1 / step.rate, min(slowest / 2, 0.6)
             lead += 0 if early <= at_least % cycle <= slowest / 2 else (early - at_least) % cycle
         began = replica.begin(step._replace(seconds=lead + drain + LAST_CALL / 2))
-        if any(each.has_failed for each in finished(replica.requests(began))):
+        if replica.timeline.exits or any(each.has_failed for each in finished(replica.requests(began))):
+            bench.expect_serving(replica)
             raise NotTested("requests were already failing before the shutdown test began; run the test again")
         if (early := began + lead - replica.now()) >= 0:
             replica.pause(early)

@@ -24,9 +24,20 @@ def start_up(bench: Bench) -> Iterator[Startup]:
         bench.announce(f"starting a test pod with {more_time.summary}")
         replica = bench.serve("", more_time)
         bench.needed += (more_time,)
-    bench.idle = None if bench.trial else replica
+    bench.offer(replica)
     indexes = {route.index for route in bench.routes}  # without the paths that were tried in vain
     requests = [each for each in finished(replica.requests(replica.ready)) if each.route in indexes]
     requests = [each for each in requests if each.error != UNFINISHED]
     before = [each for each in finished(replica.requests()) if each.start < replica.ready]
-    yield Startup(bench.routes, replica.started, replica.ready, requests, bench.lacks_path, killed, attempt, before)
+    lifecycle = replica.lifecycle()
+    yield Startup(
+        bench.routes,
+        replica.started,
+        replica.ready,
+        requests,
+        bench.lacks_path,
+        killed,
+        attempt,
+        before,
+        can_be_restarted=lifecycle.has_startup_probe or bool(lifecycle.liveness_window),
+    )

@@ -1,0 +1,96 @@
+"""Carry out one experiment, and repeat it if a finding needs confirming."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from typing import Protocol
+
+from simian_army.core.errors import PlatformError, Refused
+from simian_army.core.experiments import START, STOP, Experiment
+from simian_army.core.resilience import STARTUP, ResilienceTest
+from simian_army.core.values import replace
+from simian_army.resilience.check import Verdict, not_applicable, not_tested
+from simian_army.resilience.judging import UNFINISHED, Observations, Outcome, failures_in, judge
+from simian_army.resilience.registry import all_failures
+from simian_army.resilience.replica import NotApplicable, NotTested
+from simian_army.resilience.scenarios.bench import Bench
+from simian_army.resilience.scenarios.dependency import DependencyScenario
+from simian_army.resilience.scenarios.lifecycle import LifecycleScenario
+
+CANNOT_TEST = (NotTested, Refused, PlatformError)
+
+
+class Scenario(Protocol):
+    """The experiments of one test."""
+
+    @property
+    def bench(self) -> Bench:
+        """The source of its replicas."""
+        ...
+
+    def experiments(self) -> Sequence[Experiment]:
+        """Return the experiments. Any of them can be observed without the others."""
+        ...
+
+    def observe(self, experiment: Experiment, known: Collection[str]) -> Iterator[Observations]:
+        """Carry out an experiment, and yield the observations so far before each lengthy control, and at the end.
+
+        ``known`` has the IDs of the weaknesses that the test has already confirmed.
+
+        Raises:
+            NotTested: the experiment cannot continue.
+        """
+        ...
+
+    def restarted(self) -> Scenario:
+        """Return the scenario for a retest with a fix."""
+        ...
+
+
+def scenario_of(test: ResilienceTest, bench: Bench) -> Scenario:
+    """Return a test's scenario. For a dependency, this starts a replica to see how the service uses it.
+
+    Raises:
+        NotTested: that replica does not serve requests through the proxy.
+    """
+    if not test.dependency:
+        return LifecycleScenario(bench, START if test.name == STARTUP else STOP)
+    plan = bench.plan
+    dependency = next(each for each in plan.testable if each.name == test.dependency)
+    failures = {name: each for name, each in all_failures().items() if name in (plan.failures or (name,))}
+    return DependencyScenario.prepare(bench, dependency, failures)
+
+
+def run_experiment(scenario: Scenario, experiment: Experiment, known: Collection[str] = ()) -> Iterator[Outcome]:
+    """Yield the outcome whenever more is known. The last one is final."""
+    bench = scenario.bench
+    outcome = Outcome.unobserved(experiment, not_tested(UNFINISHED))
+    try:
+        for observed in scenario.observe(experiment, known):
+            verdicts = judge(experiment.event, observed, bench.plan.unobservable)
+            outcome = Outcome(replace(experiment, routes=experiment.routes or bench.paths), verdicts, observed)
+            yield outcome.interrupted(UNFINISHED)
+        if any(each.needs_repeat for each in outcome.verdicts.values()):
+            bench.announce("repeating the experiment on a fresh pod, to confirm a finding")
+            bench.discard()
+            *_, observed = scenario.observe(experiment, {*known, *failures_in(outcome.verdicts)})
+            again = judge(experiment.event, observed, bench.plan.unobservable)
+            verdicts = {name: _confirmed(each, again[name]) for name, each in outcome.verdicts.items()}
+            outcome = replace(outcome, verdicts=verdicts)
+    except NotApplicable as reason:
+        outcome = Outcome.unobserved(experiment, not_applicable(str(reason)))
+    except CANNOT_TEST as error:
+        outcome = outcome.interrupted(str(error))
+    yield outcome
+
+
+def _confirmed(first: Verdict, again: Verdict) -> Verdict:
+    if first.needs_repeat and again.needs_repeat:
+        return replace(first, result="failed", needs_repeat=False)
+    for each in (first, again):
+        if each.result == "failed":
+            return each
+    for each in (first, again):
+        if each.needs_repeat:
+            return not_tested(f"{each.evidence}, but only on one of two pods; run the test again")
+    return first

@@ -1,0 +1,55 @@
+"""The dependency's host is unreachable: open connections go dead, and new ones get no answer."""
+
+from __future__ import annotations
+
+from simian_army.core.resilience import Column
+from simian_army.resilience.failures.hang import SHORTEST_HANG, has_settled
+from simian_army.resilience.harness.messages import UNREACHABLE
+from simian_army.resilience.outage import Outage, Trait
+from simian_army.resilience.scenarios.failure import Failure, Trial
+from simian_army.resilience.scenarios.periods import SETTLE, watch
+from simian_army.resilience.timeline import Period
+from simian_army.resilience.traffic import ENOUGH, finished
+
+
+def observe(trial: Trial) -> Outage:
+    """Drop all packets under one route, with one request at a time, until a request has had to connect."""
+    (route,) = trial.routes
+    pooled = trial.replica.tick.open
+    began = emptied = trial.begin(trial.traffic([route]))
+    longest = ENOUGH * trial.hang_limit + SHORTEST_HANG
+
+    def hangs(period: Period) -> bool:
+        return period.longest_wait(route) >= trial.hang_limit
+
+    def has_connected(period: Period) -> bool:
+        later = [each for each in finished(route.own([*period.requests, *period.throttled])) if each.start >= emptied]
+        if emptied > began:  # a request fails immediately on a connection that has been reset
+            return any(each in later for each in period.waited(route)) or len(later) > pooled + ENOUGH
+        return len(later) > pooled
+
+    # Using up a large pool would take one timeout per connection, so the rest are reset after the first timeout.
+    if pooled > 1:
+        period = watch(trial.replica, began, longest, lambda each: hangs(each) or _has_timed_out(each))
+        if not (hangs(period) or has_connected(period) or period.restart):
+            emptied = trial.replica.begin(trial.step._replace(resets=True))
+    period = trial.watch(began, longest, lambda each: hangs(each) or (has_connected(each) and has_settled(each, route)))
+    is_used = route in trial.usage.used_routes
+    return trial.end(period, {route: period.cell(route, trial.hang_limit)} if is_used else {})
+
+
+def _has_timed_out(period: Period) -> bool:
+    return any(each.end - period.began >= SETTLE for each in finished([*period.requests, *period.throttled]))
+
+
+FAILURE = Failure(
+    name="unreachable",
+    order=30,
+    mode=UNREACHABLE,
+    traits=Trait.SILENCE,
+    verb="drop all packets",
+    activity="is unreachable",
+    caption="While {} is unreachable, with one request at a time",
+    observe=observe,
+    column=Column("unreachable", "IF UNREACHABLE"),
+)

@@ -1,0 +1,165 @@
+"""Judge each experiment with the checks that can read it, and combine the verdicts into a test's result."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, TypeAlias
+
+from simian_army.core.experiments import START, STOP, Experiment, ExperimentResult
+from simian_army.core.resilience import (
+    DEPENDENCY,
+    SHUTDOWN,
+    STARTUP,
+    Cell,
+    CheckResult,
+    DependencyFacts,
+    ResilienceTest,
+    RouteFacts,
+    Weakness,
+)
+from simian_army.core.values import Value, replace
+from simian_army.resilience.check import Check, Verdict, not_applicable, not_tested
+from simian_army.resilience.observations import Shutdown, Startup
+from simian_army.resilience.outage import Outage
+from simian_army.resilience.plan import Plan
+from simian_army.resilience.registry import all_checks, all_failures, checks_of
+
+Observations: TypeAlias = Startup | Shutdown | Outage
+Verdicts: TypeAlias = Mapping[str, Verdict]
+
+UNFINISHED = "the test was stopped before it finished"
+
+_TESTS = {START: STARTUP, STOP: SHUTDOWN}
+
+
+class Outcome(Value):
+    """What is known about one experiment. ``problem`` says why it has not reached its end, and is empty if it has."""
+
+    experiment: Experiment
+    verdicts: Verdicts
+    observed: Observations | None = None
+    problem: str = ""
+
+    @classmethod
+    def unobserved(cls, experiment: Experiment, verdict: Verdict) -> Outcome:
+        """Return the outcome of an experiment that has not run, with the same verdict for each of its checks."""
+        return cls(experiment, {check.id: verdict for check in checks_for(experiment.event)}, None, verdict.evidence)
+
+    @property
+    def is_skipped(self) -> bool:
+        """True if the experiment does not apply to the service."""
+        return not (self.observed or any(each.is_needed for each in self.verdicts.values()))
+
+    def interrupted(self, problem: str) -> Outcome:
+        """Return the outcome with only its weaknesses. Nothing is ruled out, since the rest could have shown it."""
+        verdicts = {name: _interrupted(each, problem) for name, each in self.verdicts.items()}
+        return replace(self, verdicts=verdicts, problem=problem)
+
+
+def checks_for(event: str) -> list[Check[Any]]:
+    """Return the checks that read the experiments with this event."""
+    if event in _TESTS:
+        return checks_of(_TESTS[event])
+    return [check for check in checks_of(DEPENDENCY) if check.needs & all_failures()[event].traits]
+
+
+def judge(event: str, observed: Observations, unobservable: Mapping[str, str] | None = None) -> Verdicts:
+    """Return the verdicts on one experiment, by weakness ID. ``unobservable`` is explained in ``Plan``."""
+    hidden = unobservable or {}
+    return {
+        check.id: not_applicable(hidden[check.id]) if check.id in hidden else check.verdict(observed)
+        for check in checks_for(event)
+    }
+
+
+def combine(outcomes: Sequence[Outcome]) -> Verdicts:
+    """Return each check's verdict on several experiments. It passes only if none of them leaves a doubt."""
+    combined = {}
+    for name in all_checks():
+        own = [each for each in outcomes if name in each.verdicts]
+        if counted := [each for each in own if not each.is_skipped] or own:
+            combined[name] = _worst([each.verdicts[name] for each in counted])
+    return combined
+
+
+def failures_in(verdicts: Verdicts) -> dict[str, Verdict]:
+    """Return the verdicts that name a weakness."""
+    return {name: each for name, each in verdicts.items() if each.result == "failed"}
+
+
+def result_of(planned: ResilienceTest, plan: Plan, outcomes: Sequence[Outcome], problem: str = "") -> ResilienceTest:
+    """Return a test's result so far. ``problem`` says why it has no experiments."""
+    verdicts = combine(outcomes) or {check.id: not_tested(problem) for check in checks_of(planned.name)}
+    found = failures_in(verdicts)
+    missing = [each for each in verdicts.values() if each.is_missing]
+    passes = [each for each in verdicts.values() if each.result == "passed"]
+    shown = [*found.values(), *missing] or [each for each in passes if each.is_shown] or passes or verdicts.values()
+    # A weakness from an earlier version has no experiment of its own, so only a whole test can close it.
+    is_partial = bool(plan.failures and planned.dependency)
+    return replace(
+        planned,
+        evidence="; ".join(dict.fromkeys(each.evidence for each in shown)),
+        weaknesses=tuple(_weakness(name, each, plan, outcomes) for name, each in found.items()),
+        ruled_out=() if is_partial else _ruled_out(verdicts),
+        is_complete=not missing and bool(found or passes),
+        checks=tuple(CheckResult(name, each.result, each.evidence, each.is_needed) for name, each in verdicts.items()),
+        facts=_facts([each.observed for each in outcomes if isinstance(each.observed, Outage)]),
+        experiments=tuple(
+            ExperimentResult(
+                each.experiment, tuple(failures_in(each.verdicts)), _ruled_out(each.verdicts), each.problem
+            )
+            for each in outcomes
+            if each.problem != UNFINISHED and not each.is_skipped
+        ),
+    )
+
+
+def _interrupted(verdict: Verdict, problem: str) -> Verdict:
+    if verdict.needs_repeat:
+        return not_tested(f"{verdict.evidence}, but that was not confirmed: {problem}")
+    return verdict if verdict.result == "failed" else not_tested(problem)
+
+
+def _worst(verdicts: Sequence[Verdict]) -> Verdict:
+    def rank(verdict: Verdict) -> tuple[object, ...]:
+        is_passed = verdict.result == "passed"
+        return verdict.result == "failed", verdict.is_missing, not verdict.rules_out, is_passed, verdict.weight
+
+    return max(verdicts, key=rank)
+
+
+def _ruled_out(verdicts: Verdicts) -> tuple[str, ...]:
+    return tuple(name for name, each in verdicts.items() if each.rules_out)
+
+
+def _weakness(name: str, verdict: Verdict, plan: Plan, outcomes: Sequence[Outcome]) -> Weakness:
+    experiments: list[Experiment] = []
+    for each in outcomes:
+        if own := failures_in(each.verdicts).get(name):
+            experiments += [*own.after, replace(each.experiment, routes=own.routes or each.experiment.routes)]
+    advice = all_checks()[name].full_advice
+    exempt = plan.exempt.get(name, "")
+    return Weakness(name, verdict.evidence, advice, exempt=exempt, experiments=tuple(dict.fromkeys(experiments)))
+
+
+def _facts(outages: Sequence[Outage]) -> DependencyFacts | None:
+    """Return the dependency's rows of the table, with a column for each kind of failure."""
+    if not outages:
+        return None
+    usage = outages[-1].usage
+    columns = tuple(dict.fromkeys(each.column for each in all_failures().values() if each.column))
+    cells: dict[str, dict[str, Cell | None]] = {
+        route.path: dict.fromkeys(column.key for column in columns) for route in usage.routes
+    }
+    pool = next((each.pool for each in outages if each.pool), None)
+    facts = DependencyFacts(usage.name, declared=usage.dependency.need, columns=columns, pool=pool)
+    for outage in outages:
+        failure = all_failures()[outage.experiment.event]
+        if failure.column:
+            for route, cell in outage.cells.items():
+                cells[route.path][failure.column.key] = cell
+        if failure.add_facts:
+            facts = failure.add_facts(facts, outage)
+    used = usage.affected_routes
+    rows = (RouteFacts.of(route.path, cells[route.path], uses=route in used) for route in usage.routes if route.path)
+    return replace(facts, routes=tuple(rows))

@@ -1,0 +1,262 @@
+"""The type with which a file in ``failures/`` describes one kind of failure, and the steps that it is built from.
+
+Durations are in seconds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack
+from typing import Any
+
+from msgspec import Struct
+
+from simian_army.core.experiments import Conditions, Experiment
+from simian_army.core.resilience import OUTAGE, Cell, Column, DependencyFacts, Pool, ResilienceSettings
+from simian_army.core.values import Value
+from simian_army.resilience.fixes import Fix
+from simian_army.resilience.harness.messages import CLOSED, FORWARD, Step
+from simian_army.resilience.outage import Outage, Trait
+from simian_army.resilience.plan import Need
+from simian_army.resilience.replica import NotTested, Replica
+from simian_army.resilience.scenarios.bench import Bench, traffic
+from simian_army.resilience.scenarios.periods import LONGEST_WINDOW, SETTLE, Condition, hold, watch
+from simian_army.resilience.scenarios.survey import CONNECT_LIMIT
+from simian_army.resilience.timeline import SLOW, Period
+from simian_army.resilience.traffic import ENOUGH, Route, finished
+from simian_army.resilience.usage import Usage
+
+BURST_DELAY = 0.2
+"""How long replies are delayed during a burst: long enough for its requests to overlap, but below usual timeouts."""
+
+_FILLS_POOL = Trait.QUEUE | Trait.DEAD_CONNECTIONS
+
+
+class Unhealthy(NotTested):
+    """Raised if a replica stops serving before the failure has begun."""
+
+
+class Failure(Value):
+    """One way in which a dependency fails.
+
+    - ``name``: the event of its experiments. It is stored, so it never changes. ``order`` is its place among them.
+    - ``mode``: its behaviour in the proxy.
+    - ``traits``: what it exposes a replica to, which decides the checks and conditions that apply.
+    - ``verb``, ``activity``: complete the sentences "the dependency began to ..." and "the dependency ...".
+    - ``caption``, ``plot``: the caption of its plots, with ``{}`` for the dependency, and their stage if not the name.
+    - ``observe``: carries out the experiment.
+    - ``column``: where its cells appear in the dependency table. ``add_facts`` adds any other facts.
+    """
+
+    name: str
+    order: int
+    mode: str
+    traits: Trait
+    verb: str
+    activity: str
+    caption: str
+    observe: Callable[[Trial], Outage]
+    column: Column | None = None
+    add_facts: Callable[[DependencyFacts, Outage], DependencyFacts] | None = None
+    plot: str = ""
+
+    @property
+    def stage(self) -> str:
+        """The stage of its plots."""
+        return self.plot or self.name
+
+    @property
+    def fills_pool(self) -> bool:
+        """True if a burst precedes it. That takes a fresh replica, since earlier failures deplete a pool."""
+        return bool(self.traits & _FILLS_POOL)
+
+    @property
+    def is_per_route(self) -> bool:
+        """True if each route gets its own experiment, so that no request queues behind another."""
+        return Trait.SILENCE in self.traits
+
+    def conditions(self, settings: ResilienceSettings, declared: Need) -> Conditions:
+        """Return the conditions that affect this failure."""
+        return Conditions(
+            declared,
+            outage=(settings.outage or OUTAGE).total_seconds() if self.traits & (Trait.ERRORS | Trait.START) else None,
+            hang=settings.hang.total_seconds() if self.traits & (Trait.SILENCE | Trait.DEAD_CONNECTIONS) else None,
+            reconnect=settings.reconnect.total_seconds(),
+            burst=settings.burst if self.fills_pool else None,
+        )
+
+
+class Trial(Struct):
+    """One attempt at an experiment, on one ``replica``, which is healthy unless it starts during the failure.
+
+    - ``changes``: how the replica differs from the workload's.
+    - ``never_recovers``: True if that is already confirmed, so there is no need to wait for a recovery again.
+    - ``step``, ``pool``: the step with which the failure began, and the connections that a burst had opened.
+    """
+
+    bench: Bench
+    failure: Failure
+    experiment: Experiment
+    usage: Usage
+    replica: Replica
+    changes: tuple[Fix, ...] = ()
+    never_recovers: bool = False
+    step: Step = Step()
+    pool: Pool | None = None
+
+    @property
+    def settings(self) -> ResilienceSettings:
+        """The settings of the run."""
+        return self.bench.plan.settings
+
+    @property
+    def routes(self) -> list[Route]:
+        """The experiment's routes."""
+        return [route for route in self.usage.routes if not route.path or route.path in self.experiment.routes]
+
+    @property
+    def hang_limit(self) -> float:
+        """How long a request may wait."""
+        return self.experiment.conditions.hang or 0.0
+
+    @property
+    def reconnect_limit(self) -> float:
+        """How long the recovery may take."""
+        return self.experiment.conditions.reconnect or 0.0
+
+    @property
+    def probe_window(self) -> float:
+        """How long a failure must last for every probe to have its effect."""
+        lifecycle = self.replica.lifecycle()
+        return min(max(lifecycle.liveness_window, lifecycle.readiness_window), LONGEST_WINDOW)
+
+    @property
+    def outage_seconds(self) -> float:
+        """The length of an outage. Unless the user has chosen it, it outlasts the probes."""
+        return max(self.experiment.conditions.outage or 0.0, 0.0 if self.settings.outage else self.probe_window)
+
+    def traffic(self, routes: Sequence[Route], patience: float | None = None) -> Step:
+        """Return a step that requests these routes during the failure, each one request at a time.
+
+        With ``patience``, a request that is overdue by that long no longer holds back the next, as with many clients.
+        """
+        step = traffic(routes, self.settings.rate, self.failure.mode)
+        if patience is None:
+            return step
+        latencies = {route.index: route.latency for route in routes}
+        return step._replace(
+            limits=[each * (self.settings.outstanding // len(routes)) for each in step.limits],
+            patience=[1.5 * latencies.get(index, 0.0) + patience for index in range(len(step.limits))],
+        )
+
+    def begin(self, step: Step) -> float:
+        """Begin the failure while its routes are being requested, after a burst if it has one. Return that time.
+
+        Raises:
+            Unhealthy: the replica had stopped serving.
+        """
+        self.step = step
+        routes = [route for route in self.usage.routes if _is_in(route.index, step)]
+        # The turn lasts until the failure has begun, because that closes the burst's connections to the real server.
+        with ExitStack() as turn:
+            if self.experiment.conditions.burst:
+                turn.enter_context(self.bench.turn_to_fill(self.replica, self.usage.dependency))
+                self._fill_pool([route for route in routes if route in self.usage.used_routes])
+            else:
+                self._warm_up(routes)
+            return self.replica.begin(step)
+
+    def watch(self, began: float, seconds: float, is_known: Condition | None = None) -> Period:
+        """Watch the failure for ``seconds``. ``is_known`` ends it sooner, once every probe has had its effect."""
+        replica = self.replica
+        if is_known:
+            watch(replica, began, self.probe_window)
+        period = watch(replica, began, seconds, is_known)
+        # A crash ends a request just as a timeout does, and takes a moment to show.
+        may_have_crashed = not period.restart and any(each.error == CLOSED for each in period.requests[-ENOUGH:])
+        return watch(replica, began, period.seconds + SETTLE / 2) if may_have_crashed else period
+
+    def wait_for_readiness(self, period: Period, routes: Sequence[Route]) -> Period:
+        """Extend a period in which only readiness has not returned, since the probe may not have run again yet."""
+        if period.ends_ready or any(period.recovered_after(route) is None for route in routes):
+            return period
+        return watch(self.replica, period.began, period.seconds + self.probe_window, lambda each: each.ends_ready)
+
+    def end(self, period: Period, cells: Mapping[Route, Cell | None]) -> Outage:
+        """Let the dependency return after the failure's ``period``, watch the recovery, and return the observations."""
+        recovery = None if period.restart else self._recover(period)
+        return self.observed(period, cells=cells, recovery=recovery, is_cut_short=self.never_recovers)
+
+    def observed(self, period: Period, **fields: Any) -> Outage:
+        """Return the observations, with these further fields."""
+        return Outage(
+            self.experiment,
+            self.failure.traits,
+            self.failure.verb,
+            self.usage,
+            period,
+            lifecycle=self.replica.lifecycle(),
+            pool=self.pool,
+            is_probe_removed=bool(self.changes),
+            **fields,
+        )
+
+    def has_recovered(self, period: Period) -> bool:
+        """Return whether the replica is ready and serves every route, and those that called the dependency do again."""
+        with_calls = [each for each in period.requests if each.calls and not each.has_failed]
+        callers = (route for route in self.usage.routes if route.index in self.usage.calling)
+        is_calling = all(route.own(with_calls) for route in callers)
+        return not period.restart and period.serves(self.usage.routes) and is_calling
+
+    def _recover(self, failure: Period) -> Period:
+        routes = self.usage.routes
+        step = self.traffic(routes, patience=CONNECT_LIMIT)._replace(mode=FORWARD, abandons=True)
+        # After a short outage, a probe that has broken for good needs the rest of its window to show that.
+        began = hold(self.replica, step, max(SETTLE, self.probe_window - failure.seconds)).began
+
+        def is_known(period: Period) -> bool:
+            is_idle = not self.usage.affected_routes and period.seconds >= CONNECT_LIMIT
+            return self.has_recovered(period) and (bool(period.opened) or is_idle)
+
+        if self.never_recovers:
+            return watch(self.replica, began, CONNECT_LIMIT, is_known)
+        # A server with one worker first has to work through the requests that have piled up.
+        backlog = failure.most_waiting * max(route.latency for route in routes if _is_in(route.index, self.step))
+        return self.wait_for_readiness(watch(self.replica, began, self.reconnect_limit + backlog, is_known), routes)
+
+    def _warm_up(self, routes: Sequence[Route]) -> None:
+        """Request only these routes, without a pause, which would let a pool validate its connections."""
+        step = traffic(routes, self.settings.rate)
+
+        def is_flowing(period: Period) -> bool:
+            is_alone = all(_is_in(each.route, step) for each in self.replica.tick.waiting)
+            return is_alone and period.ends_ready and all(route.streak(period.requests) for route in routes)
+
+        slowest = max(route.latency for route in self.usage.routes)
+        period = hold(self.replica, step, 2 * slowest + SETTLE + max(CONNECT_LIMIT, self.probe_window), is_flowing)
+        if period.restart or not is_flowing(period):
+            raise Unhealthy(f"the pod stopped serving before {self.usage.name} began to {self.failure.verb}")
+
+    def _fill_pool(self, routes: Sequence[Route]) -> None:
+        replica = self.replica
+        # Slow routes would occupy every worker for a long time.
+        quickest = min(route.latency for route in routes)
+        routes = [route for route in routes if route.latency < quickest + SLOW / 2]
+        size = self.experiment.conditions.burst or 0
+        step = traffic(routes, self.settings.rate)
+        step = step._replace(burst=size, burst_rate=self.settings.burst_rate or 0.0, delay=BURST_DELAY)
+        period = hold(replica, step, size + self.settings.request_timeout, lambda _: replica.tick.burst.is_over)
+        burst = replica.tick.burst
+        if period.restart:
+            raise NotTested(
+                f"container {period.restart.container} was restarted during a burst of {burst.sent} requests; "
+                "request a quicker path, or lower resilience.burst in a configuration file"
+            )
+        if not period.ends_ready or any(each.has_failed for each in finished(period.requests)):
+            self._warm_up(routes)
+        connections = replica.tick.open
+        self.pool = Pool(connections, burst.sent, may_be_larger=bool(burst.failed) or connections >= burst.concurrent)
+
+
+def _is_in(route: int, step: Step) -> bool:
+    return step.connects if route < 0 else any(step.limits[route : route + 1])

@@ -1,0 +1,228 @@
+"""Experiments are as harsh as production, can run alone, and accuse a service only after a control."""
+
+from datetime import timedelta
+
+import pytest
+
+from simian_army.core.experiments import Conditions, Experiment
+from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, Pool
+from simian_army.resilience.registry import all_failures
+from tests.resilience.scripted_app import NEVER, App
+from tests.resilience.simulation import Pod, World
+
+QUICK = {"hang": timedelta(seconds=15), "reconnect": timedelta(seconds=15), "outage": timedelta(seconds=20)}
+IN_FLIGHT = "cuts-requests-in-flight"
+LEAKS = App(pool_size=15, leaks_timed_out=True)
+BROKEN = App(status=lambda _: 500)
+
+
+def found(test):
+    return {weakness.id for weakness in test.weaknesses}
+
+
+def check(test, name):
+    return next(each for each in test.checks if each.id == name)
+
+
+def most_concurrent(world):
+    requests = [each for each in world.replicas[-1].requests() if not each.has_failed]
+    return max(sum(other.start <= each.start < other.end for other in requests) for each in requests)
+
+
+# Experiments and timelines
+
+
+@pytest.mark.parametrize("failure", all_failures())
+def test_any_experiment_runs_alone(failure):
+    test = World(App(), **QUICK).fail(failure)
+    (result,) = test.experiments
+    assert (test.result, result.experiment.event, bool(result.ruled_out)) == ("passed", failure, True)
+
+
+def test_cold_start_alone_finds_out_that_the_dependency_is_dispensable():
+    test = World(App(has_fallback=True, connects_at_start="exits")).fail("cold_start")
+    assert found(test) == {"needs-dependency-to-start"}
+
+
+def test_weakness_remembers_its_route_and_conditions():
+    test = World(App(timeout=NEVER), paths=("/", "/products"), need="required", **QUICK).fail("hang")
+    conditions = Conditions("required", hang=15, reconnect=15)
+    assert test.weaknesses[0].experiments == (Experiment("hang", ("/products",), "cache", conditions),)
+
+
+def test_finished_experiment_survives_an_interruption():
+    world = World(App(), **QUICK)
+    world.stops_at = lambda report, _activity: bool(report.tests[0].experiments)
+    (test,) = world.run(DEPENDENCY)
+    (refusal,) = test.experiments
+    assert (test.result, test.ruled_out, "no-reconnect" in refusal.ruled_out) == ("not tested", (), True)
+
+
+@pytest.mark.parametrize("seconds", [5, 18, 22, 30])
+@pytest.mark.slow
+def test_late_crash_is_blamed_on_its_cause(seconds):
+    world = World(App(exits_after_timeout=seconds), **QUICK)
+    world.apps = dict.fromkeys((1, 2), App())  # only the first replica crashes
+    (weakness,) = world.fail("refusal", "hang", "unreachable").weaknesses
+    assert weakness.id == "crashes-without-dependency"
+    assert "hang" in [each.event for each in weakness.experiments]
+
+
+# Busy pools
+
+
+@pytest.mark.parametrize(("burst", "expected"), [(20, {"keeps-dead-connections"}), (0, set())])
+@pytest.mark.slow
+def test_only_a_full_pool_shows_a_deadline_that_frees_no_connection(burst, expected):
+    assert found(World(LEAKS, burst=burst, **QUICK).fail("failover")) == expected
+
+
+def test_full_pool_without_a_timeout_answers_nothing_after_a_failover():
+    test = World(App(pool_size=5, timeout=NEVER), **QUICK).fail("failover")
+    assert found(test) == {"no-timeout", "keeps-dead-connections"}
+
+
+def test_timeouts_that_drain_the_pool_prevent_the_recovery():
+    assert found(World(LEAKS, **QUICK).fail("pile_up")) == {"no-reconnect"}
+
+
+@pytest.mark.parametrize(
+    ("size", "pool"), [(5, Pool(5, 20, may_be_larger=False)), (99, Pool(20, 20, may_be_larger=True))]
+)
+def test_burst_reports_the_pool(size, pool):
+    world = World(App(pool_size=size), **QUICK)
+    test = world.fail("failover")
+    assert (test.result, test.facts.pool, most_concurrent(world)) == ("passed", pool, 20)
+
+
+def test_burst_waits_for_its_turn():
+    world = World(App(), **QUICK)
+    world.lock.acquire()
+    world.wait = lambda seconds: world.loop.sleep(seconds) or world.loop.time() > 60
+    assert (world.fail("failover").result, most_concurrent(world)) == ("not tested", 1)
+
+
+# Failures and recovery
+
+
+@pytest.mark.parametrize("pooled", [0, 40])
+@pytest.mark.slow
+def test_only_an_unreachable_host_shows_a_missing_connect_timeout(pooled):
+    test = World(App(limits_connecting=False, opens_at_start=pooled), **QUICK).fail("unreachable")
+    assert (found(test), test.facts.routes[0].cells["unreachable"].outcome) == ({"no-timeout"}, "hangs")
+    assert World(App(limits_connecting=False), **QUICK).fail("hang").result == "passed"
+
+
+@pytest.mark.parametrize("failure", ["refusal", "hang", "unreachable"])
+@pytest.mark.slow
+def test_recovery_includes_readiness(failure):
+    assert found(World(App(readiness_reconnects=False), **QUICK).fail(failure)) == {"no-reconnect"}
+
+
+@pytest.mark.slow
+def test_readiness_that_waits_for_an_optional_cache_is_weak():
+    app = App(has_fallback=True, readiness_uses_store=True, readiness_ignores_errors=True)
+    assert found(World(app, **QUICK).fail("hang")) == {"readiness-follows-dependency"}
+
+
+@pytest.mark.slow
+def test_readiness_that_only_queues_behind_our_requests_is_not_accused():
+    assert found(World(App(has_fallback=True, workers=2), **QUICK).fail("pile_up")) == set()
+
+
+@pytest.mark.parametrize(("seconds", "expected"), [(20, set()), (70, {"crashes-without-dependency"})])
+@pytest.mark.slow
+def test_longer_outage_outlasts_a_clients_retries(seconds, expected):
+    test = World(App(exits_after_failures=300), outage=timedelta(seconds=seconds)).fail("refusal")
+    assert (found(test), test.facts.outage_seconds) == (expected, None if expected else seconds)
+
+
+def test_time_limit_grows_with_the_outage():
+    assert World(App(), outage=timedelta(minutes=30)).plan.time_limit > World(App()).plan.time_limit + 3600
+
+
+def test_throttled_route_fails_in_the_table_but_is_not_accused():
+    test = World(App(failure_status=429), need="optional", **QUICK).fail("refusal")
+    assert (test.facts.routes[0].refused.outcome, found(test)) == ("fails", set())
+
+
+@pytest.mark.parametrize(("busy_until", "waits"), [(0, False), (400, True)])
+@pytest.mark.slow
+def test_only_a_busy_connection_counts_as_a_migration(busy_until, waits):
+    world = World(App(connects_at_start="gives up", readiness_uses_store=True), **QUICK)
+    world.peers, world.busy_until = [("10.0.0.5", 5432)], busy_until
+    test = world.fail("cold_start")
+    assert (found(test), test.seconds > 400) == ({"needs-dependency-to-start"}, waits)
+
+
+# Requests in flight
+
+
+@pytest.mark.parametrize(
+    ("flaw", "result"),
+    [
+        ({}, "passed"),
+        ({"workers": 1}, "passed"),
+        ({"finishes_requests": False}, "failed"),
+        ({"closes_pool_first": True}, "failed"),
+        ({"finishes_requests": False, "body_has_length": False}, "failed"),
+        ({"timeout": 0.1}, "not tested"),
+    ],
+)
+@pytest.mark.slow
+def test_delayed_replies_put_a_quick_route_in_flight(flaw, result):
+    (test,) = World(App(listens_after_sigterm=0, **flaw)).run(SHUTDOWN)
+    assert check(test, IN_FLIGHT).result == result
+
+
+# Controls
+
+
+def test_failed_recovery_must_repeat():
+    world = World(App(), **QUICK)
+    world.apps = {0: App(reconnects=False)}
+    assert check(world.fail("refusal"), "no-reconnect").result == "not tested"
+
+
+@pytest.mark.slow
+def test_failed_recovery_is_inconclusive_if_a_fresh_replica_fails_too():
+    world = World(BROKEN, **QUICK)
+    world.apps = {0: App(reconnects=False)}
+    assert (found(world.fail("refusal")), bool(world.reports[-1].inconclusive)) == (set(), True)
+
+
+@pytest.mark.slow
+def test_failed_start_is_not_blamed_on_the_dependency_without_a_healthy_start():
+    world = World(App(listens_after=NEVER), need="optional", **QUICK)
+    world.apps = {0: App(has_fallback=True)}
+    assert check(world.fail("cold_start"), "needs-dependency-to-start").result == "not tested"
+
+
+@pytest.mark.parametrize(("name", "app"), [(STARTUP, App(warm_after=6)), (SHUTDOWN, App(draining_status=503))])
+@pytest.mark.slow
+def test_error_statuses_must_repeat(name, app):
+    world = World(App())
+    world.apps = {0: app}
+    assert [world.run(name)[0].result, World(app).run(name)[0].result] == ["not tested", "failed"]
+
+
+@pytest.mark.parametrize(("broken", "is_inconclusive"), [((1,), False), ((1, 2), True)])
+@pytest.mark.slow
+def test_route_that_stops_working_is_inconclusive_unless_the_proxy_is_the_cause(broken, is_inconclusive):
+    world = World(App(), **QUICK)
+    world.apps = dict.fromkeys(broken, BROKEN)
+    assert [test.result for test in world.run(STARTUP, DEPENDENCY)] == ["passed", "not tested"]
+    assert bool(world.reports[-1].inconclusive) is is_inconclusive
+
+
+def test_check_that_does_not_apply_is_neither_passed_nor_missing():
+    test = World(App(), Pod(readiness=""), **QUICK).fail("refusal")
+    passed = {each.id for each in test.checks if each.result == "passed" or each.applies}
+    assert (test.result, passed) == ("passed", {"crashes-without-dependency", "no-reconnect"})
+
+
+def test_redirect_is_mentioned_without_its_query():
+    world = World(App(status=lambda _: 302))
+    world.run(STARTUP)
+    (note,) = world.reports[-1].notes
+    assert ("/login" in note, "secret" in note) == (True, False)
