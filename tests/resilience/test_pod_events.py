@@ -1,5 +1,7 @@
 """What a test pod concludes from its Events, some of which the kubelet drops."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from simian_army.core.resilience import SIDECAR
@@ -87,6 +89,14 @@ def test_exit_that_no_probe_can_cause_needs_no_events(changes):
 )
 def test_hook_is_unverified_if_its_failure_could_be_missing(app, events, unverified):
     assert unverified_hook(Kubelet(app=app).obj, events, DELETED + 0.5) == unverified
+
+
+def test_stop_reports_an_unverified_hook():
+    kubelet = Kubelet(FLOOD, app=SLEEPS, status={"state": ended(0)})
+    kubelet.obj["metadata"]["resourceVersion"] = "1"
+    kubelet.watch = Mock(return_value=[])
+    kubelet.delete = Mock()
+    assert kubelet.pod.stop(30).unverified_hook == "app"
 
 
 def test_events_of_a_healthy_pod_are_read_rarely():

@@ -28,6 +28,7 @@ from simian_army.resilience.kubernetes.admission import (
     WEBHOOKS,
     expect_admission,
     expect_memory,
+    is_admitted,
     lowers_limits_to_requests,
 )
 from simian_army.resilience.kubernetes.dependencies import ENDPOINT_SLICES, HOST_AND_PORT
@@ -218,12 +219,14 @@ class ResilienceTests(KubernetesFault):
     def _create(self, fault: Fault, mark: Mark, planned: PodPlan, setup: Setup) -> Json:
         pod, seconds = PodForTests(self.port, "pod", fault), (mark.deadline - self.port.clock.now()).total_seconds()
         with masked_errors(planned.design.target.headers):
-            return pod.create(planned.manifest(setup, pod.metadata(mark), int(seconds)))
+            usual = planned.manifest(replace(setup, is_disposable=False), pod.metadata(mark), int(seconds))
+            wanted = planned.manifest(setup, pod.metadata(mark), int(seconds))
+            return pod.create(wanted if wanted == usual or is_admitted(self.port, wanted) else usual)
 
     def _admitted_plan(self, fault: Fault, *, reserves_limits: bool = False) -> PodPlan:
         """Return a plan whose first pod has passed a server-side dry run."""
         planned = self._plan(fault, reserves_limits=reserves_limits)
-        setup = first_setup(planned.plan)
+        setup = replace(first_setup(planned.plan), is_disposable=False)
         manifest = planned.manifest(
             setup, PodForTests(self.port, "pod", fault).metadata(), int(planned.plan.time_limit)
         )

@@ -47,6 +47,14 @@ def expect_admission(port: KubernetesResiliencePort, manifest: Json, design: Pod
     return pod
 
 
+def is_admitted(port: KubernetesResiliencePort, manifest: Json) -> bool:
+    """Return whether a dry run accepts a variant of the test pod. A policy may require a long preStop sleep, say."""
+    try:
+        return port.admit("pod", manifest) is not None
+    except (Refused, PlatformError):
+        return False
+
+
 def lowers_limits_to_requests(pod: Json, design: PodDesign) -> bool:
     """Return whether admission has lowered a sidecar limit to its request, like GKE Autopilot without bursting."""
     requests = at(_sidecar(pod), "resources.requests") or {}

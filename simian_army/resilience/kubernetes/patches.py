@@ -52,6 +52,19 @@ def apply_fixes(template: Json, fixes: Sequence[Fix], port: int) -> dict[str, An
     return changed
 
 
+def shorten_sleeps(template: dict[str, Any]) -> None:
+    """Shorten the preStop sleeps that only wait for traffic to drain, since a test pod gets none.
+
+    Different sleeps, or hooks that do more, may set the order in which the containers stop, and are left alone.
+    """
+    containers = items_at(template, "spec.containers")
+    has_sidecar_hooks = any(at(each, "lifecycle.preStop") for each in items_at(template, "spec.initContainers"))
+    is_uniform = all(map(only_sleeps, containers)) and len({*map(sleep_of, containers)}) == 1
+    if is_uniform and not has_sidecar_hooks:
+        for container in containers:
+            _set_hook(container, {"sleep": {"seconds": 1}})  # older API servers reject 0
+
+
 def patch_between(before: Json, after: Json, source: Json) -> VerifiedPatch | None:
     """Return the difference between two pod templates as a patch for ``source``, the workload that defines them.
 

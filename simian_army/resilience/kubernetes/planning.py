@@ -22,7 +22,7 @@ from simian_army.resilience.kubernetes.isolation import Isolation, isolate
 from simian_army.resilience.kubernetes.likeness import likeness_to
 from simian_army.resilience.kubernetes.manifest import PodDesign
 from simian_army.resilience.kubernetes.mesh import describe_interception
-from simian_army.resilience.kubernetes.patches import apply_fixes
+from simian_army.resilience.kubernetes.patches import apply_fixes, shorten_sleeps
 from simian_army.resilience.kubernetes.quota import expect_headroom
 from simian_army.resilience.kubernetes.references import References, read_references
 from simian_army.resilience.kubernetes.resources import sidecar_resources
@@ -81,6 +81,8 @@ class PodPlan(Value):
         limit = replace(self.plan, dependencies=tested).time_limit
         seconds = min(seconds, int(limit))
         template = apply_fixes(self.workload.template, setup.fixes, self.plan.endpoint.port)
+        if setup.is_disposable:
+            shorten_sleeps(template)
         return self.design.build(template, metadata, seconds, setup.step, self.redirects.get(setup.dependency))
 
 

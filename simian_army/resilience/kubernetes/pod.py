@@ -17,7 +17,7 @@ from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.pod_states import waiting_reason
 from simian_army.resilience.harness.messages import TICK, Step, encode
 from simian_army.resilience.kubernetes import pod_status
-from simian_army.resilience.kubernetes.events import covers_exit, seconds_without_kill
+from simian_army.resilience.kubernetes.events import covers_exit, seconds_without_kill, unverified_hook
 from simian_army.resilience.kubernetes.lifecycle import grace_of, lifecycle_of
 from simian_army.resilience.replica import POLL_EVERY, Lifecycle, NotTested, Replica, Termination
 from simian_army.resilience.timeline import Restart
@@ -91,7 +91,11 @@ class RunningPod(Replica):
         if self.delete(grace):
             self.wait_until(lambda: not is_watching, 5)
         self.obj = states[-1] if states else self.obj
-        return pod_status.termination_of(self.obj, self.port.pod_reads().events(target), deleted, grace)
+        events = self.port.pod_reads().events(target)
+        termination = pod_status.termination_of(self.obj, events, deleted, grace)
+        if termination.failed_hook:
+            return termination
+        return replace(termination, unverified_hook=unverified_hook(self.obj, events, deleted))
 
     def delete(self, grace: int) -> bool:
         """Delete the pod, and wait until it is gone. Return False on timeout."""
