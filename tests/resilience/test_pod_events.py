@@ -99,6 +99,13 @@ def test_stop_reports_an_unverified_hook():
     assert kubelet.pod.stop(30).unverified_hook == "app"
 
 
+def test_deletion_is_not_a_restart():
+    kubelet = Kubelet(event("Killing", 0), status={"state": ended(0)})
+    kubelet.delete = Mock()
+    kubelet.pod.delete(10)
+    assert (kubelet.pod.timeline.exits, kubelet.reads) == (0, 0)
+
+
 def test_events_of_a_healthy_pod_are_read_rarely():
     kubelet = Kubelet(status={})
     kubelet.pod.ready = DELETED

@@ -46,6 +46,7 @@ class RunningPod(Replica):
         self._events: Sequence[Json] = ()
         self._events_read = float("-inf")
         self._safe_for = 0.0
+        self._restarts = 0
 
     @property
     def target(self) -> Target:
@@ -57,7 +58,9 @@ class RunningPod(Replica):
         return lifecycle_of(self.obj, pod_status.long_running(self.obj), self.tick.time - self.started)
 
     def restarts(self) -> int:
-        return sum(pod_status.exits_of(self.obj).values()) + bool(self.killed_by_probe())
+        if not self.is_deleted:  # a deletion causes the same Event and status as a failed probe
+            self._restarts = sum(pod_status.exits_of(self.obj).values()) + bool(self.killed_by_probe())
+        return self._restarts
 
     def killed_by_probe(self) -> str:
         events = self._read_events() if self._probed_containers() else ()
