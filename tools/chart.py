@@ -37,6 +37,8 @@ CHART = Path(__file__).parents[1] / "helm/simian-army"
 RIGHTS, SCHEMA, DEFAULTS = (CHART / name for name in ("files/rights.json", "values.schema.json", "files/defaults.json"))
 GAME_DAYS = CHART / "files/gamedays.json"
 WIDTH = 150
+NOT_IN_CONFIG = ("key", "ledger", "personal")
+"""The chart has its own values for the first two. ``personal`` marks a configuration without a fleet to halt."""
 
 
 def rights() -> str:
@@ -57,7 +59,11 @@ def defaults() -> str:
 def schema() -> str:
     """Return the schema with its generated parts refreshed. The rest is written by hand."""
     said = json.loads(SCHEMA.read_text())
-    said["$defs"] |= {"words": _words(Settings), "params": _params()}
+    words = _words(Settings)
+    said["$defs"] |= {"words": words, "params": _params()}
+    config = said["properties"]["config"]
+    constraints = config["properties"]  # what the templates rely on
+    config["properties"] = {key: constraints.get(key, {}) for key in words["properties"] if key not in NOT_IN_CONFIG}
     return _dump(said, 0) + "\n"
 
 
