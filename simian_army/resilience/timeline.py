@@ -77,6 +77,13 @@ class Period(Value):
         """True if a request took long enough to keep a worker from answering a probe."""
         return any(each.seconds >= SLOW / 2 for each in self.requests)
 
+    @property
+    def first_response(self) -> float:
+        """The time from the period's first request until any of its requests was answered, or until it ended."""
+        own = [each for each in (*self.requests, *self.throttled) if each.start >= self.began]
+        answered = min((each.end for each in own if each.error not in (WAITING, TIMEOUT)), default=self.ended)
+        return answered - min(own).start if own else 0.0
+
     def wait_of(self, request: Request) -> float:
         """Return how long a request was in flight during this period."""
         return request.end - max(request.start, self.began)

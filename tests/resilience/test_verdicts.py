@@ -2,7 +2,16 @@
 
 import pytest
 
-from simian_army.resilience.harness.messages import CLOSED, CONNECT, REFUSED, RESET, TRUNCATED, WAITING, Request
+from simian_army.resilience.harness.messages import (
+    CLOSED,
+    CONNECT,
+    REFUSED,
+    RESET,
+    TIMEOUT,
+    TRUNCATED,
+    WAITING,
+    Request,
+)
 from simian_army.resilience.judging import judge
 from simian_army.resilience.observations import Shutdown
 from simian_army.resilience.replica import HookFailure, Termination
@@ -134,6 +143,10 @@ OUTAGES = {
     "hangs after a failover": (
         outage("failover", Period(0, 150, [Request(80, 150, error=WAITING)])),
         {"no-timeout": "failed", DEAD: "repeat"},
+    ),
+    "recovers once our client gives up": (
+        outage("failover", Period(0, 80, [Request(0, 70, error=TIMEOUT), *steady(70, 80)])),
+        {"no-timeout": "failed", DEAD: "passed"},
     ),
     "fails after a failover": (outage("failover", Period(0, 150, steady(0, 150, 503))), {DEAD: "repeat"}),
     "unready after a failover": (

@@ -12,9 +12,11 @@ from simian_army.resilience.traffic import ENOUGH, Route, finished
 def verdict(outage: Outage) -> Verdict:
     """Measure how long a request waits when no other request is ahead of it."""
     period = outage.period
-    if hanging := [route for route, outcome in outage.outcomes.items() if outcome == "hangs"]:
+    limit = outage.experiment.conditions.hang or 0.0
+    # After a failover, a service may recover only because our client has given up and disconnected.
+    is_silent = period.first_response >= limit
+    if hanging := [route for route, outcome in outage.outcomes.items() if outcome == "hangs" or is_silent]:
         paths = ", ".join(route.path for route in hanging)
-        limit = outage.experiment.conditions.hang
         return failed(f"requests to {paths} waited for over {limit:g} s after {outage.onset}", hanging)
     if reason := outage.usage.no_route:
         return not_tested(reason)
@@ -64,7 +66,8 @@ CHECK = Check(
     "leave the connection in use, so make sure that the connection is closed too.",
     settings={
         "JDBC with HikariCP": "`socketTimeout` in the URL, with `connection-timeout` and `validation-timeout`",
-        "Django on gunicorn": "the gevent worker, with `gevent.Timeout` in a middleware",
+        "Django on gunicorn": "the gevent worker, with `gevent.Timeout` in a middleware. With `pool`, also set "
+        "`connect_timeout`, and a pool `timeout` that is shorter than the deadline",
         "FastAPI with SQLAlchemy": "`asyncio.wait_for` in a middleware, with `pool_timeout`, `connect_timeout`, "
         "`tcp_user_timeout` and keepalives. No setting frees a thread that is waiting for a frozen server",
         "asyncpg": "`timeout` and `command_timeout` on the pool, and `timeout` in `acquire()`. "
