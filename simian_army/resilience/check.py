@@ -21,7 +21,7 @@ class Verdict(Value):
     - ``is_needed``: False if the check cannot apply here, so that the test can pass without it.
     - ``rules_out``: True if the experiment has shown that the service does not have the weakness.
     - ``needs_repeat``: True for a finding that counts only if it repeats on a fresh replica.
-    - ``routes``: the paths that have the weakness, if not all. ``after``: earlier experiments that it may take.
+    - ``routes``: the paths that it is about, if not all. ``after``: earlier experiments that may have contributed.
     - ``weight``: among equal verdicts on several experiments, the first with the highest weight is reported.
     """
 

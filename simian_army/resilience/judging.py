@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, TypeAlias
 
 from simian_army.core.experiments import START, STOP, Experiment, ExperimentResult
@@ -50,6 +50,21 @@ class Outcome(Value):
         """True if the experiment does not apply to the service."""
         return not (self.observed or any(each.is_needed for each in self.verdicts.values()))
 
+    def behind(self, verdict: Verdict | None = None) -> Experiment:
+        """Return the experiment as it was carried out, with only the routes that a verdict is about."""
+        done = self.observed.experiment if isinstance(self.observed, Outage) else self.experiment
+        own = tuple(path for path in done.routes if verdict and path in verdict.routes)
+        return replace(done, routes=own or done.routes)
+
+    def results(self) -> Iterator[ExperimentResult]:
+        """Yield the result to store, and a further one for each pass that covers only some of the routes."""
+        ruled_out: dict[Experiment, list[str]] = {self.behind(): []}
+        for name in _ruled_out(self.verdicts):
+            ruled_out.setdefault(self.behind(self.verdicts[name]), []).append(name)
+        for experiment, names in ruled_out.items():
+            found = failures_in(self.verdicts) if experiment == self.behind() else {}
+            yield ExperimentResult(experiment, tuple(found), tuple(names), self.problem)
+
     def interrupted(self, problem: str) -> Outcome:
         """Return the outcome with only its weaknesses. Nothing is ruled out, since the rest could have shown it."""
         verdicts = {name: _interrupted(each, problem) for name, each in self.verdicts.items()}
@@ -94,6 +109,7 @@ def result_of(planned: ResilienceTest, plan: Plan, outcomes: Sequence[Outcome], 
     missing = [each for each in verdicts.values() if each.is_missing]
     passes = [each for each in verdicts.values() if each.result == "passed"]
     shown = [*found.values(), *missing] or [each for each in passes if each.is_shown] or passes or verdicts.values()
+    ended = [each for each in outcomes if each.problem != UNFINISHED and not each.is_skipped]
     # A weakness from an earlier version has no experiment of its own, so only a whole test can close it.
     is_partial = bool(plan.failures and planned.dependency)
     return replace(
@@ -104,13 +120,7 @@ def result_of(planned: ResilienceTest, plan: Plan, outcomes: Sequence[Outcome], 
         is_complete=not missing and bool(found or passes),
         checks=tuple(CheckResult(name, each.result, each.evidence, each.is_needed) for name, each in verdicts.items()),
         facts=_facts([each.observed for each in outcomes if isinstance(each.observed, Outage)]),
-        experiments=tuple(
-            ExperimentResult(
-                each.experiment, tuple(failures_in(each.verdicts)), _ruled_out(each.verdicts), each.problem
-            )
-            for each in outcomes
-            if each.problem != UNFINISHED and not each.is_skipped
-        ),
+        experiments=tuple(result for each in ended for result in each.results()),
     )
 
 
@@ -136,7 +146,7 @@ def _weakness(name: str, verdict: Verdict, plan: Plan, outcomes: Sequence[Outcom
     experiments: list[Experiment] = []
     for each in outcomes:
         if own := failures_in(each.verdicts).get(name):
-            experiments += [*own.after, replace(each.experiment, routes=own.routes or each.experiment.routes)]
+            experiments += [*own.after, each.behind(own)]
     advice = all_checks()[name].full_advice
     exempt = plan.exempt.get(name, "")
     return Weakness(name, verdict.evidence, advice, exempt=exempt, experiments=tuple(dict.fromkeys(experiments)))

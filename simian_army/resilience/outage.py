@@ -53,12 +53,12 @@ class ProbeRestart(Value):
 class Relapse(Value):
     """A replica that had recovered from the ``earlier`` experiments, and broke down before this one was over.
 
-    The experiment was then repeated on a fresh replica. ``period`` began when the dependency last returned, and
-    ``verb`` describes the failure before that.
+    The experiment was then repeated on a fresh replica. ``period`` began with the dependency's last change, which
+    the clause ``change`` describes.
     """
 
     earlier: tuple[Experiment, ...]
-    verb: str
+    change: str
     period: Period
 
 
@@ -76,6 +76,7 @@ class ColdStart(Value):
 class Outage(Value):
     """The ``period`` in which the dependency failed, and the ``recovery`` after it returned, if it did.
 
+    - ``experiment``: as it was carried out, which may be with fewer routes or a longer outage than was planned.
     - ``traits``, ``verb``: those of the failure.
     - ``lifecycle``: the timing of the replica's probes.
     - ``cells``: what each route did, for the dependency table.

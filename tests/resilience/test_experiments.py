@@ -68,6 +68,29 @@ def test_late_crash_is_blamed_on_its_cause(seconds):
     assert "hang" in [each.event for each in weakness.experiments]
 
 
+def test_crash_of_a_shared_replica_is_reported_although_no_other_starts():
+    world = World(App(listens_after=NEVER), **QUICK)
+    world.apps = {0: App(exits_after_timeout=1)}
+    assert found(world.fail("refusal", "hang")) == {"crashes-without-dependency"}
+
+
+def test_missing_timeout_is_stored_before_the_recovery():
+    world = World(App(timeout=NEVER), **QUICK)
+    world.stops_at = lambda report, _activity: bool(report.tests[0].weaknesses)
+    test = world.fail("hang")
+    assert (found(test), [mark.kind for mark in world.reports[-1].plots[0].marks]) == ({"no-timeout"}, ["outage"])
+
+
+def test_pass_counts_only_for_the_routes_and_the_burst_that_it_had():
+    (result,) = World(App(), paths=("/slow", "/products"), burst_rate=5, **QUICK).fail("pile_up").experiments
+    assert (result.experiment.routes, result.experiment.conditions.burst) == (("/products",), 1)
+
+
+def test_requests_in_flight_pass_only_for_the_route_that_had_any():
+    (test,) = World(App(), paths=("/slow", "/products")).run(SHUTDOWN)
+    assert [each.experiment.routes for each in test.experiments if IN_FLIGHT in each.ruled_out] == [("/slow",)]
+
+
 # Busy pools
 
 

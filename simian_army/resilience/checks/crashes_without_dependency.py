@@ -16,7 +16,7 @@ def verdict(outage: Outage) -> Verdict:
     if outage.recovery and (exited := _describe_exit(outage.recovery)):
         return failed(f"{exited} after {outage.name} had ceased to {outage.verb}")
     if (relapse := outage.relapse) and (exited := _describe_exit(relapse.period)):
-        evidence = f"{exited} after {outage.name} had ceased to {relapse.verb}, although it had recovered at first"
+        evidence = f"{exited} after {relapse.change}"
         return replace(failed(evidence), after=relapse.earlier)
     if reason := outage.not_exercised:
         return not_tested(reason)

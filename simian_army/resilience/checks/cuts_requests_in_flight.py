@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from simian_army.core.resilience import SHUTDOWN
 from simian_army.core.text import counted
+from simian_army.core.values import replace
 from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, not_applicable, not_tested, passed
 from simian_army.resilience.fixes import LongerGracePeriod
 from simian_army.resilience.observations import Shutdown
@@ -25,7 +26,8 @@ def verdict(shutdown: Shutdown) -> Verdict:
         if any(route.is_short(each) for route in shutdown.routes for each in route.own(answered)):
             return not_tested("a response was shorter than usual, but without a Content-Length it may have been whole")
         longest = max(each.seconds for each in answered)
-        return passed(f"finished its requests in flight, which took up to {longest:.1f} s{delay}", is_shown=True)
+        finished = passed(f"finished its requests in flight, which took up to {longest:.1f} s{delay}", is_shown=True)
+        return replace(finished, routes=tuple(route.path for route in shutdown.routes if route.own(answered)))
     if shutdown.sleep_outlasts_requests:
         return cannot_occur("finished its requests during the preStop sleep, before the stop signal")
     return not_applicable(

@@ -32,7 +32,11 @@ def _problem(outage: Outage) -> str:
 
 def _explain(outage: Outage, recovery: Period) -> Verdict:
     """Return the verdict on a new pod that did not serve after the dependency had returned."""
-    if recovery.restart:
+    if recovery.restart and outage.usage.is_dispensable:
+        return failed(
+            f"a pod that started while {outage.name} was down is restarted when it returns", needs_repeat=True
+        )
+    if recovery.restart:  # no worse than exiting at startup, which is acceptable without a required dependency
         return not_applicable("the new pod was restarted")
     if recovery.unreachable:
         return not_tested(f"the sidecar could not reach {outage.name}, so the new pod's recovery was not tested")

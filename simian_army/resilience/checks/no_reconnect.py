@@ -17,7 +17,7 @@ def verdict(outage: Outage) -> Verdict:
     if not recovery.serves(usage.routes):
         return _explain(outage, recovery)
     if (relapse := outage.relapse) and not relapse.period.restart:
-        return not_tested(f"the pod recovered when {outage.name} ceased to {relapse.verb}, but then stopped serving")
+        return not_tested(f"the pod recovered after {relapse.change}, but then stopped serving")
     if usage.no_route:
         return not_tested(usage.no_route)
     if not recovery.opened:

@@ -36,5 +36,5 @@ CHECK = Check(
     needs=Trait.ERRORS | Trait.SILENCE,
     verdict=verdict,
     advice="Catch this dependency's errors and timeouts, and answer without it. If the route cannot, declare the "
-    "dependency required.",
+    "dependency required, and exempt this weakness.",
 )

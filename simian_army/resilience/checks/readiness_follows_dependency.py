@@ -49,7 +49,7 @@ CHECK = Check(
     needs=Trait.RUNNING,
     verdict=verdict,
     advice="Leave this dependency out of the readiness check. If the pod should not serve without it, declare the "
-    "dependency required.",
+    "dependency required, and exempt this weakness.",
     fix=lambda outage: TcpProbe(outage.period.unready, "readiness"),
     fix_summary="TCP readiness probe",
 )

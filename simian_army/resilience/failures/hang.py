@@ -31,7 +31,7 @@ def observe(trial: Trial) -> Outage:
 
     period = trial.watch(trial.begin(trial.traffic([route])), ENOUGH * trial.hang_limit + SHORTEST_HANG, is_known)
     is_used = route in trial.usage.used_routes
-    return trial.end(period, {route: period.cell(route, trial.hang_limit)} if is_used else {})
+    return trial.observed(period, cells={route: period.cell(route, trial.hang_limit)} if is_used else {})
 
 
 def has_settled(period: Period, route: Route) -> bool:

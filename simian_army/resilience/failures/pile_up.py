@@ -16,17 +16,18 @@ _LONGEST_FILLING = 30.0
 
 
 def observe(trial: Trial) -> Outage:
-    """Let one route's requests pile up, and watch the probes and the routes that do not use the dependency."""
-    used = trial.usage.used_routes
-    others = [route for route in trial.routes if route not in used]
-    # The quickest route is the least likely to overload a replica whose dependency is healthy.
-    route = min(used, key=lambda each: each.latency)
-    room = max(1, trial.settings.outstanding - len(others))
-    step = trial.traffic([route, *others])
-    step = step._replace(limits=[room if index == route.index else own for index, own in enumerate(step.limits)])
-    filling = min(room * (1 + len(others)) / trial.settings.rate, _LONGEST_FILLING)
+    """Let the quick routes' requests pile up, and watch the probes and the routes that do not use the dependency."""
+    quick = trial.quick_routes
+    others = [route for route in trial.routes if route not in trial.usage.used_routes]
+    room = max(1, (trial.settings.outstanding - len(others)) // len(quick))
+    step = trial.traffic([*quick, *others])
+    piling = {route.index for route in quick}
+    step = step._replace(limits=[room if index in piling else own for index, own in enumerate(step.limits)])
+    filling = min(room * (len(quick) + len(others)) / trial.settings.rate, _LONGEST_FILLING)
     period = trial.watch(trial.begin(step), min(filling + max(trial.probe_window, 2 * STALLED), LONGEST_WINDOW))
-    return trial.end(period, {each: _bystander(period, each) for each in others if each.own(period.requests)})
+    return trial.observed(
+        period, cells={each: _bystander(period, each) for each in others if each.own(period.requests)}
+    )
 
 
 def _bystander(period: Period, route: Route) -> Cell:

@@ -17,7 +17,9 @@ def observe(trial: Trial) -> Outage:
     period = trial.watch(trial.begin(trial.traffic(trial.routes)), trial.outage_seconds)
     trial.usage = trial.usage.after_refusal(period)
     nearly_all = math.inf if period.restart else 0.9 * period.seconds
-    return trial.end(period, {each: period.cell(each, max(nearly_all, each.latency + SLOW)) for each in trial.routes})
+    return trial.observed(
+        period, cells={each: period.cell(each, max(nearly_all, each.latency + SLOW)) for each in trial.routes}
+    )
 
 
 def add_facts(facts: DependencyFacts, outage: Outage) -> DependencyFacts:

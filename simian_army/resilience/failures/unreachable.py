@@ -35,7 +35,7 @@ def observe(trial: Trial) -> Outage:
             emptied = trial.replica.begin(trial.step._replace(resets=True))
     period = trial.watch(began, longest, lambda each: hangs(each) or (has_connected(each) and has_settled(each, route)))
     is_used = route in trial.usage.used_routes
-    return trial.end(period, {route: period.cell(route, trial.hang_limit)} if is_used else {})
+    return trial.observed(period, cells={route: period.cell(route, trial.hang_limit)} if is_used else {})
 
 
 def _has_timed_out(period: Period) -> bool:

@@ -6,8 +6,7 @@ breaks down, that is recorded, and the experiment is repeated on a fresh one.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Collection, Generator, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -23,6 +22,7 @@ from simian_army.resilience.scenarios.failure import Failure, Trial, Unhealthy
 from simian_army.resilience.scenarios.periods import SETTLE, hold
 from simian_army.resilience.scenarios.probe_controls import explain_restart, turns_unready_without_requests
 from simian_army.resilience.scenarios.survey import survey
+from simian_army.resilience.timeline import Period
 from simian_army.resilience.traffic import Route
 from simian_army.resilience.usage import Usage
 
@@ -78,17 +78,17 @@ class DependencyScenario(Struct):
         failure = self.failures[experiment.event]
         self._expect_applicable(failure, experiment)
         self.bench.announce(_describe(failure, experiment))
-        trial, outage = self._attempt(failure, experiment, known)
         if Trait.START in failure.traits:
-            yield outage
+            replica = self.bench.start(traffic([Route()], self.bench.plan.settings.rate, failure.mode), self.usage.name)
+            yield failure.observe(Trial(self.bench, failure, experiment, self.usage, replica))
             return
+        trial, outage = yield from self._attempt(experiment, known)
         if (restart := outage.last_period.restart) and restart.cause == "probe" and not self.changes:
             period = replace(outage.period, ended=outage.last_period.ended, restart=restart)
             first = replace(outage, probe_restart=explain_restart(trial, period, restart.container))
             yield first
             self.changes = (NoLivenessProbes(),)
-            trial, outage = self._attempt(failure, experiment, known)
-            outage = replace(outage, probe_restart=first.probe_restart, relapse=first.relapse)
+            trial, outage = yield from self._attempt(experiment, known, first)
         self.usage = outage.usage
         is_shared = bool(self.survived)
         if outage.recovery and not failure.fills_pool and trial.has_recovered(outage.recovery):
@@ -117,38 +117,52 @@ class DependencyScenario(Struct):
         if experiment.routes and useful.isdisjoint(experiment.routes):
             raise NotApplicable(f"requests to {experiment.routes[0]} do not use {usage.name}")
 
-    def _attempt(self, failure: Failure, experiment: Experiment, known: Collection[str]) -> tuple[Trial, Outage]:
-        bench = self.bench
-        name = self.usage.name
+    def _attempt(
+        self, experiment: Experiment, known: Collection[str], first: Outage | None = None
+    ) -> Generator[Outage, None, tuple[Trial, Outage]]:
+        """Yield the observations as they grow, and return the whole. They keep a ``first`` attempt's restarts."""
+        failure = self.failures[experiment.event]
+        relapse = first.relapse if first else None
 
-        def trial_on(replica: Replica, changes: tuple[Fix, ...] = self.changes) -> Trial:
-            return Trial(bench, failure, experiment, self.usage, replica, changes, "no-reconnect" in known)
+        def trial_on(replica: Replica) -> Trial:
+            return Trial(self.bench, failure, experiment, self.usage, replica, self.changes, "no-reconnect" in known)
 
-        if Trait.START in failure.traits:
-            trial = trial_on(bench.start(traffic([Route()], bench.plan.settings.rate, failure.mode), name), ())
-            return trial, failure.observe(trial)
-        relapse = None
-        idle = bench.take(name, *self.changes)
-        if idle and self.survived:
-            if not failure.fills_pool:
-                with suppress(Unhealthy):
-                    outage = failure.observe(trial := trial_on(idle))
-                    if not outage.last_period.restart:
-                        return trial, outage
-                relapse = self._relapse_of(idle)
-            idle = None
+        idle = self.bench.take(self.usage.name, *self.changes)
+        if idle and self.survived and not failure.fills_pool:
+            trial = trial_on(idle)
+            outage = yield from self._attempt_on_shared(trial)
+            if not (relapse := outage.relapse):
+                return trial, outage
+            yield outage
+        unused = None if self.survived else idle
         self.survived = ()
-        trial = trial_on(idle or bench.serve(name, *self.changes))
+        trial = trial_on(unused or self.bench.serve(self.usage.name, *self.changes))
         try:
-            return trial, replace(failure.observe(trial), relapse=relapse)
+            outage = failure.observe(trial)
         except Unhealthy:
-            bench.expect_serving(trial.replica)
+            self.bench.expect_serving(trial.replica)
             raise
+        outage = replace(outage, relapse=relapse, probe_restart=first.probe_restart if first else None)
+        yield outage
+        return trial, trial.recover(outage)
 
-    def _relapse_of(self, replica: Replica) -> Relapse:
-        last = self.survived[-1]
-        earlier = tuple(each.experiment for each in self.survived)
-        return Relapse(earlier, last.verb, replica.period_since(last.last_period.began))
+    def _attempt_on_shared(self, trial: Trial) -> Generator[Outage, None, Outage]:
+        """If the replica breaks down, return only that, as a relapse: an earlier experiment may have caused it."""
+        try:
+            outage = trial.failure.observe(trial)
+        except Unhealthy:
+            outage = self.survived[-1]
+            period = trial.replica.period_since(outage.last_period.began)
+        else:
+            if not outage.period.restart:
+                yield outage
+            outage = trial.recover(outage)
+            period = outage.last_period
+            if not period.restart:
+                return outage
+        change = f"{outage.name} had ceased to {outage.verb}" if outage.recovery else outage.onset
+        relapse = Relapse(tuple(each.experiment for each in self.survived), change, period)
+        return trial.observed(Period(period.ended, period.ended), relapse=relapse)
 
 
 def _describe(failure: Failure, experiment: Experiment) -> str:

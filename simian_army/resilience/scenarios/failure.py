@@ -5,15 +5,16 @@ Durations are in seconds.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+import math
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from typing import Any
 
 from msgspec import Struct
 
 from simian_army.core.experiments import Conditions, Experiment
-from simian_army.core.resilience import OUTAGE, Cell, Column, DependencyFacts, Pool, ResilienceSettings
-from simian_army.core.values import Value
+from simian_army.core.resilience import OUTAGE, Column, DependencyFacts, Pool, ResilienceSettings
+from simian_army.core.values import Value, replace
 from simian_army.resilience.fixes import Fix
 from simian_army.resilience.harness.messages import CLOSED, FORWARD, Step
 from simian_army.resilience.outage import Outage, Trait
@@ -28,6 +29,9 @@ from simian_army.resilience.usage import Usage
 
 BURST_DELAY = 0.2
 """How long replies are delayed during a burst: long enough for its requests to overlap, but below usual timeouts."""
+
+_OUTAGE_STEP = 15
+"""An outage that outlasts the probes is rounded up to this, so that each run of a workload gets the same length."""
 
 _FILLS_POOL = Trait.QUEUE | Trait.DEAD_CONNECTIONS
 
@@ -44,7 +48,7 @@ class Failure(Value):
     - ``traits``: what it exposes a replica to, which decides the checks and conditions that apply.
     - ``verb``, ``activity``: complete the sentences "the dependency began to ..." and "the dependency ...".
     - ``caption``, ``plot``: the caption of its plots, with ``{}`` for the dependency, and their stage if not the name.
-    - ``observe``: carries out the experiment.
+    - ``observe``: begins and watches the failure. If the dependency is down then, a recovery follows.
     - ``column``: where its cells appear in the dependency table. ``add_facts`` adds any other facts.
     """
 
@@ -133,7 +137,14 @@ class Trial(Struct):
     @property
     def outage_seconds(self) -> float:
         """The length of an outage. Unless the user has chosen it, it outlasts the probes."""
-        return max(self.experiment.conditions.outage or 0.0, 0.0 if self.settings.outage else self.probe_window)
+        for_probes = 0.0 if self.settings.outage else math.ceil(self.probe_window / _OUTAGE_STEP) * _OUTAGE_STEP
+        return float(max(self.experiment.conditions.outage or 0.0, for_probes))
+
+    @property
+    def quick_routes(self) -> list[Route]:
+        """The quickest routes that use the dependency. Many requests to a slow one would overload a healthy replica."""
+        used = self.usage.used_routes
+        return [route for route in used if route.latency < min(each.latency for each in used) + SLOW / 2]
 
     def traffic(self, routes: Sequence[Route], patience: float | None = None) -> Step:
         """Return a step that requests these routes during the failure, each one request at a time.
@@ -157,11 +168,15 @@ class Trial(Struct):
         """
         self.step = step
         routes = [route for route in self.usage.routes if _is_in(route.index, step)]
+        tested = [route for route in routes if route in self.usage.used_routes] if self.failure.fills_pool else routes
+        self.experiment = replace(self.experiment, routes=tuple(route.path for route in tested if route.path))
+        if self.experiment.conditions.outage:
+            self._note_conditions(outage=self.outage_seconds)
         # The turn lasts until the failure has begun, because that closes the burst's connections to the real server.
         with ExitStack() as turn:
             if self.experiment.conditions.burst:
                 turn.enter_context(self.bench.turn_to_fill(self.replica, self.usage.dependency))
-                self._fill_pool([route for route in routes if route in self.usage.used_routes])
+                self._fill_pool(self.quick_routes)
             else:
                 self._warm_up(routes)
             return self.replica.begin(step)
@@ -182,10 +197,11 @@ class Trial(Struct):
             return period
         return watch(self.replica, period.began, period.seconds + self.probe_window, lambda each: each.ends_ready)
 
-    def end(self, period: Period, cells: Mapping[Route, Cell | None]) -> Outage:
-        """Let the dependency return after the failure's ``period``, watch the recovery, and return the observations."""
-        recovery = None if period.restart else self._recover(period)
-        return self.observed(period, cells=cells, recovery=recovery, is_cut_short=self.never_recovers)
+    def recover(self, outage: Outage) -> Outage:
+        """Let the dependency return if it is down, and add the recovery to the observations."""
+        if outage.period.restart or not outage.traits & Trait.DOWN:
+            return outage
+        return replace(outage, recovery=self._watch_recovery(outage.period), is_cut_short=self.never_recovers)
 
     def observed(self, period: Period, **fields: Any) -> Outage:
         """Return the observations, with these further fields."""
@@ -208,7 +224,10 @@ class Trial(Struct):
         is_calling = all(route.own(with_calls) for route in callers)
         return not period.restart and period.serves(self.usage.routes) and is_calling
 
-    def _recover(self, failure: Period) -> Period:
+    def _note_conditions(self, **actual: float) -> None:
+        self.experiment = replace(self.experiment, conditions=replace(self.experiment.conditions, **actual))
+
+    def _watch_recovery(self, failure: Period) -> Period:
         routes = self.usage.routes
         step = self.traffic(routes, patience=CONNECT_LIMIT)._replace(mode=FORWARD, abandons=True)
         # After a short outage, a probe that has broken for good needs the rest of its window to show that.
@@ -239,9 +258,6 @@ class Trial(Struct):
 
     def _fill_pool(self, routes: Sequence[Route]) -> None:
         replica = self.replica
-        # Slow routes would occupy every worker for a long time.
-        quickest = min(route.latency for route in routes)
-        routes = [route for route in routes if route.latency < quickest + SLOW / 2]
         size = self.experiment.conditions.burst or 0
         step = traffic(routes, self.settings.rate)
         step = step._replace(burst=size, burst_rate=self.settings.burst_rate or 0.0, delay=BURST_DELAY)
@@ -254,8 +270,12 @@ class Trial(Struct):
             )
         if not period.ends_ready or any(each.has_failed for each in finished(period.requests)):
             self._warm_up(routes)
+        if rate := self.settings.burst_rate:  # few requests overlap then, which must not count as a full burst
+            self._note_conditions(burst=min(size, math.ceil(rate * BURST_DELAY)))
         connections = replica.tick.open
-        self.pool = Pool(connections, burst.sent, may_be_larger=bool(burst.failed) or connections >= burst.concurrent)
+        self.pool = Pool(
+            connections, burst.sent, may_be_larger=bool(burst.failed or rate) or connections >= burst.concurrent
+        )
 
 
 def _is_in(route: int, step: Step) -> bool:
