@@ -30,7 +30,10 @@ from simian_army.core.manual_pages import manual_page
 from simian_army.core.plugins import KINDS, installed
 from simian_army.core.values import replace
 from simian_army.gameday.step_monkeys import DEFAULT_HOLD
+from simian_army.resilience import failures
+from simian_army.resilience.harness import messages, proxy
 from simian_army.resilience.observations import Startup
+from simian_army.resilience.registry import all_failures
 from simian_army.results.game_days import WORDS
 from simian_army.results.model import EXIT_CODES
 from simian_army.testing import FaultCase, KubernetesWorld, conformance
@@ -219,7 +222,11 @@ def test_the_guard_in_the_guide_for_contributors_works(monkeypatch: pytest.Monke
 
 @pytest.mark.parametrize(
     ("number", "file"),
-    [(0, "safety/spared_label.py"), (4, "simian_army/faults/kubernetes/service_affinity.py")],
+    [
+        (0, "safety/spared_label.py"),
+        (4, "simian_army/faults/kubernetes/service_affinity.py"),
+        (8, "simian_army/resilience/failures/disconnect.py"),
+    ],
 )
 def test_the_linter_is_content_with_the_files_in_the_guide(number: int, file: str) -> None:
     blocks = re.findall(r"^   ```python\n(.*?)^   ```", read("CONTRIBUTING.md"), re.MULTILINE | re.DOTALL)
@@ -229,7 +236,7 @@ def test_the_linter_is_content_with_the_files_in_the_guide(number: int, file: st
 
 
 def test_the_fault_in_the_guide_for_contributors_works() -> None:
-    text = read("CONTRIBUTING.md").partition("## Add a fault")[2]
+    text = read("CONTRIBUTING.md").partition("## Add a fault")[2].partition("\n## ")[0]
     fault, its_parameters = map(dedent, re.findall(r"^   ```python\n(.*?)^   ```", text, re.MULTILINE | re.DOTALL))
     there: dict[str, Any] = {"FaultCase": FaultCase}
     exec(fault, there)
@@ -246,6 +253,28 @@ def test_the_check_in_the_guide_for_contributors_works() -> None:
     exec(block, there)
     results = [there["CHECK"].verdict(Startup([], 0, ready, [])).result for ready in (5, 121)]
     assert results == ["passed", "failed"]
+
+
+def test_the_failure_in_the_guide_for_contributors_works(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    text = read("CONTRIBUTING.md").partition("## Add a kind of failure")[2].partition("\n## ")[0]
+    blocks = re.findall(r"^   ```python\n(.*?)^   ```", text, re.MULTILINE | re.DOTALL)
+    mode, behaviour, failure, its_test = map(dedent, blocks)
+    names: dict[str, Any] = {}
+    exec(mode + its_test, names)
+    monkeypatch.setattr(messages, "DISCONNECT", names["DISCONNECT"], raising=False)
+    monkeypatch.setattr(proxy, "BEHAVIOURS", proxy.BEHAVIOURS | eval(f"{{{behaviour}}}", vars(proxy) | names))
+    (tmp_path / "disconnect.py").write_text(failure)
+    monkeypatch.setattr(failures, "__path__", [*failures.__path__, str(tmp_path)])
+    all_failures.cache_clear()
+    try:
+        names["test_optional_cache_needs_a_fallback"]()
+    finally:
+        all_failures.cache_clear()
+        sys.modules.pop(f"{failures.__name__}.disconnect", None)
+
+
+def test_the_table_of_experiments_has_every_failure() -> None:
+    assert [row[0] for row in rows(read("docs/concepts/resilience-tests.md"), "event")] == list(all_failures())
 
 
 def test_who_migrates_finds_every_fault() -> None:

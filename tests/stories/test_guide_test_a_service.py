@@ -41,6 +41,19 @@ def test_configuration_for_teams_works(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("page", ["guides/test-dependencies.md", "guides/fix-a-weakness.md"])
+def test_commands_of_the_next_guides_plan_a_test(page, tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    commands = [each for each in guides.commands(page) if each[0] == "simian"]
+    assert commands
+    with open_shop(tmp_path) as shop:
+        guides.name_contexts(tmp_path, {"my-context": shop})
+        guides.label(shop, guides.commands(PAGE)[0])
+        for command in commands:
+            assert "Would test shop/web" in guides.simian([*command, "--dry-run"], tmp_path).stdout
+
+
+@pytest.mark.slow
 def test_namespace_user_finds_and_fixes_a_weakness(tmp_path, monkeypatch):
     label, live = guides.commands(PAGE)
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
