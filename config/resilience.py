@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping
 from datetime import timedelta
 from typing import Any
@@ -18,6 +19,14 @@ from simian_army.core.values import replace
 _DEFAULT = ResilienceSettings()
 _SECOND = timedelta(seconds=1)
 _RESOURCES = ("cpu", "memory", "ephemeral-storage")
+
+
+def check_variable_names(names: Names) -> Names:
+    """Return the names of environment variables, or raise ``ValueError`` if one is invalid."""
+    for name in names:
+        if not re.fullmatch(r"[A-Za-z_][-.A-Za-z0-9_]*", name):
+            raise ValueError(f"{quoted(name)} is not a valid variable name; use an exact name, such as RUN_WORKERS")
+    return names
 
 
 class ResilienceSection(Section):
@@ -100,6 +109,11 @@ class ResilienceSection(Section):
     keep_annotations: Names = Field(
         default=(),
         description="Keys of the annotations that a test pod keeps unchanged, such as `prometheus.io/scrape`.",
+    )
+    allow_env: Names = Field(
+        default=(),
+        description="Names of the environment variables that a workload's `simian-army/test-env` annotation may set in "
+        "its test pod. Do not list variables that can run code, such as `NODE_OPTIONS` or `LD_PRELOAD`.",
     )
     sidecar_requests: Mapping[str, Any] = Field(
         default={},
@@ -189,6 +203,11 @@ class ResilienceSection(Section):
     @classmethod
     def _check_hosts(cls, value: Names) -> Names:
         return check_hosts(value)
+
+    @field_validator("allow_env")
+    @classmethod
+    def _check_variable_names(cls, value: Names) -> Names:
+        return check_variable_names(value)
 
     @field_validator("image")
     @classmethod

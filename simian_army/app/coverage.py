@@ -58,7 +58,7 @@ The coverage table always checks whether a Kubernetes workload has opted in to t
 """
 
 UNKNOWN_DEPENDENCIES = "no dependency is known, but none is ruled out; test with --request or --dependency"
-NO_LABEL = f"`simian test` requires the label simian-army/{RESILIENCE}=enabled"
+NO_LABEL = f"`simian test` requires the label simian-army/{RESILIENCE}=enabled; a queue consumer can lose real jobs"
 
 _new_scene = constructor(Scene)
 

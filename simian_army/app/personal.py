@@ -37,6 +37,7 @@ class PersonalOptions(Value):
     image: str = ""
     external_hosts: tuple[str, ...] = ()
     halt_namespace: str = ""
+    allow_env: tuple[str, ...] = ()
 
 
 def state_folder() -> Path:
@@ -66,7 +67,11 @@ def generate_config(context: str, namespace: str, options: PersonalOptions) -> L
     with _locked(folder):
         if not (folder / KEY).exists():
             replace_file(folder / KEY, secrets.token_hex(32) + "\n")
-        resilience = {"image": options.image, "external_hosts": list(options.external_hosts)}
+        resilience = {
+            "image": options.image,
+            "external_hosts": list(options.external_hosts),
+            "allow_env": list(options.allow_env),
+        }
         values = {
             # Unique, because a fleet reports marks that have its name but another key as forged.
             "fleet": f"personal-{hashlib.sha256((folder / KEY).read_bytes()).hexdigest()[:8]}",

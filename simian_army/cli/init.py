@@ -18,6 +18,7 @@ from simian_army.cli.common.output import command, note, say
 from simian_army.core.clock import SystemClock
 from simian_army.core.errors import ConfigError, Conflict, Forbidden, Refused, UsageError
 from simian_army.core.printed_commands import Destination, set_destination, simian
+from simian_army.core.resilience import LOST_JOBS
 from simian_army.core.text import quoted
 from simian_army.platforms.kubernetes.settings import IN_CLUSTER, KUBE_SYSTEM, ClusterSettings, own_namespace
 
@@ -46,7 +47,8 @@ safety:
   min_age: 0s
   protected: [kube-system, kube-public, kube-node-lease]
 monkeys:
-  # Test each opted-in workload on an extra pod that gets no traffic, as `simian test` does. To opt in:
+  # Test each opted-in workload on an extra pod that gets no traffic, as `simian test` does.
+  # A test pod can lose real jobs, so switch off queue consumers when SIMIAN_TEST=1 is set. To opt in:
   #   $kubectl -n NAMESPACE label deployment NAME simian-army/resilience=enabled
   # - {name: tests, use: resilience, on: kubernetes, schedule: {every: 30m}}
   # Every 2 hours, evict one pod of a workload that has opted in. To opt in:
@@ -190,7 +192,7 @@ def _print_next_steps(config: Path, context: str | None, *, live: bool) -> None:
         say(f"Nothing in {context} changes until you set `dry_run: false` in {config}.")
     say("Next, check the connection and your permissions:")
     command(simian("check"))
-    say(f"Then opt a Deployment in, and {'test it' if live else 'preview its tests'}:")
+    say(f"Then opt a Deployment in, and {'test it' if live else 'preview its tests'}. {LOST_JOBS}")
     command(f"{_kubectl(context)} -n NAMESPACE label deployment NAME simian-army/resilience=enabled")
     command(simian("test NAMESPACE/NAME"))
 

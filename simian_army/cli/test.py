@@ -163,6 +163,14 @@ def test(
             help="Without a configuration: allow dependency tests of this host outside the cluster; can be repeated.",
         ),
     ] = None,
+    allow_env: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--allow-env",
+            metavar="NAME",
+            help="Without a configuration: let the annotation simian-army/test-env set this variable; can be repeated.",
+        ),
+    ] = None,
     halt_namespace: Annotated[
         str,
         typer.Option(
@@ -192,6 +200,8 @@ def test(
     manifest change could fix a weakness, the command tries the change on another test pod and prints the patch, but
     never applies it to the workload. Exit code 1 means that a weakness was found, and 3 means that nothing could be
     tested.
+
+    A test pod that consumes from a queue can lose real jobs, so switch off consumers when SIMIAN_TEST=1 is set.
     """
     if not workload.strip():
         raise UsageError("the workload name is empty; use the format NAMESPACE/NAME")
@@ -234,12 +244,13 @@ def test(
     for problem in pick("fault", TEST_POD).options.find_param_problems(TEST_POD, params):
         raise UsageError(problem.text)
     name = in_namespace(workload, namespace)
-    options = PersonalOptions(image, tuple(external_host or ()), halt_namespace)
+    options = PersonalOptions(image, tuple(external_host or ()), halt_namespace, tuple(allow_env or ()))
     repeated = {
         "--port": [port],
         "--secret-header": secret_header,
         "--image": [image],
         "--external-host": external_host,
+        "--allow-env": allow_env,
         "--halt-namespace": [halt_namespace],
     }
     pairs = [(option, value) for option, values in repeated.items() for value in values or () if value]

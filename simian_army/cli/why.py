@@ -28,6 +28,7 @@ from simian_army.core.older_names import with_older_fields
 from simian_army.core.patterns import is_any_of
 from simian_army.core.payloads import IntentData
 from simian_army.core.printed_commands import simian
+from simian_army.core.resilience import LOST_JOBS, TEST_POD
 from simian_army.core.targets import NamedScope, describe_selectors, is_called, owners_of
 from simian_army.core.values import Value
 from simian_army.engine.advice import Change, CommandBuilder, has_opted_out, never, nowhere, owned
@@ -309,6 +310,7 @@ class _Printer(Value):
         for denying, runs in groupby(answer.later, lambda run: tuple(verdict.guard for verdict in run.denied)):
             self._print_runs(list(runs), denying, approved=BY_APPROVAL if answer.approval else "")
         _print_changes(advice(answer, self.commands).changes, 2)
+        _warn_about_jobs(answer, 2)
 
     def _print_runs(self, runs: Sequence[LaterAnswer], denying: Sequence[str], approved: str) -> None:
         """Print whether the fault would be allowed in a group of upcoming runs that share the same forecast.
@@ -352,6 +354,7 @@ class _Printer(Value):
     def _print_what_helps(self, answer: MonkeyAnswer) -> None:
         found = advice(answer, self.commands)
         _print_changes(found.changes, 4)
+        _warn_about_jobs(answer, 4)
         if found.at and not (answer.allowed and found.at == answer.later[0].at):
             output.say(f"    the run at {output.local(found.at, self.zone)} can inject a fault")
 
@@ -364,6 +367,12 @@ def _print_changes(needed: Sequence[Change], indent: int) -> None:
     first = "To allow the fault, first" if len(guards) > 1 else "To allow it"
     for number, (text, needing) in enumerate(guards.items()):
         output.remedy(text, f"{'then' if number else first} ({', '.join(needing)})", indent)
+
+
+def _warn_about_jobs(answer: MonkeyAnswer, indent: int) -> None:
+    """Print the risk of opting in to resilience tests, if that is one of the suggested changes."""
+    if answer.fault == TEST_POD and any(verdict.guard == OPT_IN for verdict in denials(answer.verdicts)):
+        output.say(" " * indent + LOST_JOBS)
 
 
 def _print_verdict(verdict: Verdict, indent: str = "") -> None:

@@ -18,6 +18,16 @@ TEST_POD = "test-pod"
 RESILIENCE = "resilience"
 """The name of the monkey that runs resilience tests. Workloads opt in with the label ``simian-army/resilience``."""
 
+TEST_VARIABLE = "SIMIAN_TEST"
+"""The environment variable that is 1 in every test pod."""
+
+TEST_ENV = "simian-army/test-env"
+"""The annotation with a JSON object of further variables for a workload's test pods."""
+
+CONSUMERS_OFF = f"Switch off consumers and cron jobs when {TEST_VARIABLE}=1 is set, or with the annotation {TEST_ENV}."
+LOST_JOBS = f"A test pod that consumes from a queue can lose real jobs. {CONSUMERS_OFF}"
+"""The warning that accompanies instructions for opting in."""
+
 STARTUP, SHUTDOWN, DEPENDENCY = "startup", "shutdown", "dependency"
 """The names of the three resilience tests."""
 
@@ -78,6 +88,7 @@ class ResilienceSettings(Value):
     outage: timedelta | None = None
     burst: int = 20
     burst_rate: float | None = None
+    allow_env: tuple[str, ...] = ()
 
     @property
     def request_timeout(self) -> float:

@@ -21,6 +21,7 @@ from simian_army.core.resilience import (
     ResilienceTest,
 )
 from simian_army.core.values import replace
+from simian_army.resilience.brokers import broker_warnings
 from simian_army.resilience.check import not_tested
 from simian_army.resilience.discovery import Discovery, Peer, describe_outside, describe_path
 from simian_army.resilience.experimenting import CANNOT_TEST, Scenario, run_experiment, scenario_of
@@ -143,6 +144,8 @@ class Runner(Struct):
             self.report = replace(self.report, unused_paths=endpoint.paths)
             why = "No path worked" if self.bench.lacks_path else "The port does not serve HTTP"
             self._note(f"{why}, so the tests only open connections to port {endpoint.port}.")
+        for warning in broker_warnings(self.bench):
+            self._note(warning)
         if self.discovery:
             if self.plan.watches_connections:
                 self._add_dependencies(self.discovery)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +19,7 @@ from simian_army.platforms.kubernetes.rbac_objects import Account
 from simian_army.scheduler.working_days import Rate
 from tests.docs import guides
 from tests.helm.chart import CHART, FULL, HOME, KEY, RELEASE, Helm, config_of, halting, of_kind
+from tools.docs.tables import DOCS
 from tools.packaging import project
 
 MONKEY = {"name": "pods", "use": "chaos", "on": "kubernetes", "schedule": {"every": "2h"}}
@@ -45,6 +47,18 @@ def test_lint_finds_nothing(helm: Helm) -> None:
     assert said.returncode == 0, said.stdout + said.stderr
     assert "1 chart(s) linted, 0 chart(s) failed" in said.stdout
     assert "WARNING" not in said.stdout
+
+
+def test_every_documented_section_renders(helm: Helm) -> None:
+    documented = re.findall(r"^## ([a-z_]+)$", (DOCS / "reference/configuration.md").read_text(), re.MULTILINE)
+    sections: dict[str, Any] = {name: {} for name in documented if name not in ("platforms", "monkeys", "personal")}
+    sections["notices"] = []
+    sections["game_day_objects"] = {"monkeys": ["pods"]}
+    sections["resilience"] = {"image": "registry.example.com/python:3.13", "drain": "30s"}
+    objects = helm.template({**config(**sections), "gameDays": {"enabled": True}})
+    written = yaml.safe_load(config_of(objects, helm.folder).read_text())
+    assert set(documented) - set(written) == {"personal"}, "only a configuration without a fleet has that section"
+    assert written["resilience"] == sections["resilience"]
 
 
 def test_every_wrong_value_is_named(helm: Helm) -> None:

@@ -66,7 +66,7 @@ class SimulatedReplica(Replica):
         self.failures, self.is_ready, self.is_gone = {"/ready": 0, "/alive": 0}, False, False
         forwards = [Forward(HOST, world.proxy_port, HOST, world.store_port)] if setup.dependency else []
         heads = [f"GET {path} HTTP/1.1\r\n\r\n" for path in world.plan.endpoint.possible_paths]
-        spec = Spec(world.port, heads, False, world.plan.settings.request_timeout, forwards, True, world.secret_headers)
+        spec = Spec(world.port, heads, False, world.plan.settings.request_timeout, forwards, world.secret_headers)
         self.sidecar = Sidecar(HOST, spec, lambda: encode(self.step), self.log.append, self)
         if not world.can_fail_over:
             self.sidecar.unsupported = ["fail over", "unreachable"]

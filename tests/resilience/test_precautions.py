@@ -274,7 +274,7 @@ def env(**values):
     ],
 )
 def test_telemetry_is_tagged(before, added):
-    assert app_of(web(app={"env": env(**before)}).first_pod())["env"] == env(**before | added)
+    assert app_of(web(app={"env": env(**before)}).first_pod())["env"] == env(SIMIAN_TEST="1", **before | added)
 
 
 @pytest.mark.parametrize(
@@ -285,14 +285,14 @@ def test_telemetry_is_tagged(before, added):
     ],
 )
 def test_variable_with_an_unknown_value_gets_only_a_warning(app):
-    assert app_of(web(app=app).first_pod())["env"] == app["env"]
+    assert app_of(web(app=app).first_pod())["env"] == env(SIMIAN_TEST="1") + app["env"]
     assert ATTRIBUTES in notes(web(app=app))
 
 
 def test_injected_instrumentation_is_tagged():
     annotations = {"instrumentation.opentelemetry.io/inject-java": "true", DATADOG_TAGS: '{"team": "blue"}'}
     pod = with_metadata(web(), annotations=annotations).first_pod()
-    assert [each["name"] for each in app_of(pod)["env"]] == [ATTRIBUTES, "DD_TAGS"]
+    assert [each["name"] for each in app_of(pod)["env"]] == ["SIMIAN_TEST", ATTRIBUTES, "DD_TAGS"]
     assert json.loads(pod["metadata"]["annotations"][DATADOG_TAGS]) == {"team": "blue", "simian_army.test": "true"}
 
 

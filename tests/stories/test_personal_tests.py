@@ -113,6 +113,7 @@ def test_dry_run_creates_no_pod(shop, developer):
         ((*TEST, "--context", "there"), 2),
         ((*TEST, "--context", "in-cluster"), 2),
         ((*TEST, *HERE, "--image", "python"), 2),
+        ((*TEST, *HERE, "--allow-env", "WORKERS=0"), 2),
         ((*TEST, *HERE, "--external-host", "https://db.example.com"), 2),
         ((*TEST, *HERE, "--halt-namespace", "a/b"), 2),
         (("revert", "--all", *HERE), 2),
@@ -146,7 +147,13 @@ def test_context_must_match_the_configuration(shop, words):
 
 
 @pytest.mark.parametrize(
-    "option", [("--image", "python:3"), ("--external-host", "db.example.com"), ("--halt-namespace", "chaos")]
+    "option",
+    [
+        ("--image", "python:3"),
+        ("--external-host", "db.example.com"),
+        ("--halt-namespace", "chaos"),
+        ("--allow-env", "WORKERS"),
+    ],
 )
 def test_options_cannot_override_a_configuration(shop, option):
     shop.configure()
@@ -173,6 +180,14 @@ def test_options_apply_to_one_run(shop, developer, monkeypatch):
     assert [image.startswith("mirror.") for image in images] == [True, False]
     assert "--external-host" not in outside_host("--external-host", "*.example.com")
     assert "--external-host" in outside_host()
+
+
+@pytest.mark.slow
+def test_annotated_variable_needs_the_option(shop):
+    shop.annotate("Deployment", "web", "simian-army/test-env", '{"WORKERS": "0"}')
+    refused = simian(shop, *TEST, *HERE)
+    assert (refused.returncode, "--allow-env" in refused.stdout, created_pods(shop)) == (3, True, 0)
+    assert (simian(shop, *TEST, *HERE, "--allow-env", "WORKERS").returncode, created_pods(shop)) == (0, 1)
 
 
 # The key and the ledger

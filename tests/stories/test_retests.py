@@ -67,6 +67,22 @@ def test_printed_retest_closes_the_weakness(fixed):
 
 
 @pytest.mark.slow
+def test_retest_keeps_the_allowed_variables(fixed, monkeypatch):
+    results = iter((fails("/a"), passes("/b")))
+
+    def run(runner):
+        runner.progress.update(replace(runner.report, tests=(next(results),), finished=1))
+
+    monkeypatch.setattr(Runner, "run", run)
+    monkeypatch.setenv("XDG_STATE_HOME", str(fixed.folder / "state"))
+    fixed.config.unlink()
+    words = (*TEST, "--context", "here", "--allow-env", "WORKERS", "--json")
+    run_simian(*words, cwd=fixed.folder)
+    [weakness] = json.loads(run_simian(*words, cwd=fixed.folder).stdout)["still_open"]
+    assert "--allow-env WORKERS" in weakness["retests"][0]["command"]
+
+
+@pytest.mark.slow
 def test_exempt_weakness_needs_no_retest(fixed):
     record_test(fixed, fails("/a"))
     assert "--request /a" in simian(fixed, *TEST, "--request", "/b").stdout

@@ -72,6 +72,7 @@ def config_for_test(config: Path, context: str | None, workload: str, options: P
     for option, key, value in (
         ("--image", "resilience.image", options.image),
         ("--external-host", "resilience.external_hosts", options.external_hosts),
+        ("--allow-env", "resilience.allow_env", options.allow_env),
         ("--halt-namespace", "halt.namespace", options.halt_namespace),
     ):
         if value:
@@ -156,9 +157,11 @@ def _namespace_of(workload: str) -> str:
 
 def _check_options(options: PersonalOptions) -> None:
     from simian_army.config.platforms import check_hosts, check_image
+    from simian_army.config.resilience import check_variable_names
 
     _check("--image", options.image, check_image)
     _check("--external-host", options.external_hosts, check_hosts)
+    _check("--allow-env", options.allow_env, check_variable_names)
     _check("--halt-namespace", options.halt_namespace, _check_namespace)
 
 

@@ -16,7 +16,14 @@ from simian_army.core.experiments import Experiment
 from simian_army.core.log_lines import safe_line
 from simian_army.core.manual_pages import manual_page
 from simian_army.core.model import Verdict
-from simian_army.core.resilience import DependencyFacts, ResilienceReport, ResilienceTest, VerifiedPatch, Weakness
+from simian_army.core.resilience import (
+    LOST_JOBS,
+    DependencyFacts,
+    ResilienceReport,
+    ResilienceTest,
+    VerifiedPatch,
+    Weakness,
+)
 from simian_army.core.text import counted
 from simian_army.resilience.local.service import is_local
 from simian_army.resilience.registry import all_checks
@@ -30,7 +37,7 @@ from simian_army.results.resilience import annotate_command, patch_command
 
 OPTING_IN = (
     "Opting in allows one extra pod of this workload. The pod gets no traffic, but is a real replica: it runs the init "
-    "containers, connects to the real dependencies, and may consume from queues. If that is safe, run:"
+    f"containers and connects to the real dependencies. {LOST_JOBS} If one more replica is safe, run:"
 )
 GITOPS = "If you deploy with GitOps, commit the label to the manifest instead, or the next sync may remove it."
 

@@ -70,6 +70,7 @@ class ResilienceTests(KubernetesFault):
 
     - `simian test` and the `resilience` monkey use this fault; see [Test a service](../guides/test-a-service.md).
     - Requires the label `simian-army/resilience=enabled` on the workload itself.
+    - A test pod that consumes from a queue [can lose real jobs](../guides/opt-in.md#resilience-tests).
     """
 
     name = TEST_POD

@@ -61,7 +61,6 @@ class Spec(NamedTuple):
     """The sidecar's configuration.
 
     - ``requests``: the HTTP request line and headers of each route.
-    - ``watches_connections``: look for the application's connections more often while it starts.
     - ``secret_headers``: the names of the headers that ``add_secret_headers`` has yet to add to the requests.
     """
 
@@ -70,7 +69,6 @@ class Spec(NamedTuple):
     tls: bool = False
     timeout: float = 70.0
     forwards: Sequence[Forward] = ()
-    watches_connections: bool = False
     secret_headers: Sequence[str] = ()
 
 
@@ -186,6 +184,7 @@ class Tick(NamedTuple):
     - ``unsupported``: the modes that the proxy cannot imitate on this kernel.
     - ``missing_headers``: the names of the headers for which no Secret has a usable value.
     - ``is_busy``: True if a connection to a dependency awaits a reply, or carried data within ``BUSY_WINDOW``.
+    - ``proxied_ports``: the dependency's real ports to which the application has connected through the proxy.
     """
 
     number: int = 0
@@ -204,6 +203,7 @@ class Tick(NamedTuple):
     missing_headers: Sequence[str] = ()
     burst: Burst = Burst()
     is_busy: bool = False
+    proxied_ports: Sequence[int] = ()
 
 
 def encode(message: Spec | Step) -> str:

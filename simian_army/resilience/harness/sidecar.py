@@ -72,8 +72,8 @@ class Sidecar:
             while clock.now() < self.stops_at:
                 is_new = await self.follow_step()
                 if self.tables and (is_new or number % 4 == 0):
-                    is_watching = self.client.spec.watches_connections and not self.step.number
-                    is_due = number % (8 if is_watching else 40) == 0
+                    is_starting = not self.step.number
+                    is_due = number % (8 if is_starting else 40) == 0
                     # An idle step has time for the slow table.
                     self._update_network(self.tables, with_peers=is_due or (is_new and not self.step.rate))
                     self.has_busy_peer = self.tables.is_busy()
@@ -188,4 +188,5 @@ class Sidecar:
             missing_headers=client.spec.secret_headers,
             burst=self.burst.progress,
             is_busy=self.has_busy_peer or proxy.is_busy(),
+            proxied_ports=sorted(proxy.proxied_ports),
         )

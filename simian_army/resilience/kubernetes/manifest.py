@@ -16,6 +16,7 @@ from simian_army.resilience.harness.messages import HEADER_FOLDER, Forward, Spec
 from simian_army.resilience.kubernetes.dependencies import Redirect
 from simian_army.resilience.kubernetes.downward_api import keep_label_values
 from simian_army.resilience.kubernetes.endpoint import RequestTarget, used_ports
+from simian_army.resilience.kubernetes.environment import set_variables
 from simian_army.resilience.kubernetes.harness_command import PYTHON, harness_command
 from simian_army.resilience.kubernetes.isolation import Isolation
 from simian_army.resilience.kubernetes.likeness import Likeness
@@ -41,7 +42,7 @@ class PodDesign(Value):
 
     - ``user``, ``resources``: the Linux user ID that the sidecar runs as, and its requests and limits.
     - ``priority_class``: empty for the cluster's default.
-    - ``watches_connections``: True if the sidecar looks for unknown dependencies.
+    - ``variables``: the environment variables that the workload's annotation sets.
     """
 
     target: RequestTarget
@@ -51,7 +52,7 @@ class PodDesign(Value):
     resources: Json
     priority_class: str
     likeness: Likeness
-    watches_connections: bool = False
+    variables: Mapping[str, str]
 
     def build(
         self, template: Json, metadata: Json, seconds: int, step: Step, dependency: Redirect | None
@@ -64,6 +65,7 @@ class PodDesign(Value):
         spec, labels = pod["spec"], at(template, "metadata.labels") or {}
         self.likeness.apply(spec)
         label_values = keep_label_values(spec, labels)
+        set_variables(pod, self.variables)
         tag_telemetry(pod)
         relax_anti_affinity(spec, labels)
         forwards = list(self._redirect(spec, dependency)) if dependency else []
@@ -150,7 +152,7 @@ class PodDesign(Value):
     def _sidecar(self, forwards: list[Forward]) -> dict[str, Any]:
         target, timeout = self.target, self.settings.request_timeout
         secret = [each.name for each in target.secret_headers]
-        spec = Spec(target.endpoint.port, target.heads, target.tls, timeout, forwards, self.watches_connections, secret)
+        spec = Spec(target.endpoint.port, target.heads, target.tls, timeout, forwards, secret)
         mounts = {SIDECAR: f"/{SIDECAR}", **({_HEADERS: HEADER_FOLDER} if secret else {})}
         # The kubelet starts the next container when this hook returns, so the application never sees a closed port.
         hook = {"lifecycle": {"postStart": {"exec": {"command": [*PYTHON, _WAIT_FOR_SIDECAR]}}}}

@@ -10,7 +10,7 @@ from simian_army.core.errors import Refused
 from simian_army.core.model import Json, Target
 from simian_army.core.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.printed_commands import simian
-from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, TEST_POD, ResilienceReport
+from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, TEST_ENV, TEST_POD, ResilienceReport
 from simian_army.core.selected_tests import selected_tests
 from simian_army.core.subjects import REVISION
 from simian_army.core.values import Value, replace
@@ -18,6 +18,7 @@ from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.resilience.kubernetes.annotations import matching_annotations
 from simian_army.resilience.kubernetes.dependencies import Redirect, check_mesh, find_dependencies
 from simian_army.resilience.kubernetes.endpoint import find_target
+from simian_army.resilience.kubernetes.environment import annotated_variables
 from simian_army.resilience.kubernetes.isolation import Isolation, isolate
 from simian_army.resilience.kubernetes.likeness import likeness_to
 from simian_army.resilience.kubernetes.manifest import PodDesign
@@ -115,7 +116,8 @@ def plan_tests(
     likeness, unchecked = likeness_to(around.replica, workload.template), [UNCHECKED_PRIORITY] if model else []
     names, user = params.get("only") or (STARTUP, SHUTDOWN, DEPENDENCY), lookups.user(target.scope)
     searches = bool(params.get("attended")) and DEPENDENCY in names
-    design = PodDesign(requests, isolation, settings, user, resources, priority_class, likeness, searches)
+    variables = annotated_variables(workload, settings.allow_env)
+    design = PodDesign(requests, isolation, settings, user, resources, priority_class, likeness, variables)
     expect_headroom(around.quotas, replica, workload.surge, resources, priority_class)
     uses_proxy = DEPENDENCY in names or SHUTDOWN in names
     references = read_references(port, workload) if uses_proxy and params.get("attended") else References()
@@ -190,11 +192,13 @@ def _notes(template: Json, design: PodDesign, around: Surroundings) -> Iterator[
         yield "No Service sends traffic to the test pod."
     for budget in design.isolation.budgets[:1]:
         yield (
-            f"PodDisruptionBudget {budget} selects the test pod, so a drain of its node fails once. "
-            "That ends the test, and a second drain succeeds."
+            f"PodDisruptionBudget {budget} selects the test pod, so a drain of its node fails at first. "
+            "That ends the test, and a second drain succeeds if you wait about 15 s."
         )
     if names := [each["name"] for each in items_at(template, "spec.initContainers")]:
         yield f"Each test pod runs the workload's init containers ({', '.join(names)})."
+    if design.variables:
+        yield f"The annotation {TEST_ENV} sets {', '.join(design.variables)} in the test pod."
     if name := around.mesh_proxy:
         yield f"The test's requests bypass {name}, so the shutdown test does not show whether that proxy drains."
     for header in design.target.secret_headers:

@@ -91,6 +91,7 @@ class Bench(Struct):
     _idle: Replica | None = None
     _served: set[str] = field(default_factory=set)
     _peers: set[Peer] = field(default_factory=set)
+    _proxied_ports: set[int] = field(default_factory=set)
 
     @property
     def paths(self) -> tuple[str, ...]:
@@ -117,6 +118,11 @@ class Bench(Struct):
     def peers(self) -> set[Peer]:
         """The servers to which any replica has connected without the proxy."""
         return self._peers | {Peer(*each) for each in (self._latest.tick.network.contacted if self._latest else ())}
+
+    @property
+    def proxied_ports(self) -> set[int]:
+        """The dependencies' ports to which any replica has connected through the proxy."""
+        return self._proxied_ports.union(self._latest.tick.proxied_ports if self._latest else ())
 
     def offer(self, replica: Replica) -> None:
         """Let the next experiment ``take`` the current replica, which is healthy."""
@@ -158,6 +164,7 @@ class Bench(Struct):
         """Return a new replica once its sidecar is running. Set ``will_stop`` to observe a proxied one's shutdown."""
         self.discard()
         self._peers = self.peers
+        self._proxied_ports = self.proxied_ports
         fixes = (*self.needed, *self.trial, *changes)
         self._setup = Setup(step, dependency, fixes, is_disposable=bool(dependency) and not will_stop)
         replica = self._latest = self.replicas.start(self._setup)
