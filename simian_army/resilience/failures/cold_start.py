@@ -23,6 +23,7 @@ def observe(trial: Trial) -> Outage:
     replica = trial.replica
     usage = trial.usage
     began = replica.tick.time
+    trial.note_conditions(outage=trial.outage_seconds)
     serves = _watch_start(trial)
     works = not (serves and usage.is_dispensable) or _works_without(trial)
     period = replace(replica.period_since(replica.started or began), unready="")

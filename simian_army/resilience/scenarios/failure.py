@@ -171,7 +171,7 @@ class Trial(Struct):
         tested = [route for route in routes if route in self.usage.used_routes] if self.failure.fills_pool else routes
         self.experiment = replace(self.experiment, routes=tuple(route.path for route in tested if route.path))
         if self.experiment.conditions.outage:
-            self._note_conditions(outage=self.outage_seconds)
+            self.note_conditions(outage=self.outage_seconds)
         # The turn lasts until the failure has begun, because that closes the burst's connections to the real server.
         with ExitStack() as turn:
             if self.experiment.conditions.burst:
@@ -224,7 +224,8 @@ class Trial(Struct):
         is_calling = all(route.own(with_calls) for route in callers)
         return not period.restart and period.serves(self.usage.routes) and is_calling
 
-    def _note_conditions(self, **actual: float) -> None:
+    def note_conditions(self, **actual: float) -> None:
+        """Record conditions that differ from the planned ones."""
         self.experiment = replace(self.experiment, conditions=replace(self.experiment.conditions, **actual))
 
     def _watch_recovery(self, failure: Period) -> Period:
@@ -271,7 +272,7 @@ class Trial(Struct):
         if not period.ends_ready or any(each.has_failed for each in finished(period.requests)):
             self._warm_up(routes)
         if rate := self.settings.burst_rate:  # few requests overlap then, which must not count as a full burst
-            self._note_conditions(burst=min(size, math.ceil(rate * BURST_DELAY)))
+            self.note_conditions(burst=min(size, math.ceil(rate * BURST_DELAY)))
         connections = replica.tick.open
         self.pool = Pool(
             connections, burst.sent, may_be_larger=bool(burst.failed or rate) or connections >= burst.concurrent
