@@ -1,7 +1,7 @@
 """Decide the outcome of each fault once it is over, and record it as a JUDGED event.
 
 The fault passes (``clean``) if the affected groups recovered in time, and fails (``bad``) if they did not. It is
-inconclusive if it had no effect or ended early.
+inconclusive if it had no effect or ended early, or if the groups' health could not be read.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.text import counted
 from simian_army.core.values import Value
 from simian_army.engine.observe import seconds_to_recover
-from simian_army.engine.revert import FaultUpdate, OpenFault
+from simian_army.engine.revert import FaultUpdate, HealthReads, OpenFault
 from simian_army.results.record import HARM
 from simian_army.results.run_measurements import MeasureContext, RunMeasurements
 
@@ -58,6 +58,10 @@ GroupsHealth: TypeAlias = Callable[[str, Sequence[str]], Mapping[str, Health]]
 Key: TypeAlias = tuple[str, str]
 
 
+class UnreadHealth(Health):
+    """Stands in for the health of a group that could not be read. ``detail`` has the error."""
+
+
 class PendingResult(Struct):
     """A fault that has ended but has no outcome yet.
 
@@ -79,6 +83,16 @@ class PendingResult(Struct):
     checked: bool = False
     inconclusive: Reason = NO_REASON
     cluster: str = ""
+    reads: HealthReads = field(default_factory=HealthReads)
+
+    @property
+    def is_unobserved(self) -> bool:
+        """True if failed reads may have hidden a recovery within the limit.
+
+        A group that was still unhealthy at the last regular check before the limit is not excused by a later error.
+        """
+        _, longest = CHECK_EVERY
+        return bool(self.reads.error) and self.reads.unhealthy_at < self.since + self.limit - longest
 
     @property
     def key(self) -> Key:
@@ -103,8 +117,8 @@ class GroupRecoveryCheck(Struct):
     """Decides each fault's outcome by polling the affected groups until they recover or ``recovery_limit`` expires.
 
     The outcome is a failure unless a health check confirms that the groups recovered in time. It is inconclusive if a
-    group's desired size is unknown. Some targets, such as nodes, have no health check of their own. For these, it is
-    enough that the fault was reverted and the affected groups have recovered.
+    group cannot be read, or its desired size is unknown. Some targets, such as nodes, have no health check of their
+    own. For these, it is enough that the fault was reverted and the affected groups have recovered.
 
     - ``write``: writes events to the ledger.
     - ``is_reverting``: returns True while reverts are running. Reverts take priority over health checks.
@@ -274,7 +288,8 @@ class GroupRecoveryCheck(Struct):
         try:
             health = self.health(faults[0].target)
         except Exception as error:  # noqa: BLE001 - whatever fails: a group that cannot be checked has not recovered
-            health = Health(whole=False, ready=0, wanted=0, detail=f"the group's health could not be read: {error}")
+            detail = f"the group's health could not be read: {error}"
+            health = UnreadHealth(whole=False, ready=0, wanted=0, detail=detail)
         reach = self._reach_health(faults)
         return {pending.key: event for pending in faults if (event := self._judge(pending, health, reach))}
 
@@ -285,13 +300,14 @@ class GroupRecoveryCheck(Struct):
             return self.groups_health(faults[0].target.platform, missing) if missing else {}
         except Exception as error:  # noqa: BLE001 - a group that cannot be checked has not recovered
             detail = f"the health of {missing[0]} could not be read: {error}"
-            return dict.fromkeys(missing, Health(whole=False, ready=0, wanted=0, detail=detail))
+            return dict.fromkeys(missing, UnreadHealth(whole=False, ready=0, wanted=0, detail=detail))
 
     def _judge(self, pending: PendingResult, health: Health, reach: Mapping[str, Health]) -> AuditEvent | None:
         """Return the fault's JUDGED event if its outcome is known, or else schedule the next check."""
         now = self.context.clock.monotonic()
         passed = now - pending.since
         awaited = [health, *(reach.get(name) for name in pending.missing)]
+        _note_reads(pending.reads, awaited, now)
         uncounted = [each.detail for each in awaited if each and each.is_uncounted]
         if passed > pending.limit and uncounted and all(each and each.whole is not False for each in awaited):
             unseen = Reason(Code.RECOVERY_UNSEEN, f"recovery could not be confirmed: {uncounted[0]}")
@@ -354,6 +370,7 @@ class GroupRecoveryCheck(Struct):
             held.run, fault.target, fault.kind, since, limit, fault.groups, cluster=cluster_of(fault.origin)
         )
         pending.inconclusive = open_fault.inconclusive
+        pending.reads = open_fault.reads
         return pending
 
 
@@ -388,7 +405,11 @@ class ResultWriter(Value):
         return self.note(pending, CLEAN, Reason(Code.RECOVERED, f"reverted; {recovered}", recovered))
 
     def late(self, pending: PendingResult, detail: str) -> AuditEvent:
-        """Build the JUDGED event for a fault that failed because an affected group did not recover in time."""
+        """Build the JUDGED event for a fault whose affected groups were not seen to recover in time."""
+        if pending.is_unobserved:
+            unseen = Reason(Code.RECOVERY_UNSEEN, f"recovery could not be confirmed: {pending.reads.error}")
+            why = pending.inconclusive or unseen
+            return self.note(pending, BAD if why.code in HARM else INCONCLUSIVE, why)
         lost = OutcomeData(unrecovered=pending.missing)
         reason = f"did not recover within {pending.limit:g} s; last check: {detail or 'no response yet'}"
         return self.note(pending, BAD, Reason(Code.NOT_RECOVERED, reason), more=lost)
@@ -437,6 +458,15 @@ class ResultWriter(Value):
         if pending.inconclusive:
             return self.note(pending, INCONCLUSIVE, pending.inconclusive, passed)
         return self.note(pending, CLEAN, Reason(Code.RECOVERED, detail), passed)
+
+
+def _note_reads(reads: HealthReads, awaited: Sequence[Health | None], now: float) -> None:
+    """Record one round of health checks. An unhealthy group takes precedence over an unreadable one."""
+    unconfirmed = [health for health in awaited if health and health.whole is False]
+    if any(not isinstance(health, UnreadHealth) for health in unconfirmed):
+        reads.note_unhealthy(now)
+    elif unconfirmed:
+        reads.error = unconfirmed[0].detail
 
 
 def _is_settled(health: Health) -> bool:

@@ -31,12 +31,14 @@ def end_of_momentary(
     try:
         group = health(held.fault.target)
     except SimianError as error:
-        open_fault.problem = str(error)
+        open_fault.problem = open_fault.reads.error = str(error)
         return None
     if group.whole is False:
+        open_fault.reads.note_unhealthy(context.clock.monotonic())
         open_fault.problem = group.detail
         return None
     if under_way := _effect_under_way(context, open_fault):  # a group also looks healthy before it loses the target
+        open_fault.reads.note_unhealthy(context.clock.monotonic())
         open_fault.problem = under_way
         return None
     return _close(context, open_fault, group, group.detail)
@@ -76,9 +78,10 @@ def _follow(
             _record_effect(context, open_fault, evidence, write)
         group = None if evidence.under_way and not is_late else health(fault.target)
     except Exception as error:  # noqa: BLE001 - a fault kind may raise anything; the next check tries again
-        open_fault.problem = f"the target could not be checked: {error}"
+        open_fault.problem = open_fault.reads.error = f"the target could not be checked: {error}"
         return None
     if group is None or group.whole is False:
+        open_fault.reads.note_unhealthy(context.clock.monotonic())
         open_fault.problem = group.detail if group else evidence.detail
         return None
     data = EndData(detail=f"{evidence.detail}; {group.detail}", fault=fault.kind)

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import Protocol, TypeAlias, TypeVar
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from simian_army.core.errors import Forbidden, Gone, PlatformError
 from simian_army.core.events import HeldFault, Phase
@@ -40,6 +41,22 @@ LOOKS_IN_VAIN = 5
 """A fault is ended early if its effect has still not appeared after this many checks."""
 
 
+class HealthReads(Struct):
+    """Distinguishes a group that did not recover from one whose health could not be read.
+
+    - ``error``: why a read failed since the group was last seen unhealthy; empty if none did.
+    - ``unhealthy_at``: the monotonic time at which the group was last seen unhealthy.
+    """
+
+    error: str = ""
+    unhealthy_at: float = -math.inf
+
+    def note_unhealthy(self, now: float) -> None:
+        """Record that a successful read found the group unhealthy."""
+        self.error = ""
+        self.unhealthy_at = now
+
+
 class OpenFault(Struct):
     """The state of a fault that has not ended yet. All times are monotonic seconds.
 
@@ -51,7 +68,7 @@ class OpenFault(Struct):
     - ``reverting``, ``checking``: True while a thread is reverting or checking the fault.
     - ``alone``: True if the fault must be reverted individually, because its whole batch failed.
     - ``unchecked_since``: when the opt-in checks began to fail; None while they succeed.
-    - ``problem``: the problem that the last check found.
+    - ``problem``: the problem that the last check found. ``reads``: the health checks after an irreversible fault.
     - ``elsewhere``: an error message, set if the last revert was attempted on the wrong cluster, account or server. It
       names both the actual and the expected location.
     - ``judged``: True if the fault's result has been or will be recorded.
@@ -73,6 +90,7 @@ class OpenFault(Struct):
     alone: bool = False
     unchecked_since: float | None = None
     problem: str = ""
+    reads: HealthReads = field(default_factory=HealthReads)
     elsewhere: str = ""
     judged: bool = False
     effect_seen: bool = False
@@ -94,6 +112,8 @@ class OpenFault(Struct):
         if evidence.ending and not self.end_reason:  # otherwise we may be seeing our own revert
             self.note_ending(evidence)
         if evidence.holds or evidence.ending or evidence.under_way:
+            return
+        if self.end_reason:  # our own revert may have removed the effect while the check was running
             return
         if self.effect_seen and evidence.code == Code.LOST_MARK:
             self.inconclusive = Reason(

@@ -11,6 +11,8 @@ from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.values import replace
 from simian_army.engine.hold import CONSENT_EVERY
 from simian_army.engine.observe import observe_effect
+from simian_army.engine.revert import OpenFault
+from simian_army.results.record import TIME_IS_OVER
 from tests.engine.fakes import HolderSetup, Lever
 
 RUNNING = Evidence(holds=True, detail="running")
@@ -88,3 +90,12 @@ def test_an_effect_that_comes_after_its_time_limit_is_recorded() -> None:
     setup.clock.advance(CONSENT_EVERY)
     holder.tick()
     assert setup.ledger.phases() == ["no_effect", "observed"]
+
+
+@pytest.mark.parametrize("code", [Code.OTHER, Code.LOST_MARK])
+def test_check_that_overlaps_our_revert_blames_no_one(code: Code) -> None:
+    fault = OpenFault(HolderSetup().inject())
+    fault.note_effect(RUNNING)
+    fault.end(TIME_IS_OVER)
+    fault.note_effect(Evidence(holds=False, detail="reverted", code=code))
+    assert not fault.inconclusive

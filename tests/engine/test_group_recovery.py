@@ -1,4 +1,4 @@
-"""Each fault has one outcome: clean if its groups recovered within their time, bad if nobody saw that."""
+"""Each fault has one outcome: clean if its groups recovered within their time, bad if they did not."""
 
 from __future__ import annotations
 
@@ -120,14 +120,14 @@ def test_a_fault_is_bad_if_its_group_has_not_recovered_in_time() -> None:
     assert len(groups.outcomes()) == 1, "the outcome stays"
 
 
-def test_a_group_without_a_known_health_is_clean_and_one_that_cannot_be_read_is_bad() -> None:
+def test_a_group_without_a_known_health_is_clean_and_one_that_cannot_be_read_is_inconclusive() -> None:
     unknown = Groups(health={"web": None})
     end_fault(unknown, 1)
     assert unknown.outcomes() == [("a", "clean", None)]
     assert unknown.detail().startswith("reverted; ")
     unreadable = Groups(platform_is_away=True)
     end_fault(unreadable, LIMIT_SECONDS + CHECK_EVERY[1] + 1)
-    assert unreadable.outcomes() == [("a", "bad", None)]
+    assert unreadable.outcomes() == [("a", "inconclusive", None)]
     assert "no answer from the platform" in unreadable.detail()
 
 
@@ -295,3 +295,25 @@ def test_after_a_restart_a_record_that_cannot_be_read_is_bad_and_keeps_no_other_
     groups = restart(torn, (begun, ended))
     outcomes = [(event.run, event.data["outcome"]) for event in groups.ledger.outcomes]
     assert outcomes == [("torn", "bad"), ("run-a", "clean")]
+
+
+@pytest.mark.parametrize("reversible", [True, False])
+@pytest.mark.parametrize(
+    ("readable_for", "afterwards", "outcome"),
+    [
+        (20, "unreadable", "inconclusive"),
+        (20, "healthy", "inconclusive"),
+        (20, "unhealthy", "bad"),
+        (LIMIT_SECONDS - 0.25, "unreadable", "bad"),
+    ],
+)
+def test_timeouts_neither_cause_nor_hide_a_failure(reversible, readable_for, afterwards, outcome) -> None:
+    groups = Groups(kind=Lever(held=reversible), health={"web": False, "cart": False})
+    fault_holder = end_fault(groups, readable_for, reach=("cart",))
+    groups.platform_is_away = True
+    watch(groups, fault_holder, LIMIT_SECONDS - readable_for)
+    groups.clock.advance(2)
+    groups.platform_is_away = afterwards == "unreadable"
+    groups.health = dict.fromkeys(groups.health, afterwards == "healthy")
+    watch(groups, fault_holder, CHECK_EVERY[1] + 1)
+    assert groups.outcomes() == [("a", outcome, None)]

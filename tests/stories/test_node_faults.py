@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 import pytest
 
 from simian_army.app.build import App
 from simian_army.core import marks
+from simian_army.core.errors import PlatformError
 from simian_army.core.events import Phase
 from simian_army.embedded.kube.request import Request
 from simian_army.engine.revert import STUCK_AFTER
@@ -281,3 +282,18 @@ def test_a_node_that_lost_its_mark_stays_stuck_until_people_decide_and_status_sa
         app.context.lease.acquire()
         finish(app)
     assert shop.cordoned() == []
+
+
+def test_zone_outage_is_inconclusive_if_pods_cannot_be_listed(shop: Shop) -> None:
+    shop.configure(on_n1("zone-outage"))
+    with shop.app() as app:
+        run = run_monkey(app, "nodes").run.id
+        holder = app.fault_holder
+
+        def time_out(*_: object) -> NoReturn:
+            shop.clock.passed += 400
+            raise PlatformError("list pods: timed out")
+
+        holder.group_recovery.groups_health = time_out
+        revert_all(app)
+        assert result_of(holder.context.ledger.query(run=run)).word == "inconclusive"
