@@ -55,8 +55,11 @@ def wait_until(clock: Clock, condition: Callable[[], bool], seconds: float, ever
     return True
 
 
-FRESH = 60.0
-"""How long a response's Date header can be used to estimate the server's current time, in seconds."""
+FRESH = 30.0
+"""How long a response's Date header can be used to estimate the server's current time, in seconds.
+
+This is half of the age that the ``skew`` guard accepts, so that a reading does not expire while a fault is recorded.
+"""
 
 _HALF_SECOND = timedelta(milliseconds=500)  # Date is truncated to whole seconds, so the midpoint is the best guess
 

@@ -10,8 +10,8 @@ from datetime import datetime, timedelta
 from functools import partial
 
 from simian_army.core.approvals import PendingApproval, to_event_data
-from simian_army.core.clock import carried_forward
-from simian_army.core.errors import AlreadyThere, Refused
+from simian_army.core.clock import FRESH, carried_forward
+from simian_army.core.errors import AlreadyThere, PlatformError, Refused
 from simian_army.core.events import (
     Attempt,
     HeldFault,
@@ -46,6 +46,7 @@ def record_intent(
     The safety limits are rechecked in the same ledger transaction. Return ``(fault, ())`` if the fault may be injected,
     or ``(None, denials)`` if it is now denied.
     """
+    checked = _with_fresh_clock(context, checked)
     fault = checked.fault
     if cluster_of(checked.identity):
         fault = replace(fault, origin=checked.identity)
@@ -220,3 +221,19 @@ def record_summary(context: EngineContext, outcome: Outcome) -> None:
     where = next((checked.identity for checked in outcome.checked_faults if checked.identity), None)
     data = outcome.summary() | subjects_data((), where)
     context.ledger.append(context.event_factory.create(Phase.DENIED, outcome.run, payload=data))
+
+
+def _with_fresh_clock(context: EngineContext, checked: CheckedFault) -> CheckedFault:
+    """Read the platform's clock again if the reading has become stale since the guards ran."""
+    scene = checked.scene
+    target = checked.fault.target
+    platform = context.kinds.platforms.get(target.platform)
+    if platform is None or scene is None or scene.identity is None or scene.identity.clock is None:
+        return checked
+    if carried_forward(scene.identity.clock, context.clock).age.total_seconds() <= FRESH:
+        return checked
+    try:
+        identity = platform.identity(target)
+    except PlatformError:
+        return checked  # the skew guard decides whether the old reading is still usable
+    return replace(checked, scene=replace(scene, identity=identity)) if identity == scene.identity else checked

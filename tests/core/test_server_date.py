@@ -31,7 +31,7 @@ def test_the_server_answered_halfway_and_in_the_middle_of_its_second() -> None:
     assert later.age == timedelta(seconds=30)
 
 
-def test_an_answer_is_fresh_for_a_minute() -> None:
+def test_response_is_fresh_for_a_limited_time() -> None:
     clock = FakeClock()
     answer = ServerDate(NOW, clock.ticks, clock.ticks)
     clock.advance(FRESH)

@@ -13,6 +13,7 @@ from simian_army.app.build import build_app
 from simian_army.app.context import open_context, read_config
 from simian_army.core.errors import ConfigError, PlatformError
 from simian_army.core.spare import SPARE_ON
+from simian_army.engine.hold import FaultHolder
 from tests.stories.shop import (
     ALWAYS_BLACKOUT,
     EVICT_PODS,
@@ -193,3 +194,14 @@ def test_what_the_api_server_itself_calls_may_be_hit_if_configured(shop: Shop) -
     shop.configure(evict("web"), safety="protect_webhooks: false")
     with shop.app() as app:
         assert run_monkey(app, "pods").taken
+
+
+def test_stale_clock_reading_is_renewed(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    with shop.app() as app:
+
+        def stall(*_: object) -> None:
+            shop.clock.passed += 61
+
+        monkeypatch.setattr(FaultHolder, "ready", stall)
+        outcome = run_monkey(app, "pods")
+    assert outcome.taken, denials(outcome)
