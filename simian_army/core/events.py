@@ -397,6 +397,9 @@ SEVERITIES = {Phase.STUCK: "error", Phase.FAILED: "error", Phase.HALTED: "warnin
 
 def severity_of(event: AuditEvent) -> str:
     """Return the event's severity: ``error``, ``warning`` or ``info``."""
+    if event.phase in (Phase.FOUND, Phase.CHANGED):
+        severity = FindingData.of(event).severity
+        return severity if severity in ("warning", "error") else "info"
     return "error" if is_bad_outcome(event) else SEVERITIES.get(event.phase, "info")
 
 

@@ -11,7 +11,10 @@ from typing import Any, TextIO
 from simian_army.core import log
 from simian_army.core.events import AuditEvent, Phase, severity_of, target_name
 from simian_army.core.older_names import with_older_fields
-from simian_army.core.payloads import AnyData, HaltData, IneligibleRow, SummaryData
+from simian_army.core.payloads import AnyData, HaltData, IneligibleRow, ResilienceData, SummaryData
+from simian_army.core.resilience import ResilienceReport
+from simian_army.results.model import Result, result
+from simian_army.results.resilience import report_result
 
 # structlog imports rich if it can, for tracebacks on a terminal. That costs an agent 4 MB, and JSON logs never use it.
 _hide_rich = "rich" not in sys.modules and not (sys.stderr and sys.stderr.isatty())
@@ -82,6 +85,9 @@ def log_event(event: AuditEvent) -> None:
         **AnyData.of(event).for_log(),
     }
     fields["reason"] = fields["reason"] or denials_text(event)
+    if event.phase is Phase.TESTED and (report := ResilienceData.of(event).report):
+        verdict = _verdict_of(report)
+        fields |= {"result": verdict.label, "reason": verdict.reason}
     write = getattr(structlog.get_logger(), severity_of(event))
     write(str(event.phase), **{name: value for name, value in fields.items() if value not in (None, "")})
 
@@ -118,3 +124,10 @@ def _denials_by_guard(data: SummaryData) -> list[str]:
 def _describe_skipped(row: IneligibleRow) -> str:
     by_guard = f" by {row.guard}" if row.guard else ""
     return f"{row.count} not eligible{by_guard}: {row.reason}"
+
+
+def _verdict_of(report: ResilienceReport) -> Result:
+    found = report_result(report)
+    if found.word in ("failed", "inconclusive") or report.finished == len(report.tests):
+        return found
+    return result("inconclusive", "the tests were stopped before they finished")

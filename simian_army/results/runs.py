@@ -50,7 +50,8 @@ def _monkey_result(run: RunRecord) -> Result:
 def _tests_result(run: RunRecord) -> Result:
     """Return the overall result of a run's resilience tests, which is the worst result among the tested workloads.
 
-    The result is ``not tested`` only if none of the workloads could be tested.
+    The result is ``not tested`` only if none of the workloads could be tested. Otherwise, an untested workload makes
+    the result incomplete.
     """
     results = [(fault.name, fault_result(fault)) for fault in run.injected]
     if len(results) == 1:
@@ -58,7 +59,9 @@ def _tests_result(run: RunRecord) -> Result:
     counted = [(name, each) for name, each in results if each.word != "not tested"] or results
     found = worst(each for _, each in counted) or counted[0][1]
     same = [f"{name}: {each.reason}" for name, each in counted if each.word == found.word]
-    missing = tuple(f"{what} of {name}" for name, each in results for what in each.missing)
+    untested = [name for name, each in results if each.word == "not tested" and found.word != "not tested"]
+    parts = [f"{what} of {name}" for name, each in results if name not in untested for what in each.missing]
+    missing = (*untested, *parts)
     rest = f"; not tested: {join_first(missing, NAMED)}" if missing and found.word != "not tested" else ""
     reason = f"{len(same)} of {len(results)} workloads {found.word}{rest}. {join_first(same, NAMED, ' ')}"
     return replace(found, reason=reason, missing=missing)

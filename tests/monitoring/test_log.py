@@ -13,6 +13,8 @@ from typing import Any
 import pytest
 
 from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.payloads import ResilienceData
+from simian_army.core.resilience import ResilienceReport, ResilienceTest
 from simian_army.monitoring.log import _JsonHandler, configure, denials_text, log_event
 
 PDB = "PDB shop/till: 0 disruptions allowed"
@@ -95,3 +97,23 @@ def test_a_library_may_log_at_any_level_and_make_mistakes(level: int, shown: str
         configure()
     (line,) = map(json.loads, out.getvalue().splitlines())
     assert (line["event"], line["level"]) == ("%d URLs", shown)
+
+
+def logged(entry: AuditEvent) -> Any:
+    out = StringIO()
+    configure(out, as_json=True)
+    log_event(entry)
+    configure()
+    return json.loads(out.getvalue())
+
+
+@pytest.mark.parametrize(("severity", "level"), [("error", "error"), ("info", "info"), ("unheard-of", "info")])
+def test_change_is_logged_at_its_severity(severity: str, level: str) -> None:
+    assert logged(event(Phase.CHANGED, severity=severity))["level"] == level
+
+
+@pytest.mark.parametrize(("finished", "verdict"), [(2, "passed"), (1, "inconclusive")])
+def test_tested_line_has_the_verdict(finished: int, verdict: str) -> None:
+    tests = (ResilienceTest("startup", is_complete=True), ResilienceTest("shutdown"))
+    report = ResilienceReport("shop/Deployment/web", tests=tests, finished=finished)
+    assert logged(event(Phase.TESTED, **ResilienceData(report=report).data))["result"] == verdict

@@ -82,7 +82,7 @@ def notice_of(event: AuditEvent, fleet: str) -> Notice:
         f"Next: {_next_step(event)}",
     ]
     title = f"({fleet}{modes}) {plain(f'{phase}: {_headline(event)}', MAX_TITLE)}"
-    return Notice(title, "\n".join(lines), _severity(event), _facts(event, fleet))
+    return Notice(title, "\n".join(lines), severity_of(event), _facts(event, fleet))
 
 
 def trial_notice(fleet: str, event_factory: EventFactory) -> Notice:
@@ -207,13 +207,6 @@ def _how_to_spare(workloads: Sequence[AnnouncedWorkloadRow]) -> str:
             f"on the day of the run, set its {SPARE_ON} annotation to that date."
         )
     return "\n".join(lines)
-
-
-def _severity(event: AuditEvent) -> str:
-    if event.phase not in (Phase.FOUND, Phase.CHANGED):
-        return severity_of(event)
-    severity = FindingData.of(event).severity
-    return severity if severity in ("warning", "error") else "info"
 
 
 def _author(event: AuditEvent) -> str:

@@ -83,7 +83,7 @@ class CreatedObject(Value):
 
     def delete(self, mark: Mark) -> Evidence:
         """Delete the object if it has this fault's mark, and verify that it is gone."""
-        detail = f"the fault's {self.kind} does not exist"
+        detail = f"{self.kind} deleted"  # usually by an earlier call, which left the object terminating
         for _ in range(TRIES + 1):  # the last round only verifies
             obj = self.read()
             if obj is None:
@@ -93,7 +93,6 @@ class CreatedObject(Value):
                 return Evidence(holds=True, detail=detail)
             if is_terminating(obj):
                 return Evidence(holds=False, detail=f"the {self.kind} is being deleted", under_way=True)
-            detail = f"{self.kind} deleted"
             uid, scope = str(obj["metadata"]["uid"]), self.fault.target.scope
             with suppress(Conflict, Gone):
                 self.port.delete(Target("kubernetes", self.kind, uid, self.name, scope, "", None, {}))
