@@ -19,8 +19,7 @@ from simian_army.config.gameday import missing_targets
 from simian_army.core.errors import LeaseTaken, UsageError
 from simian_army.core.model import Selector, Target
 from simian_army.core.printed_commands import simian
-from simian_army.core.targets import find_by_name
-from simian_army.engine.find import find_and_warn
+from simian_army.engine.find import find_and_warn, find_selected
 from simian_army.gameday.executors import AgentExecutor, LocalExecutor
 from simian_army.gameday.leader import DayLeader, DayOptions, RunnerDependencies
 from simian_army.gameday.log import GameDayLog
@@ -108,7 +107,7 @@ def check_targets(monkeys: Monkeys, plan: GameDayPlan, first: int = 1) -> None:
         if key not in found:
             found[key] = find_and_warn(entry)
         try:
-            find_by_name(step.target, found[key])
+            find_selected(entry, step.target, found[key])
         except UsageError as error:
             why = simian("why {}", step.target)
             errors[number] = (

@@ -14,7 +14,7 @@ from simian_army.app.halt_sources import halt_file
 from simian_army.cli.common import output
 from simian_army.cli.common.fleets import FleetResult, for_all, for_each_fleet, is_several
 from simian_army.cli.common.options import DEFAULT_CONFIGS, AsJson, ConfigFiles, Reason, as_paths, note_mistakes
-from simian_army.cli.common.personal import NoContext, expect_fleet
+from simian_army.cli.common.personal import NoContext, expect_config_for_halt, expect_fleet
 from simian_army.core.errors import LedgerError
 from simian_army.core.printed_commands import simian
 from simian_army.core.threads import in_background
@@ -37,6 +37,7 @@ def halt(
     account or server that this configuration does not connect to.
     """
     paths = as_paths(config)
+    expect_config_for_halt(paths)
     if is_several(paths):
         code = for_each_fleet(paths, partial(_halt, reason=reason, as_json=as_json), "not halted", as_json=as_json)
         revert, resume = for_all("revert --all", paths), for_all("resume --reason TEXT", paths)

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 
-from simian_army.core.errors import UsageError
+from simian_army.core.errors import PlatformError, UsageError
 from simian_army.core.log import warn
-from simian_army.core.model import Target
+from simian_army.core.model import Selector, Target
 from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.core.resilience import RESILIENCE
-from simian_army.core.targets import find_by_name
+from simian_army.core.targets import find_by_name, is_called
 from simian_army.core.values import Value, replace
 from simian_army.engine.context import CheckContext
 from simian_army.engine.history import add_history
@@ -42,6 +43,20 @@ def find_targets(entry: ConfiguredMonkey) -> tuple[list[Target], list[str]]:
     """
     found, gaps = entry.search()
     return sorted_by_id(found), gaps
+
+
+def find_selected(entry: ConfiguredMonkey, name: str, found: Sequence[Target]) -> Target:
+    """Resolve a name typed by a user to one of the targets that the monkey has ``found``.
+
+    Raises:
+        UsageError: the name is unknown or ambiguous, or the monkey's selectors exclude the target.
+    """
+    if not any(is_called(name, target) for target in found) and _is_excluded(entry, name):
+        raise UsageError(
+            f"target {name} exists, but the `select` section of monkey {entry.name} excludes it; "
+            "use another monkey, or change that section"
+        )
+    return find_by_name(name, found)
 
 
 def sorted_by_id(targets: Iterable[Target]) -> list[Target]:
@@ -82,7 +97,7 @@ def find_candidates(context: CheckContext, entry: ConfiguredMonkey, only: str = 
     if targets and entry.monkey.needs.faults:
         context.guards.read_ahead()  # the guards will probably check one of these targets next
     if named:
-        only = _find_named(named, targets, gaps).id
+        only = _find_named(entry, named, targets, gaps).id
         if entry.use == RESILIENCE:  # a test concerns one workload, so other kinds and namespaces are irrelevant
             gaps = []
     everyone = add_history(context, entry, targets)
@@ -93,12 +108,25 @@ def find_candidates(context: CheckContext, entry: ConfiguredMonkey, only: str = 
     return FoundCandidates(candidates, Neighbours.of(candidates), digest(found), gaps, not (only or gaps))
 
 
-def _find_named(name: str, targets: Sequence[Target], gaps: Sequence[str]) -> Target:
+def _find_named(entry: ConfiguredMonkey, name: str, targets: Sequence[Target], gaps: Sequence[str]) -> Target:
     try:
-        return find_by_name(name, targets)
+        return find_by_name(name, targets) if gaps else find_selected(entry, name, targets)
     except UsageError as error:
         if not gaps:
             raise
         raise UsageError(
             f"{error}\nThe target may be in a namespace, region or server that could not be read: {'; '.join(gaps)}"
         ) from error
+
+
+def _is_excluded(entry: ConfiguredMonkey, name: str) -> bool:
+    """Return True if the monkey would find the target without its filters."""
+    if entry.use == RESILIENCE:  # `simian test` has no `select` section, and reads only the workload's namespace
+        return False
+    # A tenant's game day must not reveal what exists in other namespaces.
+    scopes = (entry.only_in or "*",)
+    unfiltered = tuple(dict.fromkeys(Selector(selector.kind, scopes) for selector in entry.selectors))
+    with suppress(PlatformError):
+        found, _ = replace(entry, selectors=unfiltered).search()
+        return any(is_called(name, target) for target in found)
+    return False

@@ -336,3 +336,9 @@ def test_the_example_runs_to_its_end(shop: Shop, capsys: pytest.CaptureFixture[s
     assert gameday(file, config=config, as_json=True) == 0
     report = json.loads(capsys.readouterr().out)
     assert "cooldown" in report["steps"][-1]["refused"][0]["reason"]
+
+
+def test_excluded_target_is_not_reported_as_missing(shop: Shop) -> None:
+    shop.configure(monkey("pods", "pod-evict", select="{labels: app=web}"))
+    with pytest.raises(ConfigError, match=r"shop/checkout exists, but .* monkey pods excludes it"):
+        gameday(write_steps(shop, "{monkey: pods, target: shop/checkout}"), config=shop.config)

@@ -346,3 +346,9 @@ def test_forbidden_halt_is_reported_and_the_test_continues(shop, developer):
 def test_halt_that_fails_for_another_reason_prevents_the_test(shop):
     with shop.refusing("simian-army-halt", code=500):
         assert (simian(shop, *TEST, *HERE).returncode, created_pods(shop)) == (3, 0)
+
+
+def test_halt_without_a_configuration_shows_how_to_stop_a_fleet(tmp_path):
+    done = run_simian("halt", cwd=tmp_path)
+    assert (done.returncode, suggested(done)) == (2, ["halt", "-c", "FILE"])
+    assert re.search(f"`kubectl --context .* annotate .*{HALT}=", done.stderr)

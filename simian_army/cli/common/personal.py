@@ -103,6 +103,20 @@ def config_paths(paths: Sequence[Path], context: str | None) -> Sequence[Path]:
     return paths
 
 
+def expect_config_for_halt(paths: Sequence[Path]) -> None:
+    """Raise a ``UsageError`` that shows how to stop a fleet if there is no configuration."""
+    if _is_configured(paths):
+        return
+    kubectl = f"kubectl --context {CONTEXT} -n simian-army"
+    raise UsageError(
+        f"nothing was halted, because there is no {DEFAULT_CONFIG} here. Name the fleet's configuration: "
+        "`simian halt -c FILE`\n"
+        "Or halt an in-cluster agent with kubectl (change -n if the agent runs in another namespace):\n"
+        f"`{kubectl} create configmap simian-army-halt --from-literal=for=simian`\n"
+        f"`{kubectl} annotate --overwrite configmap simian-army-halt simian-army/halt=incident`"
+    )
+
+
 def expect_fleet(loaded: LoadedConfig) -> None:
     """Raise ``UsageError`` for a generated configuration, with which a halt would stop no agent."""
     if loaded.settings.personal:

@@ -22,11 +22,10 @@ from simian_army.core.patterns import matches_patterns
 from simian_army.core.printed_commands import for_others
 from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.core.reasons import Code
-from simian_army.core.targets import find_by_name
 from simian_army.core.text import one_line
 from simian_army.core.threads import in_background
 from simian_army.core.values import Value, replace
-from simian_army.engine.find import find_and_warn
+from simian_army.engine.find import find_and_warn, find_selected
 from simian_army.gameday.control import OrderRequest, give_order
 from simian_army.gameday.locks import DayLocks
 from simian_army.gameday.log import GameDayLog
@@ -167,10 +166,12 @@ def _missing_target(monkeys: Monkeys, namespace: str, plan: GameDayPlan, first: 
         PlatformError, UsageError: the targets cannot be listed, or a step is invalid.
     """
     for number, step in list(enumerate(plan.steps))[first - 1 :]:
-        found = find_and_warn(entry_in(monkeys, namespace, step)) if step.target else ()
+        if not step.target:
+            continue
+        entry = entry_in(monkeys, namespace, step)
+        found = find_and_warn(entry)
         try:
-            if step.target:
-                find_by_name(step.target, found)
+            find_selected(entry, step.target, found)
         except UsageError as error:
             where = f"spec.steps[{number}].target: within namespace {namespace}"
             return one_line(for_others(f"{where}, {error}"), LONGEST)
