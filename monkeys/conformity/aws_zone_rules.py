@@ -20,9 +20,13 @@ def check_spread(target: Target) -> Problem | None:
     if len(zones) < 2 or counts.total() < 2:
         return None
     ((zone, most),), total = counts.most_common(1), counts.total()
+    even_share = -(-total // len(zones))
+    is_lopsided = most > even_share and 2 * most > total
+    minimum = target.facts.get("minimum")
+    if not is_lopsided and isinstance(minimum, int) and minimum < total:
+        return _check_minimum(minimum, len(zones))
     if 2 * most <= total:
         return None
-    even_share = -(-total // len(zones))
     advice = "run more instances, or add a zone"
     if most > even_share:
         is_suspended = "AZRebalance" in _listed(target, "suspended")
@@ -45,6 +49,17 @@ def check_zonal_shift(target: Target) -> Problem | None:
         "zonal shift is not enabled, so you cannot shift this Auto Scaling group away from an impaired zone or run "
         "zone-shift faults on it; enable zonal shift for the group",
         aws(ENABLE_GROUP_SHIFT, target.scope.partition("/")[2], target.name),
+    )
+
+
+def _check_minimum(minimum: int, zones: int) -> Problem | None:
+    """Judge a balanced group at its minimum size, so that the finding does not depend on the load."""
+    most = -(-minimum // zones)
+    if minimum < 2 or 2 * most <= minimum:
+        return None
+    return Problem(
+        f"at the group's minimum size, {most} of its {minimum} instances would be lost in a zone outage; "
+        "raise MinSize, or add a zone"
     )
 
 

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 from simian_army import Target
 from simian_army.core.printed_commands import kubectl
-from simian_army.core.workload_facts import BUDGET_STATUS, BUDGETS, BudgetStatus, budget_status_of
-from simian_army.monkeys.conformity.remedies import patch
-from simian_army.monkeys.conformity.rule import REPLICAS, Problem, Rule, replicas_of
+from simian_army.core.workload_facts import BUDGET_STATUS, BUDGETS, BudgetStatus, autoscalers_of, budget_status_of
+from simian_army.monkeys.conformity.remedies import SCALING, least_pods, patch
+from simian_army.monkeys.conformity.rule import Problem, Rule
 
 BLOCKED_DRAIN = "blocked-drain"
 """The name of the rule for PodDisruptionBudgets that allow no evictions, and so block node drains."""
@@ -19,7 +19,7 @@ POD_QUERY = "selects"
 
 def check_budget(target: Target) -> Problem | None:
     """Report a workload with several pods but no PodDisruptionBudget."""
-    count = replicas_of(target)
+    count = least_pods(target)
     if count is None or count <= 1 or target.facts.get(BUDGETS) != []:
         return None
     selects = target.facts.get(POD_QUERY)
@@ -53,9 +53,10 @@ def _blocking_budget(target: Target, budget: BudgetStatus) -> Problem:
     asks = f"spec.minAvailable: {budget.min_available}"
     if budget.min_available is None:
         asks = f"spec.maxUnavailable: {budget.max_unavailable}"
+    when = " at the autoscaler's minimum," if autoscalers_of(target.facts) else ""
     found = (
-        f"PodDisruptionBudget {budget.name} ({asks}) allows no evictions even when all pods are healthy, so a drain "
-        "never completes"
+        f"PodDisruptionBudget {budget.name} ({asks}) allows no evictions{when} even when all pods are healthy, "
+        "so a drain never completes"
     )
     if budget.expected_pods == 1:  # evicting the only pod causes an outage, so the block may be intentional
         return Problem(
@@ -75,7 +76,7 @@ def _several_budgets(target: Target, budgets: Sequence[BudgetStatus]) -> Problem
     The delete command is omitted if it would remove a budget that may also protect other workloads.
     """
     *others, _ = sorted(budgets, key=lambda budget: budget.expected_pods or 0)
-    replicas = replicas_of(target) or 0
+    replicas = least_pods(target) or 0
     own = all(0 < (budget.expected_pods or 0) <= replicas for budget in others)
     names = [budget.name for budget in others]
     return Problem(
@@ -92,13 +93,13 @@ RULES = (
         "warning",
         "No PodDisruptionBudget selects the pods, so a drain may evict all of them at the same time.",
         check_budget,
-        facts=(REPLICAS, BUDGETS, POD_QUERY),
+        facts=(*SCALING, BUDGETS, POD_QUERY),
     ),
     Rule(
         BLOCKED_DRAIN,
         "warning",
         "A PodDisruptionBudget allows no evictions, so a node drain never completes.",
         check_drain,
-        facts=(BUDGET_STATUS, REPLICAS),
+        facts=(BUDGET_STATUS, *SCALING),
     ),
 )

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from itertools import chain, zip_longest
 
-from simian_army import Json, Target
+from simian_army import Target
 from simian_army.core.model import Health
 from simian_army.core.values import Value
-from simian_army.core.workload_facts import LIMITS, PLACEMENT, MemberCount, limits_of, placement_of
-from simian_army.monkeys.conformity.remedies import ROLLOUT, SCALING, change_pods, more_pods
+from simian_army.core.workload_facts import LIMITS, PLACEMENT, MemberCount, autoscalers_of, limits_of, placement_of
+from simian_army.monkeys.conformity.remedies import ROLLOUT, SCALING, change_pods, least_pods, more_pods
 from simian_army.monkeys.conformity.rule import NODE, ZONE, Problem, Rule
 
 SELECTOR = "spec.selector"
@@ -43,12 +44,23 @@ class Spread(Value):
     - ``pods``: the pod names in each node or zone.
     - ``ready``: the names of all ready pods, including those whose zone is unknown.
     - ``others``: the number of other nodes or zones that could run the pods.
+    - ``is_projected``: True if this is the expected spread at the autoscaler's minimum, not the current one.
     """
 
     place: str
     pods: Mapping[str, Sequence[str]]
     ready: frozenset[str]
     others: int
+    is_projected: bool = False
+
+    def scale_down(self, count: int) -> Spread:
+        """Return the spread of ``count`` pods in the best case, in which the fullest places lose their pods first."""
+        unplaced = sorted(self.ready.difference(*self.pods.values()))
+        in_turns = chain.from_iterable(zip_longest(*(self.pods[name] for name in sorted(self.pods)), unplaced))
+        kept = frozenset([pod for pod in in_turns if pod][:count])
+        pods = {name: left for name, names in self.pods.items() if (left := sorted(kept.intersection(names)))}
+        emptied = len(self.pods) - len(pods)
+        return Spread(self.place, pods, kept, self.others + emptied, is_projected=True)
 
     @property
     def fullest(self) -> str:
@@ -61,23 +73,27 @@ class Spread(Value):
         return len(self.pods[self.fullest]) > -(-len(self.ready) // (len(self.pods) + self.others))
 
 
-def _spread(facts: Json, place: str) -> Spread | None:
+def _spread(target: Target, place: str) -> Spread | None:
     """Return how a workload's ready pods are distributed over nodes or zones, depending on ``place``.
 
     Return None if the placement is unknown, or if there is nothing to spread: fewer than two pods are ready, or only
-    one node or zone is available.
+    one node or zone is available. An autoscaled workload is judged at its minimum.
     """
-    placement = placement_of(facts)
+    placement = placement_of(target.facts)
     if placement is None:
         return None
     ready = frozenset(pod for pods in placement.nodes.values() for pod in pods)
     nodes, zones = (placement.nodes, placement.other_nodes), (placement.zones, placement.other_zones)
     pods, others = nodes if place == NODE else zones
-    return Spread(place, pods, ready, others) if pods and len(ready) > 1 and len(pods) + others > 1 else None
+    spread = Spread(place, pods, ready, others)
+    least = least_pods(target) if autoscalers_of(target.facts) else None
+    if least and least < len(ready):
+        spread = spread.scale_down(least)
+    return spread if pods and len(spread.ready) > 1 and len(pods) + others > 1 else None
 
 
 def _check_one(target: Target, place: str) -> Problem | None:
-    spread = _spread(target.facts, place)
+    spread = _spread(target, place)
     if spread is None or len(spread.pods[spread.fullest]) < len(spread.ready):
         return None
     others = f"{spread.others} other {place}{'s are' if spread.others > 1 else ' is'} available"
@@ -93,7 +109,7 @@ def _check_loss(target: Target, place: str) -> Problem | None:
     Evenly spread workloads are exempt from that second check, to avoid false positives. A PodDisruptionBudget may exist
     only to slow down evictions, and a workload that is scaled down to its minimum never has pods to spare.
     """
-    spread, limits = _spread(target.facts, place), limits_of(target.facts)
+    spread, limits = _spread(target, place), limits_of(target.facts)
     if spread is None or limits is None:
         return None
     lost, ready = frozenset(spread.pods[spread.fullest]), len(spread.ready)
@@ -116,7 +132,8 @@ def _check_loss(target: Target, place: str) -> Problem | None:
 
 
 def _in(spread: Spread) -> str:
-    return f"{'on' if spread.place == NODE else 'in'} {spread.place} {spread.fullest}"
+    when = " once the autoscaler is at its minimum" if spread.is_projected else ""
+    return f"{'on' if spread.place == NODE else 'in'} {spread.place} {spread.fullest}{when}"
 
 
 def _spread_evenly(target: Target, place: str, found: str) -> Problem:
@@ -128,7 +145,7 @@ def _spread_evenly(target: Target, place: str, found: str) -> Problem:
     return change_pods(target, detail, {"topologySpreadConstraints": [{**constraint, "labelSelector": selector}]})
 
 
-SPREAD_FACTS = (PLACEMENT, SELECTOR, *ROLLOUT)
+SPREAD_FACTS = (PLACEMENT, SELECTOR, *ROLLOUT, *SCALING)
 
 RULES = (
     Rule(
@@ -150,7 +167,7 @@ RULES = (
         "warning",
         "Losing one node would leave too few ready pods.",
         check_node_loss,
-        facts=(*SPREAD_FACTS, LIMITS, *SCALING),
+        facts=(*SPREAD_FACTS, LIMITS),
         unless=("one-node",),
         survives=NODE,
     ),
@@ -159,7 +176,7 @@ RULES = (
         "warning",
         "Losing one zone would leave too few ready pods.",
         check_zone_loss,
-        facts=(*SPREAD_FACTS, LIMITS, *SCALING),
+        facts=(*SPREAD_FACTS, LIMITS),
         unless=("one-zone",),
         survives=ZONE,
     ),

@@ -7,7 +7,8 @@ from itertools import takewhile
 from simian_army import Finding, Target
 from simian_army.core.printed_commands import simian
 from simian_army.core.workload_facts import HELPFUL, History, PastFault, history_of, placement_of
-from simian_army.monkeys.conformity.rule import MONKEY, NODE, POD, WORKLOADS, ZONE, Rule, replicas_of
+from simian_army.monkeys.conformity.remedies import least_pods
+from simian_army.monkeys.conformity.rule import MONKEY, NODE, POD, WORKLOADS, ZONE, Rule
 
 ZONE_FAULTS = ("zone-outage",)
 NODE_FAULTS = ("node-drain", *ZONE_FAULTS)
@@ -78,7 +79,9 @@ def _is_spread(rule: Rule, target: Target) -> bool:
 
     ``rule.survives`` specifies which of the three to check.
     """
+    if least_pods(target) == 1:
+        return False
     if rule.survives == POD:
-        return (replicas_of(target) or 0) > 1
+        return (least_pods(target) or 0) > 1
     placement = placement_of(target.facts)
     return placement is not None and len(placement.nodes if rule.survives == NODE else placement.zones) > 1

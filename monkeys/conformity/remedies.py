@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from simian_army import Json, Target
 from simian_army.core.printed_commands import kubectl
-from simian_army.core.workload_facts import AUTOSCALERS, autoscalers_of
+from simian_army.core.workload_facts import AUTOSCALERS, autoscalers_of, minimum_pods
 from simian_army.monkeys.conformity.rule import AT_ONCE, REPLICAS, Problem, replicas_of
 
 ROLLOUT = (REPLICAS, AT_ONCE)
@@ -44,10 +44,7 @@ def change_pods(target: Target, detail: str, change: Json, parts: tuple[str, ...
 
 def least_pods(target: Target) -> int | None:
     """Return a workload's minimum pod count (its autoscaler's minimum, or else its replicas), or None if unknown."""
-    replicas = replicas_of(target)
-    if not replicas:  # autoscalers ignore a workload that was scaled to zero
-        return replicas
-    return min((scaler.least for scaler in autoscalers_of(target.facts) or ()), default=replicas)
+    return minimum_pods(replicas_of(target), autoscalers_of(target.facts) or ())
 
 
 def more_pods(target: Target, count: int) -> Problem:

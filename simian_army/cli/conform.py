@@ -104,8 +104,8 @@ def conform(
     as_json: AsJson = False,
 ) -> int:
     """Find workloads that would not survive a fault, and suggest fixes. Read-only, so no opt-in is needed."""
-    name = in_namespace(target, namespace)
-    found, mistakes = _check_files(files, config) if files else (_check_platforms(config, name), None)
+    name = in_namespace(target.removeprefix(f"{namespace}/"), namespace)
+    found, mistakes = _check_files(files, config, namespace) if files else (_check_platforms(config, name), None)
     again = "".join(f" -f {quote(path)}" for path in files or ())
     if name:
         checked = [target for target in found.checked if _is_meant(name, target)]
@@ -121,7 +121,7 @@ def conform(
         output.save(file, _text(found, form))
         output.note(f"{_summary(found)}; {file} has the details")
     elif form is Form.TABLE:
-        _print(found, again)
+        _print(found, f"{again} -n {quote(namespace)}" if files and namespace else again)
     else:
         output.document(_text(found, form))
     if mistakes:
@@ -152,7 +152,7 @@ def _check_platforms(config: Path, name: str) -> Findings:
         return found
 
 
-def _check_files(files: Sequence[str], config: Path) -> tuple[Findings, ConfigError | None]:
+def _check_files(files: Sequence[str], config: Path, namespace: str | None) -> tuple[Findings, ConfigError | None]:
     """Check manifest files, and return the findings and any errors in the files. No configuration is needed."""
     from simian_army.config.manifests.reader import read_manifests
 
@@ -161,7 +161,7 @@ def _check_files(files: Sequence[str], config: Path) -> tuple[Findings, ConfigEr
     set_destination(Destination(config if has_config else None))  # a command must not name a file that does not exist
     entries = load_monkeys(config, check_use) if has_config else ()
     monkeys = [entry.with_ for entry in entries if (entry.use, entry.on) == (CONFORMITY, KUBERNETES)]
-    found = replace(check_manifests(manifests.objects, monkeys), gaps=manifests.gaps)
+    found = replace(check_manifests(manifests.objects, monkeys, namespace), gaps=manifests.gaps)
     return found, ConfigError(manifests.mistakes) if manifests.mistakes else None
 
 
@@ -194,8 +194,8 @@ def _place(finding: Finding) -> dict[str, object]:
 def _print(found: Findings, again: str) -> None:
     """Print the findings as text.
 
-    ``again`` holds the ``-f FILE`` options that the user passed. They are appended to the suggested command, so that it
-    checks the same manifests.
+    ``again`` holds the ``-f`` and ``-n`` options that the user passed. They are appended to the suggested command, so
+    that it checks the same manifests.
     """
     findings = sorted(found.findings, key=lambda finding: SEVERITIES.index(finding.severity))
     names = {_title(finding) for finding in findings}

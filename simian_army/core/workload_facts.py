@@ -70,7 +70,7 @@ FROM_BUDGETS = frozenset({BUDGETS, BUDGET_STATUS, LIMITS})
 HELPFUL = frozenset({AUTOSCALERS, SERVICES})
 """The ``Target.facts`` keys that are optional for conformity rules.
 
-Without this data, a rule still detects the problem, but gives less specific advice.
+Without this data, a rule judges the workload at its current size, or gives less specific advice.
 """
 
 WORKLOAD_FACTS = HELPFUL.union(SOURCES)
@@ -80,7 +80,7 @@ class BudgetStatus(Value, rename="camel"):
     """A PodDisruptionBudget's requirement (``minAvailable`` or ``maxUnavailable``) and the pod counts in its status.
 
     The fields have the same names and meanings as in the Kubernetes API. The counts are None until the controller has
-    observed the current spec.
+    observed the current spec. If ``AUTOSCALERS`` is requested too, the counts are those at the autoscalers' minimum.
     """
 
     name: str
@@ -201,6 +201,14 @@ def placement_of(facts: Json) -> Placement | None:
 def autoscalers_of(facts: Json) -> list[Autoscaler] | None:
     """Return the workload's autoscalers, or None if they are unknown."""
     return _read(facts, AUTOSCALERS, list[Autoscaler])
+
+
+def minimum_pods(replicas: int | None, autoscalers: Sequence[Autoscaler]) -> int | None:
+    """Return a workload's minimum pod count (its autoscaler's minimum, or else its replicas), or None if unknown."""
+    is_idle = replicas == 0 and any(scaler.may_leave_none for scaler in autoscalers)
+    if not replicas and not is_idle:  # only KEDA scales a workload up from zero
+        return replicas
+    return min((scaler.least for scaler in autoscalers), default=replicas)
 
 
 def services_of(facts: Json) -> list[ServedBy] | None:

@@ -55,16 +55,19 @@ def check_platforms(context: EngineContext, platforms: Mapping[str, Platform]) -
     return Findings(list(checked.values()), list(findings.values()), list(dict.fromkeys(gaps)))
 
 
-def check_manifests(manifests: Sequence[Manifest], monkeys: Sequence[Mapping[str, Any]]) -> Findings:
+def check_manifests(
+    manifests: Sequence[Manifest], monkeys: Sequence[Mapping[str, Any]], namespace: str | None = None
+) -> Findings:
     """Check Kubernetes manifests against the conformity rules.
 
     ``monkeys`` holds the ``with`` section of each configured conformity monkey. If it is empty, the defaults are used.
+    ``namespace`` applies to the objects that have none.
     """
     checked: dict[str, Target] = {}
     findings: dict[tuple[str, str, str], Finding] = {}
     for with_ in monkeys or [{}]:
         monkey = pick("monkey", CONFORMITY).create_monkey(with_, KUBERNETES)
-        targets = find_in_manifests(manifests, _selectors(monkey, KUBERNETES))
+        targets = find_in_manifests(manifests, _selectors(monkey, KUBERNETES), namespace)
         checked |= {target.id: target for target in targets}
         for found in _findings(monkey, targets):
             manifest = manifests[int(found.target.id)]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from random import Random
 
 import msgspec
@@ -10,8 +11,8 @@ import pytest
 
 from simian_army import Finding, Target
 from simian_army.core.model import Floor
-from simian_army.core.workload_facts import Limits, Placement
-from simian_army.monkeys.conformity import ConformityMonkey, placement_rules
+from simian_army.core.workload_facts import Autoscaler, Limits, Placement
+from simian_army.monkeys.conformity import ConformityMonkey, aws_zone_rules, placement_rules
 
 RULES = [rule.name for rule in placement_rules.RULES]
 SELECTOR = {"matchLabels": {"app": "web"}}
@@ -85,3 +86,37 @@ def test_the_advice_fits_the_cause() -> None:
     )
     assert '"topologyKey": "kubernetes.io/hostname"' in uneven[0].remedy
     assert "set spec.replicas: 3" in too_few[0].detail, "on three nodes, two are left"
+
+
+def autoscaled(nodes: Mapping[str, int], least: int, kind: str = "HorizontalPodAutoscaler") -> Target:
+    target = workload(nodes, must_stay=2)
+    scalers = msgspec.to_builtins([Autoscaler(kind, "web", "spec.minReplicas", least, 9)])
+    return replace(target, facts={**target.facts, "replicas": sum(nodes.values()), "autoscalers": scalers})
+
+
+@pytest.mark.parametrize(
+    ("quiet", "busy", "broken"),
+    [
+        ({"a": 1}, {"a": 3}, []),
+        ({"a": 2}, {"a": 4}, ["one-node"]),
+        ({"a": 1, "b": 1}, {"a": 2, "b": 2, "c": 2}, ["node-loss"]),
+        ({"a": 1, "b": 1, "c": 1}, {"a": 4, "b": 1, "c": 1}, []),
+    ],
+)
+def test_placement_is_judged_at_the_minimum(quiet: dict[str, int], busy: dict[str, int], broken: list[str]) -> None:
+    for nodes in (quiet, busy):
+        assert [finding.rule for finding in find(autoscaled(nodes, sum(quiet.values())))] == broken
+
+
+@pytest.mark.parametrize("nodes", [{}, {"a": 3}])
+def test_finding_stays_while_keda_is_idle(nodes: dict[str, int]) -> None:
+    assert find(autoscaled(nodes, 1, "ScaledObject"), ["replicas"])
+
+
+@pytest.mark.parametrize("zones", ["aab", "aabb", "aaabb"])
+@pytest.mark.parametrize(("minimum", "is_reported"), [(2, False), (3, True)])
+def test_scaling_group_is_judged_at_its_minimum(zones: str, minimum: int, is_reported: bool) -> None:
+    instances = [{"AvailabilityZone": zone, "LifecycleState": "InService"} for zone in zones]
+    facts = {"AvailabilityZones": ["a", "b"], "Instances": instances, "minimum": minimum}
+    group = Target("aws", "asg", "u", "web", "1/eu-west-1", "", None, {}, (), facts)
+    assert bool(aws_zone_rules.check_spread(group)) == is_reported

@@ -5,15 +5,23 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from pathlib import Path
+from random import Random
 from typing import Any
 
 import pytest
 import yaml
 
 from simian_army.config.manifests.reader import read_manifests
-from simian_army.core.model import Finding
+from simian_army.core.model import Finding, Selector
 from simian_army.core.targets import LINES
 from simian_army.engine.conformity import check_manifests
+from simian_army.monkeys.conformity import ConformityMonkey
+from simian_army.platforms.kubernetes.discovery import Catalog
+from simian_army.platforms.kubernetes.disruption_budgets import healthy_status
+from simian_army.platforms.kubernetes.finder import Finder
+from simian_army.platforms.kubernetes.listing import ObjectLists
+from simian_army.platforms.kubernetes.manifest_client import PAGE, ManifestClient
+from tools.command import run_simian
 
 Objects = tuple[dict[str, Any], ...]
 SOUND = {
@@ -196,3 +204,47 @@ def test_a_finding_points_to_the_lines_that_are_to_be_changed(tmp_path: Path) ->
     lines = (tmp_path / "web.yaml").read_text().splitlines()
     places = {finding.rule: [lines[number - 1].strip() for number in finding.target.facts[LINES]] for finding in found}
     assert places == {"replicas": ["replicas: 1"], "resource-requests": ["resources: {}"]}
+
+
+def test_namespace_option_applies_to_objects_without_one(tmp_path: Path) -> None:
+    web = deployment(replicas=3)
+    web["metadata"]["namespace"] = "shop"
+    assert rules(tmp_path, web, budget(minAvailable=3)) == ["disruption-budget"]
+    done = run_simian("conform", "-f", "web.yaml", "-n", "shop", "--json", cwd=tmp_path)
+    assert [finding["rule"] for finding in json.loads(done.stdout)["findings"]] == ["blocked-drain"]
+
+
+def rules_under_load(pods: int, *objects: dict[str, Any]) -> list[str]:
+    """Return the rules that are violated in a cluster whose budgets currently cover this many healthy pods."""
+    stored = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "uid": "shop"}}]
+    for number, obj in enumerate(objects):
+        metadata = {**obj["metadata"], "namespace": "shop", "uid": str(number)}
+        status = healthy_status(obj["spec"], pods) if obj["kind"] == "PodDisruptionBudget" else {}
+        stored.append({**obj, "metadata": metadata, "status": status})
+    client = ManifestClient(stored)
+    monkey = ConformityMonkey(["disruption-budget", "blocked-drain"])
+    finder = Finder(ObjectLists(client, PAGE), Catalog(client), ("*",))
+    (target, *_) = finder.find(Selector("deployment", facts=monkey.needs.facts))
+    return [finding.rule for finding in monkey.propose([target], Random(0))]
+
+
+@pytest.mark.parametrize("pods", [3, 9])
+@pytest.mark.parametrize(
+    ("objects", "expected"),
+    [
+        ((autoscaler(minReplicas=2), budget(minAvailable=2)), ["blocked-drain"]),
+        ((autoscaler(minReplicas=3), budget(minAvailable="80%")), ["blocked-drain"]),
+        ((autoscaler(minReplicas=3), budget(minAvailable=2)), []),
+        ((autoscaler(minReplicas=1),), []),
+    ],
+)
+def test_cluster_is_judged_at_the_minimum_too(pods: int, objects: Objects, expected: list[str]) -> None:
+    assert rules_under_load(pods, deployment(replicas=pods), *objects) == expected
+
+
+@pytest.mark.parametrize(("needed", "expected"), [(4, ["blocked-drain"]), (3, [])])
+def test_shared_budget_counts_every_minimum(needed: int, expected: list[str]) -> None:
+    web = deployment(replicas=5), autoscaler(minReplicas=2)
+    cart_scaler = autoscaler(minReplicas=2, scaleTargetRef={"kind": "Deployment", "name": "cart"})
+    cart = deployment(name="cart", replicas=5), cart_scaler
+    assert rules_under_load(10, *web, *cart, budget(minAvailable=needed, selector={})) == expected

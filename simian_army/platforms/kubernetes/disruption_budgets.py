@@ -113,6 +113,16 @@ def healthy_pods_needed(budget: Json, pods: int) -> int:
     return max(0, pods - Amount.parse(1 if most is None else most).of(pods))
 
 
+def healthy_status(spec: Json, pods: int) -> Json:
+    """Return the status that a budget would have if it selected this many pods, all of them healthy."""
+    try:
+        needed = healthy_pods_needed(spec, pods)
+    except ValueError:
+        return {}  # like a budget that its controller has not processed yet
+    counts = {"currentHealthy": pods, "desiredHealthy": needed, "expectedPods": pods}
+    return {**counts, "disruptionsAllowed": max(0, pods - needed)}
+
+
 Scaled: TypeAlias = tuple[str, str, str]
 """Namespace, kind and name of a workload."""
 

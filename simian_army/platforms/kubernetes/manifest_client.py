@@ -16,7 +16,7 @@ from simian_army.core.model import Json
 from simian_army.core.workload_facts import SCALED_OBJECT
 from simian_army.platforms.kubernetes.client import KubernetesClient, Started
 from simian_army.platforms.kubernetes.disruption_budgets import (
-    healthy_pods_needed,
+    healthy_status,
     list_budgets,
     scaled_by,
 )
@@ -124,17 +124,8 @@ def _with_budget_status(objects: Sequence[Json]) -> Iterator[Json]:
     for obj in objects:
         count = pods[at(obj, "metadata.namespace"), str(at(obj, "metadata.name"))]
         seen = {"observedGeneration": at(obj, "metadata.generation")}  # set in manifests exported from a cluster
-        status = {**_budget_status(obj.get("spec") or {}, count), **seen}
+        status = {**healthy_status(obj.get("spec") or {}, count), **seen}
         yield {**obj, "status": status} if obj.get("kind") == BUDGET.name else obj
-
-
-def _budget_status(spec: Json, pods: int) -> Json:
-    try:
-        needed = healthy_pods_needed(spec, pods)
-    except ValueError:
-        return {}  # like a budget that its controller has not processed yet
-    counts = {"currentHealthy": pods, "desiredHealthy": needed, "expectedPods": pods}
-    return {**counts, "disruptionsAllowed": max(0, pods - needed)}
 
 
 def _missing_namespaces(objects: Sequence[Json]) -> Iterator[Json]:

@@ -40,16 +40,19 @@ class Manifest(Protocol):
     def line_of(self, part: str) -> int: ...
 
 
-def find_in_manifests(manifests: Sequence[Manifest], selectors: Sequence[Selector]) -> list[Target]:
+def find_in_manifests(
+    manifests: Sequence[Manifest], selectors: Sequence[Selector], namespace: str | None = None
+) -> list[Target]:
     """Find targets in manifest files instead of a live cluster.
 
     Each target's ID is its index in ``manifests``. Its file name and line number are stored in ``Target.facts``.
+    Objects without a namespace are placed in ``namespace``, or else in ``default``.
 
     The files may cover several clusters, such as staging and production (see ``split_into_clusters``). Each cluster is
     searched separately, so a shared object is returned once per cluster. If the files define no Services for a cluster,
     its Services are treated as unknown rather than missing, because they may be defined elsewhere.
     """
-    stored = [_with_metadata(number, manifest.content) for number, manifest in enumerate(manifests)]
+    stored = [_with_metadata(number, manifest.content, namespace) for number, manifest in enumerate(manifests)]
     places = [(manifest.file, _identity(obj)) for manifest, obj in zip(manifests, stored, strict=True)]
     found: list[Target] = []
     for cluster in split_into_clusters(places):
@@ -76,7 +79,7 @@ def _identity(obj: Json) -> tuple[object, ...]:
     return group_of(obj), obj.get("kind"), metadata.get("namespace"), metadata["uid" if is_generated else "name"]
 
 
-def _with_metadata(number: int, obj: Json) -> Json:
+def _with_metadata(number: int, obj: Json, namespace: str | None) -> Json:
     """Return an object with the metadata that an API server would add, such as its UID and default namespace."""
     given = obj.get("metadata")
     metadata = given if isinstance(given, dict) else {}
@@ -86,7 +89,7 @@ def _with_metadata(number: int, obj: Json) -> Json:
         if isinstance(found := metadata.get(words), dict):
             stored[words] = {key: "" if value is None else value for key, value in found.items()}
     if metadata.get("namespace") or (obj.get("kind"), group_of(obj)) in _NAMESPACED:
-        stored["namespace"] = metadata.get("namespace") or DEFAULT_NAMESPACE
+        stored["namespace"] = metadata.get("namespace") or namespace or DEFAULT_NAMESPACE
     return {**obj, "metadata": stored}
 
 

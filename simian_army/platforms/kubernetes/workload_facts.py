@@ -15,7 +15,7 @@ from simian_army.core.amounts import Amount
 from simian_army.core.errors import PlatformError
 from simian_army.core.log import warn
 from simian_army.core.model import Json
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
 from simian_army.core.workload_facts import (
     AUTOSCALERS,
     BUDGET_STATUS,
@@ -30,6 +30,7 @@ from simian_army.core.workload_facts import (
     Limits,
     Placement,
     ServedBy,
+    minimum_pods,
 )
 from simian_army.platforms.kubernetes.disruption_budgets import (
     Budget,
@@ -40,6 +41,7 @@ from simian_army.platforms.kubernetes.disruption_budgets import (
     Scaled,
     autoscaler_of,
     floors,
+    healthy_status,
     list_budgets,
     list_limits,
     scaled_by,
@@ -102,6 +104,8 @@ class WorkloadFacts(Value):
         if not wanted or not scopes:
             return [{}] * len(workloads)
         surroundings = self._read_surroundings(wanted, scopes, wide=wide)
+        if AUTOSCALERS in wanted:
+            surroundings = surroundings.at_minimum(workloads)
         return [
             {name: msgspec.to_builtins(_FACTS[name](surroundings, workload)) for name in wanted}
             for workload in workloads
@@ -177,7 +181,8 @@ def _read_service(entry: Entry) -> Json | None:
 class RelatedObjects(Value):
     """The objects related to a set of workloads: their PDBs, autoscalers, Services and pods, and the cluster's nodes.
 
-    A field is None if those objects were not requested or could not be read.
+    A field is None if those objects were not requested or could not be read. ``minimums`` has the minimum pod count of
+    each autoscaled workload by UID, and ``scaled_down`` has their budgets by namespace and name (see ``at_minimum``).
     """
 
     keep: Amount
@@ -187,10 +192,28 @@ class RelatedObjects(Value):
     services: Mapping[tuple[str, Label], Sequence[Json]] | None
     pods: Mapping[str, Sequence[ReadyPod]] | None
     nodes: Nodes | None
+    minimums: Mapping[str, int] = {}
+    scaled_down: Mapping[tuple[str, str], Budget] = {}
+
+    def at_minimum(self, workloads: Sequence[Workload]) -> RelatedObjects:
+        """Return a copy that reports budgets and limits as if every autoscaler had scaled down to its minimum."""
+        minimums: dict[str, int] = {}
+        budgets: dict[tuple[str, str], Budget] = {}
+        covered: defaultdict[tuple[str, str], list[Workload]] = defaultdict(list)
+        for workload in workloads:
+            autoscalers = self.autoscalers_of(workload)
+            if autoscalers and (least := minimum_pods(workload.wanted, autoscalers)):
+                minimums[workload.uid] = least
+                for budget in self.budgets_over(workload) or ():
+                    budgets[budget.scope, budget.name] = budget
+                    covered[budget.scope, budget.name].append(workload)
+        scaled_down = {key: _scale_down(budget, covered[key], minimums) for key, budget in budgets.items()}
+        return replace(self, minimums=minimums, scaled_down=scaled_down)
 
     def budgets_over(self, workload: Workload) -> list[Budget] | None:
         """Return the PodDisruptionBudgets that select the workload's pods."""
-        return self.budgets.over(workload.scope, workload.labels)
+        budgets = self.budgets.over(workload.scope, workload.labels)
+        return budgets and [self.scaled_down.get((budget.scope, budget.name), budget) for budget in budgets]
 
     def budget_names(self, workload: Workload) -> list[str] | None:
         """Return the names of the PodDisruptionBudgets that select the workload's pods; None if unknown."""
@@ -217,8 +240,11 @@ class RelatedObjects(Value):
         ]
         labels = workload.labels or {}
         found = (workload.scope, workload.kind, workload.name, labels)
-        limited = LimitedWorkload(*found, ready=True, wanted=workload.wanted)
-        return Limits(self.keep.of(workload.wanted), list(floors(limits, limited, len(pods))))
+        least = self.minimums.get(workload.uid)
+        wanted = least or workload.wanted
+        ready = min(len(pods), least) if least else len(pods)
+        limited = LimitedWorkload(*found, ready=True, wanted=wanted)
+        return Limits(self.keep.of(wanted), list(floors(limits, limited, ready)))
 
     def placement(self, workload: Workload) -> Placement | None:
         """Return the nodes and zones of the workload's pods, and how many other nodes and zones could run the pods."""
@@ -250,6 +276,18 @@ class RelatedObjects(Value):
 
     def _pods_of(self, workload: Workload) -> Sequence[ReadyPod] | None:
         return None if self.pods is None or workload.kind not in WANTED else self.pods.get(workload.uid, ())
+
+
+def _scale_down(budget: Budget, autoscaled: Sequence[Workload], minimums: Mapping[str, int]) -> Budget:
+    """Return the budget with the status that it would have if these workloads ran their minimum number of pods."""
+    expected = _status(budget).expected_pods
+    if expected is None:
+        return budget
+    # The budget may select other pods too. During a scale-up, its count lags behind the replicas.
+    others = max(0, expected - sum(workload.wanted or 0 for workload in autoscaled))
+    pods = others + sum(minimums[workload.uid] for workload in autoscaled)
+    status = {**budget.whole["status"], **healthy_status(budget.whole["spec"], pods)}
+    return replace(budget, whole={**budget.whole, "status": status})
 
 
 def _status(budget: Budget) -> BudgetStatus:
