@@ -12,6 +12,7 @@ import pytest
 from simian_army.app.build import build_app
 from simian_army.app.context import open_context, read_config
 from simian_army.core.errors import ConfigError, PlatformError
+from simian_army.core.events import Phase
 from simian_army.core.spare import SPARE_ON
 from simian_army.engine.hold import FaultHolder
 from tests.stories.shop import (
@@ -204,4 +205,6 @@ def test_stale_clock_reading_is_renewed(shop: Shop, monkeypatch: pytest.MonkeyPa
 
         monkeypatch.setattr(FaultHolder, "ready", stall)
         outcome = run_monkey(app, "pods")
-    assert outcome.taken, denials(outcome)
+        # The jump in time also expires the lease, so the fault passes the guards but is then withdrawn.
+        assert list(app.fault_holder.context.ledger.query(phase=Phase.INTENDED))
+    assert "skew" not in denials(outcome)

@@ -20,7 +20,7 @@ from simian_army.platforms.kubernetes.discovery import Catalog
 from simian_army.platforms.kubernetes.disruption_budgets import healthy_status
 from simian_army.platforms.kubernetes.finder import Finder
 from simian_army.platforms.kubernetes.listing import ObjectLists
-from simian_army.platforms.kubernetes.manifest_client import PAGE, ManifestClient
+from simian_army.platforms.kubernetes.manifest_client import BORN, PAGE, ManifestClient
 from tools.command import run_simian
 
 Objects = tuple[dict[str, Any], ...]
@@ -216,9 +216,10 @@ def test_namespace_option_applies_to_objects_without_one(tmp_path: Path) -> None
 
 def rules_under_load(pods: int, *objects: dict[str, Any]) -> list[str]:
     """Return the rules that are violated in a cluster whose budgets currently cover this many healthy pods."""
-    stored = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "uid": "shop"}}]
+    shop = {"name": "shop", "uid": "shop", "creationTimestamp": BORN}
+    stored = [{"apiVersion": "v1", "kind": "Namespace", "metadata": shop}]
     for number, obj in enumerate(objects):
-        metadata = {**obj["metadata"], "namespace": "shop", "uid": str(number)}
+        metadata = {**obj["metadata"], "namespace": "shop", "uid": str(number), "creationTimestamp": BORN}
         status = healthy_status(obj["spec"], pods) if obj["kind"] == "PodDisruptionBudget" else {}
         stored.append({**obj, "metadata": metadata, "status": status})
     client = ManifestClient(stored)
