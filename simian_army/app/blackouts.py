@@ -38,8 +38,10 @@ def blackout_guard(loaded: LoadedConfig, clock: Clock) -> BlackoutGuard:
 
 def fixed_windows(loaded: LoadedConfig, clock: Clock) -> tuple[BlackoutWindow, ...]:
     """Return the fleet's blackout windows, except those that require reading or downloading a calendar."""
-    sections = [each for each in loaded.settings.safety.blackouts if not (each.ical or each.calendar)]
-    return _WindowBuilder(loaded.file.parent, loaded.file, clock).windows(sections)
+    builder = _WindowBuilder(loaded.file.parent, loaded.file, clock)
+    for name, sections in loaded.settings.calendars.items():
+        builder.calendars[name] = NamedCalendar(name, builder.windows([each for each in sections if not each.ical]))
+    return builder.windows([each for each in loaded.settings.safety.blackouts if not each.ical])
 
 
 def is_blackout(guard: BlackoutGuard, clock: Clock) -> bool:

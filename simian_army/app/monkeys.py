@@ -178,10 +178,19 @@ def pacing_of(loaded: LoadedConfig, monkeys: Monkeys) -> Pacing:
     return pacing
 
 
+def blackouts_of(section: schema.MonkeyEntry, blackouts: Sequence[BlackoutWindow]) -> list[BlackoutWindow]:
+    """Return the blackouts that stop a monkey. A monkey that only reports, such as conformity, runs during them all."""
+    windows = [window for window in blackouts if window.applies_to(section.name)]
+    with suppress(PluginError):  # the monkey is disabled, which is reported when it is loaded
+        if windows and not needs_of(monkey_of(section), section.on).faults:
+            return []
+    return windows
+
+
 def next_runs(context: Context) -> Mapping[str, datetime]:
     """Return the time of each monkey's next run, soonest first.
 
-    Runs that fall in a fixed blackout window are skipped. Blackouts from external calendars are not taken into account.
+    Runs that a fixed blackout window stops are skipped. Blackouts from external calendars are not taken into account.
 
     The times are derived from the configuration and the fleet's secret key, so an agent with the same monkeys and
     blackouts computes the same times.
@@ -195,7 +204,7 @@ def next_runs(context: Context) -> Mapping[str, datetime]:
     for monkey in settings.monkeys:
         if installed("monkey")[monkey.use].make is None:
             continue  # the agent runs without it
-        windows = [window for window in blackouts if window.applies_to(monkey.name)]
+        windows = blackouts_of(monkey, blackouts)
         at = first_run_outside(windows, schedule_of(monkey.schedule, week), now, zone, seed_of(seed, monkey.name))
         if at:
             found[monkey.name] = at

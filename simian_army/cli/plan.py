@@ -15,6 +15,7 @@ from icalendar import Calendar, Event
 
 from simian_army.app.context import open_context, read_config_for_reading
 from simian_army.app.fleet import Fleet, build_fleet
+from simian_army.app.schedule_warnings import schedule_fixes
 from simian_army.cli.common import output
 from simian_army.cli.common.events import print_how_to_include
 from simian_army.cli.common.options import DEFAULT_CONFIG, AsJson, ConfigFile
@@ -30,7 +31,7 @@ from simian_army.core.printed_commands import simian
 from simian_army.core.targets import describe_selectors
 from simian_army.core.text import span
 from simian_army.core.values import Value
-from simian_army.engine.advice import CommandBuilder, changes
+from simian_army.engine.advice import CommandBuilder, changes, with_schedule_fix
 from simian_army.engine.forecast.frequency import Frequency, FrequencyEstimate
 from simian_army.engine.forecast.one_run import Forecast
 from simian_army.engine.forecast.simulation import FIRES, FireList, HeldTargetGuard, Simulation
@@ -83,7 +84,7 @@ class UpcomingRuns(Value):
     """The runs that `simian plan` predicts for a period. ``is_complete`` is False if planning stopped early.
 
     ``monkeys`` maps each monkey's name to a description of the targets that it selects. ``frequencies`` estimates how
-    often each workload will be targeted.
+    often each workload will be targeted. ``schedule_fixes`` has advice for the monkeys that run only during blackouts.
     """
 
     fleet: str
@@ -99,6 +100,7 @@ class UpcomingRuns(Value):
     several_faults: frozenset[str] = frozenset()
     after_rollouts: frozenset[str] = frozenset()
     is_complete: bool = True
+    schedule_fixes: Mapping[str, str] = {}
 
     def of(self, monkey: str) -> list[Forecast]:
         """Return the runs of one monkey."""
@@ -139,6 +141,7 @@ def _look_ahead(fleet: Fleet, length: timedelta) -> UpcomingRuns:
         several_faults=frozenset(name for name, entry in fleet.entries.items() if len(entry.monkey.needs.faults) > 1),
         after_rollouts=frozenset(fleet.monkeys.after_rollouts),
         is_complete=is_complete,
+        schedule_fixes=schedule_fixes(fleet.context),
     )
 
 
@@ -158,7 +161,7 @@ def _print(upcoming: UpcomingRuns) -> None:
     if any(run.faults for run in upcoming.runs):
         output.say(
             "The actual targets may differ if pods are replaced before a run. Runs marked (estimate) are less "
-            "certain, for example because an earlier run will replace pods."
+            "certain, for example because an earlier run will replace pods, or a test may take longer than usual."
         )
     if not upcoming.is_complete:
         until = output.local(upcoming.until, upcoming.zone)
@@ -188,7 +191,8 @@ def _print_monkey(upcoming: UpcomingRuns, monkey: str, explained: dict[str, str]
         )
         return
     if not runs:
-        output.say(f"{monkey}: no runs in the next {length}", "bold")
+        period = "while the fleet is halted" if upcoming.halt else f"in the next {length}"
+        output.say(f"{monkey}: no runs {period}", "bold")
         return
     dry_run = "; dry run: nothing will be changed" if runs[0].run.dry_run else ""
     owners = _what_owners_do(upcoming, monkey)
@@ -211,7 +215,7 @@ def _print_monkey(upcoming: UpcomingRuns, monkey: str, explained: dict[str, str]
     first = next((run for run in runs if run.faults), runs[0])
     _print_eligible(first, upcoming.monkeys[monkey], monkey, explained)
     if first.candidates.found:
-        _print_denials(runs, halted=upcoming.halt is not None)
+        _print_denials(runs, upcoming.schedule_fixes.get(monkey, ""), halted=upcoming.halt is not None)
 
 
 def _what_owners_do(upcoming: UpcomingRuns, monkey: str) -> str:
@@ -250,12 +254,12 @@ def _print_eligible(run: Forecast, selects: str, monkey: str, explained: dict[st
         output.say(line)
 
 
-def _print_denials(runs: Sequence[Forecast], *, halted: bool) -> None:
+def _print_denials(runs: Sequence[Forecast], schedule_fix: str, *, halted: bool) -> None:
     """Print which guards would deny faults in these runs, and why.
 
     If ``halted`` is True, omit the details of the halt, which already appear at the top of the plan.
     """
-    for row in refusals(runs, by_key=True):
+    for row in refusals(runs, schedule_fix, by_key=True):
         denied = f"the {row['guard']} check denies faults in {row['runs']} of {output.count(len(runs), 'run')}"
         if halted and row["guard"] == "halt":
             output.say(f"  {denied}, see above", "cyan")
@@ -280,7 +284,7 @@ def _print_frequencies(upcoming: UpcomingRuns) -> None:
         output.say(f"and {output.count(len(groups) - SHOWN, 'more group')}; use --json to see them all")
 
 
-def refusals(runs: Sequence[Forecast], *, by_key: bool = False) -> list[dict[str, Any]]:
+def refusals(runs: Sequence[Forecast], schedule_fix: str = "", *, by_key: bool = False) -> list[dict[str, Any]]:
     """Summarise the denials in these runs as one row per guard, most frequent first.
 
     A row has the number of denied faults, the number of runs affected, and one example. With ``by_key``, a guard that
@@ -291,7 +295,8 @@ def refusals(runs: Sequence[Forecast], *, by_key: bool = False) -> list[dict[str
     for run in runs:
         rows = []
         for checked in run.refused:
-            target, denied = checked.fault.target, denials(checked.verdicts)
+            target = checked.fault.target
+            denied = with_schedule_fix(denials(checked.verdicts), schedule_fix)
             for verdict, found in zip(denied, changes(target, denied, CommandBuilder()), strict=True):
                 rows.append((verdict.guard, key_of(verdict) if by_key else ""))
                 example = {"target": str(target), "reason": found.reason, "change": found.change}
@@ -314,7 +319,7 @@ def _to_json(upcoming: UpcomingRuns) -> dict[str, Any]:
         "halt": str(upcoming.halt) if upcoming.halt else None,
         "monkeys": [
             {
-                **_monkey_json(name, upcoming.of(name)),
+                **_monkey_json(name, upcoming.of(name), upcoming.schedule_fixes.get(name, "")),
                 "approval": name in upcoming.need_approval,
                 "after": "rollout" if name in upcoming.after_rollouts else None,
             }
@@ -328,7 +333,7 @@ def _to_json(upcoming: UpcomingRuns) -> dict[str, Any]:
     }
 
 
-def _monkey_json(name: str, runs: Sequence[Forecast]) -> dict[str, Any]:
+def _monkey_json(name: str, runs: Sequence[Forecast], schedule_fix: str) -> dict[str, Any]:
     candidates = runs[0].candidates if runs else Candidates.none()
     return {
         "monkey": name,
@@ -337,7 +342,7 @@ def _monkey_json(name: str, runs: Sequence[Forecast]) -> dict[str, Any]:
         "found": len(candidates.found),
         "eligible": len(candidates.eligible),
         "spared": [row.data for row in candidates.reasons()],
-        "refused": refusals(runs),
+        "refused": refusals(runs, schedule_fix),
         "exposure": runs[0].exposure.as_json() if runs else None,
     }
 

@@ -15,16 +15,19 @@ from simian_army.actions.check.earlier_ledgers import refuse_to_forget
 from simian_army.actions.check.identities import check_identities
 from simian_army.agent.config_in_force import publish_config, publish_refusal
 from simian_army.app.agent import build_agent
+from simian_army.app.blackouts import fixed_windows
 from simian_army.app.build import build_app
 from simian_army.app.context import open_context, read_config
 from simian_army.app.monitoring import start_monitoring
 from simian_army.app.monkeys import next_runs
+from simian_army.app.schedule_warnings import schedule_warnings
 from simian_army.cli.common.coming import next_run_text
 from simian_army.cli.common.options import DEFAULT_CONFIG, ConfigFile, DryRun
 from simian_army.cli.common.output import count, note
 from simian_army.config.changes import EVERY, ConfigWatcher
 from simian_army.core.allocator import tune_malloc
 from simian_army.core.errors import ConfigError, PluginError, SimianError
+from simian_army.core.log import warn
 from simian_army.core.printed_commands import simian
 from simian_army.core.text import span
 from simian_army.core.threads import PeriodicTask, on_stop_signals
@@ -176,6 +179,9 @@ def _describe(app: App) -> None:
     note(f"fleet {app.context.loaded.settings.fleet}, {count(len(app.entries), 'monkey')}: {mode}")
     if runs := next_runs(app.context):
         note(f"next run: {next_run_text(runs, app.context.clock.now(), app.context.zone)}")
+    blackouts = fixed_windows(app.context.loaded, app.context.clock)
+    for warning in schedule_warnings(app.context.loaded.settings, blackouts, app.context.clock.now()):
+        warn("schedule", setting=warning.key, why=warning.problem, fix=warning.suggestion)
     if after_rollouts := app.monkeys.after_rollouts:
         note(f"after rollouts: {', '.join(after_rollouts)}")
     if watched := app.context.loaded.settings.immune.after_rollout:

@@ -14,6 +14,7 @@ from simian_army.agent.config_in_force import other_configuration
 from simian_army.app.context import open_context, read_config_for_reading
 from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.app.platforms import command_builder, describe_unsearched
+from simian_army.app.schedule_warnings import schedule_fixes
 from simian_army.cli.common import output
 from simian_army.cli.common.events import print_finding
 from simian_army.cli.common.options import DEFAULT_CONFIG, AsJson, ConfigFile, Namespace, in_namespace
@@ -66,7 +67,7 @@ def why(
     loaded = read_config_for_reading(config)
     commands = command_builder(loaded.settings)
     with open_context(loaded) as context, output.working("checking all guards ..."), build_fleet(context) as fleet:
-        report = why_report(fleet.engine_context, fleet.monkeys)
+        report = why_report(fleet.engine_context, fleet.monkeys, schedule_fixes(fleet.context))
         weaknesses = find_weaknesses(fleet.engine_context, fleet.platforms)
         found = _resolve(report, name, fleet, weaknesses)
         reported = SelfReports.about(fleet, found)
@@ -79,7 +80,7 @@ def why(
             parts = report.within(found)
             opt_out = nowhere(found.scope, _platform(fleet, parts), commands)
         else:
-            answers = report.about(found)
+            answers = report.about(found, name)
             opt_out = never(found, commands)
             last = _last_fault(context, found)
             announced = announced_runs(context.ledger, context.clock.now())

@@ -17,6 +17,7 @@ from simian_army.app.cluster import KUBERNETES
 from simian_army.app.context import Context
 from simian_army.app.fleet import Fleet
 from simian_army.app.platforms import command_builder, describe_unsearched
+from simian_army.app.schedule_warnings import schedule_fixes
 from simian_army.console.attribution import (
     AROUND,
     MARGIN,
@@ -211,7 +212,7 @@ def _look(console: Console, name: str, in_ledger: Sequence[Target]) -> Prospect:
     """
     try:
         with console.fleet() as fleet:
-            report = why.why_report(fleet.engine_context, fleet.monkeys)
+            report = why.why_report(fleet.engine_context, fleet.monkeys, schedule_fixes(fleet.context))
             live = [*report.all_targets, *_pods(fleet, report.all_targets)]
             asked = identify(name, [*live, *in_ledger])
             return Prospect(asked, _answers(report, asked, live))

@@ -41,11 +41,11 @@ class Ledger(Protocol):
         """
         ...
 
-    def attempts(self, since: datetime) -> Sequence[Attempt]:
+    def attempts(self, since: datetime, *, with_tests: bool = False) -> Sequence[Attempt]:
         """Return the faults that started at or after ``since``, oldest first, excluding dry runs.
 
         Older faults are included too if they are still active, or if their run failed and has not been analysed.
-        Resilience tests (`simian test`) are left out, except those whose test pod could not be deleted.
+        Without ``with_tests``, resilience tests are left out, except those whose test pod could not be deleted.
         """
         ...
 

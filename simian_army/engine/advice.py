@@ -6,12 +6,12 @@ from collections.abc import Sequence
 
 from simian_army.core.denial_keys import explain
 from simian_army.core.fixes import agree_on_members
-from simian_army.core.model import Target, Verdict
+from simian_army.core.model import Fix, Target, Verdict
 from simian_army.core.payloads import SEE_REASON
 from simian_army.core.printed_commands import is_kind, kubectl, simian
 from simian_army.core.targets import OPT_OUT, OWNER, group_names
 from simian_army.core.text import maybe_quoted
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
 from simian_army.engine.aws_tags import tag_command
 
 PROXY_OPT_IN = "platforms.toxiproxy.opt_in"
@@ -61,6 +61,15 @@ def changes(target: Target, denied: Sequence[Verdict], commands: CommandBuilder)
     """Return a suggested fix for each verdict in ``denied``, in the same order."""
     agreed = agree_on_members(denied)
     return [Change(verdict.guard, explain(verdict), _change(target, verdict, commands)) for verdict in agreed]
+
+
+def with_schedule_fix(denied: Sequence[Verdict], fix: str) -> list[Verdict]:
+    """Replace the advice to wait for the end of a blackout with ``fix``, unless ``fix`` is empty.
+
+    Waiting does not help a monkey whose runs all fall within blackouts, because runs are skipped, not postponed.
+    """
+    change = Fix("setting", fix, "schedule")
+    return [replace(verdict, fix=change) if fix and verdict.guard == "blackout" else verdict for verdict in denied]
 
 
 def never(target: Target, commands: CommandBuilder) -> str:

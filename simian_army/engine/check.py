@@ -120,7 +120,8 @@ def scene_of(
     # Read health before the ledger, so that a member that goes down in between is counted in at least one of them.
     group_health = _group_health(entry, fault.target) if stopped == TARGET else None
     halts = context.halts.read_now(entry.platform.name, scopes_of(fault, reach))
-    recent, identity = context.ledger.attempts(history_start(context, now)), entry.platform.identity(fault.target)
+    recent = context.ledger.attempts(history_start(context, now), with_tests=options.is_test)
+    identity = entry.platform.identity(fault.target)
     return Scene(
         now=now,
         fleet=context.fleet,

@@ -195,14 +195,14 @@ class SqlLedger(Struct):
             return None, denials
         return self._announce(stored)[0], ()
 
-    def attempts(self, since: datetime) -> Sequence[Attempt]:
+    def attempts(self, since: datetime, *, with_tests: bool = False) -> Sequence[Attempt]:
         """Return the faults from ``since`` onwards, plus older ones that are still active or await a failure analysis.
 
-        The oldest fault comes first. A resilience test is included only if its pod could not be removed.
+        The oldest fault comes first. Without ``with_tests``, a test is included only if its pod could not be removed.
         """
         with self.database.read() as connection:
             attempts = self.history.find(connection, since)
-        return [attempt for attempt in attempts if not attempt.is_test or attempt.phase is Phase.STUCK]
+        return [attempt for attempt in attempts if with_tests or not attempt.is_test or attempt.phase is Phase.STUCK]
 
     def open_faults(self) -> Sequence[tuple[AuditEvent, Phase]]:
         """Return each active fault's initial (``INTENDED``) event and current phase, oldest fault first."""

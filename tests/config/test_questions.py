@@ -98,3 +98,36 @@ def test_odd_settings_are_questions(tmp_path: Path, capsys: pytest.CaptureFixtur
     asked = [answer["detail"].removeprefix(f"{file}:") for answer in answers if answer["question"]]
     assert [question for question, expected in zip(asked, QUESTIONS, strict=True) if expected not in question] == []
     assert "safety.blackouts[3].days: 01-05 begins on 05 January" in [answer["detail"] for answer in answers]
+
+
+@pytest.mark.parametrize(
+    ("schedule", "blackout", "warning"),
+    [
+        ("every: 1d", 'daily: "17:00-09:00"', "never injects"),
+        ("every: 7d", "weekdays: [mon-fri]", "such as Sat 00:00"),
+        ('cron: "0 10 * * sat"', "weekdays: [sat]", "never injects"),
+        ('mtbf: 2d, between: "18:00-20:00"', 'daily: "17:00-09:00"', "never injects"),
+        ('after: rollout, between: "18:00-20:00"', 'daily: "17:00-09:00"', "never injects"),
+        ("every: 2h", "weekdays: [mon-sun]", "remove the blackouts"),
+        ("every: 18h", "weekdays: [sat]", "once a day, at 00:00"),
+        ("every: 5h", "weekdays: [sat]", "at 20:00, and again 4 h later"),
+        ("every: 7m", "weekdays: [sat]", "`every: 6m`"),
+    ],
+)
+def test_misleading_schedule_is_a_question(tmp_path: Path, schedule: str, blackout: str, warning: str) -> None:
+    (question,) = asked(tmp_path, f"{{blackouts: [{{{blackout}}}]}}", f"{{{schedule}}}")
+    assert question.startswith("monkeys[0].schedule: ")
+    assert warning in question
+
+
+@pytest.mark.parametrize(
+    "schedule",
+    [
+        'every: 1d, between: "10:00-15:00"',
+        "every: 1d, jitter: 12h",
+        'every: 7m, between: "09:00-16:00"',
+        "manual: true",
+    ],
+)
+def test_sound_schedule_is_not_a_question(tmp_path: Path, schedule: str) -> None:
+    assert not asked(tmp_path, '{blackouts: [{daily: "17:00-09:00"}]}', f"{{{schedule}}}")

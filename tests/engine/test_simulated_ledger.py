@@ -28,7 +28,7 @@ class RealLedger:
     def last_seq(self) -> int:
         return 7
 
-    def attempts(self, _: Any) -> list[Attempt]:
+    def attempts(self, _: Any, **__: Any) -> list[Attempt]:
         return self.faults
 
     def open_faults(self) -> list[tuple[AuditEvent, Phase]]:

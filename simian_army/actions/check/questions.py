@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from zoneinfo import ZoneInfo
 
 from simian_army.actions.check.reach import limits_on_reach
+from simian_army.app.schedule_warnings import schedule_warnings
 from simian_army.config.plugin_checks import fault_names
 from simian_army.core.errors import CalendarError, SimianError
 from simian_army.core.model import ASKED, Evidence, Target
@@ -58,6 +59,7 @@ def setting_questions(loaded: LoadedConfig, blackouts: BlackoutGuard, now: datet
         *_about_blackouts(loaded, blackouts, now),
         *_about_holidays(loaded, blackouts, now),
         *_about_schedules(loaded),
+        *schedule_warnings(loaded.settings, blackouts.windows, now),
         *_about_last_minutes(loaded),
         *_about_protection(loaded),
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from copy import copy
 from datetime import datetime, timedelta
 
 from msgspec import Struct, field
@@ -13,6 +14,7 @@ from simian_army.core.model import Fault, Halt
 from simian_army.core.payloads import EventData, IntentData, OutcomeData
 from simian_army.core.targets import places_of
 from simian_army.core.values import replace
+from simian_army.engine.forecast.durations import announced_duration, usual_durations
 
 BEGUN = timedelta(seconds=1)
 """The simulated delay between a run's scheduled time and its faults. Real faults also take a moment to start."""
@@ -42,12 +44,15 @@ class SimulatedLedger(Struct):
 
     ``now`` is the simulated time, which only moves forward. ``since`` is the earliest time for which faults are loaded
     from the real ledger. Any of these faults that are still active are assumed to end at their deadline, or within a
-    minute if they have no duration (a pod deletion, for example).
+    minute if they have no duration (a pod deletion, for example). A resilience test is assumed to take as long as the
+    workload's earlier tests. ``tested`` has the time at which each target's latest test ended during the simulation.
     """
 
     real: Ledger
     now: datetime
     since: datetime
+    tested: dict[str, datetime] = field(default_factory=dict)
+    _durations: dict[str, timedelta] = field(default_factory=dict)
     _past: list[Attempt] = field(default_factory=list)
     _open: list[SimulatedFault] = field(default_factory=list)
     _appended: list[AuditEvent] = field(default_factory=list)
@@ -56,19 +61,33 @@ class SimulatedLedger(Struct):
     def __post_init__(self) -> None:
         self._seq = self.real.last_seq()
         deadlines = {(event.run, event.target): _deadline(event, self.now) for event, _ in self.real.open_faults()}
-        for attempt in self.real.attempts(self.since):
+        attempts = self.real.attempts(self.since, with_tests=True)
+        self._durations = usual_durations(self.real, attempts)
+        for attempt in attempts:
+            if attempt.is_test and not attempt.open:
+                continue  # no guard counts finished tests
             ends = deadlines.get((attempt.run, attempt.target))
             if not attempt.open or attempt.phase is Phase.STUCK or ends is None:
                 self._past.append(attempt)
+            elif attempt.is_test:
+                duration = self._durations.get(attempt.target) or announced_duration(self.real, attempt)
+                expected = attempt.at + duration
+                ends = min(ends, expected if expected > self.now else self.now + WHOLE)
+                self._open.append(SimulatedFault(attempt, ends, ends))
             else:
                 self._open.append(SimulatedFault(attempt, ends, ends + WHOLE))
+
+    @property
+    def active(self) -> list[SimulatedFault]:
+        """The faults and tests that are active at the simulated time."""
+        return [fault for fault in self._open if fault.attempt.open]
 
     @property
     def affected(self) -> dict[str, frozenset[str]]:
         """Return the IDs of the targets with an active fault, by group."""
         targets: dict[str, frozenset[str]] = {}
         for fault in self._open:
-            if fault.attempt.open:
+            if fault.attempt.open and not fault.attempt.is_test:
                 group = fault.attempt.group
                 targets[group] = targets.get(group, frozenset()) | {fault.attempt.target}
         return targets
@@ -91,6 +110,10 @@ class SimulatedLedger(Struct):
         """
         self.now = now
         for fault in self._open:
+            if fault.attempt.is_test and now > fault.ends:  # a test has no outcome to judge
+                self.tested[fault.attempt.target] = fault.ends
+                fault.known = True
+                continue
             if fault.attempt.open and now > fault.ends:
                 fault.attempt = replace(fault.attempt, phase=Phase.REVERTED, open=False)
                 self._past.append(fault.attempt)
@@ -98,13 +121,15 @@ class SimulatedLedger(Struct):
                 self._judge(fault)
         self._open = [fault for fault in self._open if not fault.known]
 
-    def begin(self, run: Run, fault: Fault, *, hides: bool) -> None:
+    def begin(self, run: Run, fault: Fault, *, hides: bool, expected: timedelta = timedelta(0)) -> None:
         """Record a fault that the simulated run would inject.
 
         ``hides`` is True if the target would be missing from the platform's listings while the fault is active.
+        ``expected`` is the duration of a resilience test, if the workload has no earlier tests.
         """
         at, target = run.at + BEGUN, fault.target
-        ends = at + (fault.hold or WHOLE)
+        duration = self._durations.get(target.id, expected) if fault.is_test else fault.hold
+        ends = at + (duration or WHOLE)
         attempt = Attempt(
             run=run.id,
             entry=run.entry,
@@ -117,9 +142,15 @@ class SimulatedLedger(Struct):
             open=True,
             name=str(target),
             places=places_of(target.facts),
+            groups=tuple(fault.groups),
             is_test=fault.is_test,
         )
         self._open.append(SimulatedFault(attempt, ends, ends + WHOLE if fault.hold else ends, hides))
+
+    def include(self, fault: SimulatedFault) -> None:
+        """Add a fault from another simulation, unless its target already has one."""
+        if not self.holder(fault.attempt.target):
+            self._open.append(copy(fault))
 
     def append(self, *events: AuditEvent) -> tuple[AuditEvent, ...]:
         """Store the events in memory only."""
@@ -128,9 +159,9 @@ class SimulatedLedger(Struct):
             self._appended.append(replace(event, seq=self._seq))
         return events
 
-    def attempts(self, since: datetime) -> Sequence[Attempt]:
+    def attempts(self, since: datetime, *, with_tests: bool = False) -> Sequence[Attempt]:
         """Return the real and simulated faults, like ``Ledger.attempts``."""
-        opened = [fault.attempt for fault in self._open if fault.attempt.open]
+        opened = [fault.attempt for fault in self.active if with_tests or not fault.attempt.is_test]
         past = [attempt for attempt in self._past if attempt.at >= since or attempt.open or attempt.stopped]
         return sorted([*past, *opened], key=lambda attempt: attempt.at)
 
@@ -139,7 +170,9 @@ class SimulatedLedger(Struct):
 
         In ``Ledger.without_outcome``, the second item is the event that ended the fault. Here it is always None.
         """
-        begun = [_event(fault.attempt, Phase.INTENDED, IntentData()) for fault in self._open]
+        begun = [
+            _event(fault.attempt, Phase.INTENDED, IntentData()) for fault in self._open if not fault.attempt.is_test
+        ]
         return [*((event, None) for event in begun), *self._stuck()]
 
     def halted(self) -> Halt | None:

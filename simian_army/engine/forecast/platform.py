@@ -12,6 +12,7 @@ from msgspec import Struct, field
 from simian_army.core.errors import PlatformError, Refused
 from simian_army.core.model import Evidence, Fault, Health, Identity, Json, Mark, Selector, Target
 from simian_army.core.protocols import BlastRadius, FaultKind, Platform
+from simian_army.core.resilience import ResilienceReport
 from simian_army.core.values import Value, replace
 
 READS = 2000
@@ -102,15 +103,19 @@ class PreparedFault(Value):
     """Wraps a fault kind for a forecast, and caches the result of its ``prepare`` method for each target.
 
     ``held`` contains the IDs of the targets that currently have a fault. ``prepare`` is not called for them, because it
-    is not yet known what state they will be in once that fault ends.
+    is not yet known what state they will be in once that fault ends. ``is_held_now`` checks the real ledger for a
+    fault that the agent has started since the forecast began.
     """
 
     kind: FaultKind
     cached_platform: CachedPlatform
-    held: frozenset[str] = frozenset()
+    held: frozenset[str]
+    is_held_now: Callable[[Target], bool]
 
     def __getattr__(self, name: str) -> Any:
         found = getattr(self.kind, name)
+        if name == "plan_tests" and found:
+            return partial(self._plan_tests, found)
         return partial(self._read_warnings, found) if name == "warnings" else found
 
     def blast_radius(self, fault: Fault) -> BlastRadius:
@@ -125,7 +130,22 @@ class PreparedFault(Value):
         """
         if not self._may_read(fault):
             return None
-        return self.cached_platform.once(self._key("prepare", fault), lambda: self.kind.prepare(fault))
+        return self.cached_platform.once(
+            self._key("prepare", fault), lambda: self._unless_held(self.kind.prepare, fault)
+        )
+
+    def _plan_tests(self, plan: Callable[[Fault], ResilienceReport], fault: Fault) -> ResilienceReport:
+        planned = self.cached_platform.once(self._key("tests", fault), lambda: self._unless_held(plan, fault))
+        return planned or ResilienceReport(fault.target.group, "", (), time_limit=fault.hold.total_seconds())
+
+    def _unless_held(self, read: Callable[[Fault], Answer], fault: Fault) -> Answer | None:
+        """Call ``read``. Return None if it refuses a target that has an active fault, because that fault will end."""
+        try:
+            return read(fault)
+        except Refused:
+            if fault.target.id in self.held or self.is_held_now(fault.target):
+                return None
+            raise
 
     def _read_warnings(self, read: Callable[[Fault], Sequence[str]], fault: Fault) -> Sequence[str]:
         if not self._may_read(fault):

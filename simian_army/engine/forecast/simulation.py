@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from itertools import islice, repeat, takewhile
 from random import Random
 from typing import ClassVar, cast
@@ -12,12 +12,14 @@ from typing import ClassVar, cast
 from msgspec import Struct, field
 
 from simian_army.core.backends import HaltState, HaltSwitch, Ledger
-from simian_army.core.events import AuditEvent, EventFactory, Run
+from simian_army.core.events import AuditEvent, EventFactory, Phase, Run
 from simian_army.core.fault_options import BLAST_RADIUS, TARGET, FaultKinds, FaultOptions
 from simian_army.core.guard_options import GuardOptions, HistoryStart
 from simian_army.core.guards import Guards
-from simian_army.core.model import Fault, Verdict
+from simian_army.core.model import Fault, Target, Verdict
 from simian_army.core.protocols import ConfiguredMonkey, FaultKind, Guard, Scene
+from simian_army.core.resilience import LAST_TEST
+from simian_army.core.subjects import REVISION
 from simian_army.core.targets import group_label
 from simian_army.core.values import LazyMapping, Value, replace
 from simian_army.engine.check import check_fault, history_start
@@ -25,8 +27,9 @@ from simian_army.engine.context import EngineContext
 from simian_army.engine.due_after import OptInHistory
 from simian_army.engine.find import find_and_warn
 from simian_army.engine.forecast.ledger import SimulatedLedger
-from simian_army.engine.forecast.one_run import Forecast, FrozenClock, Screening, forecast_screened
+from simian_army.engine.forecast.one_run import Forecast, FrozenClock, ScreenedCandidates, Screening, forecast_screened
 from simian_army.engine.forecast.platform import CachedPlatform, PreparedFault
+from simian_army.engine.history import add_history
 from simian_army.engine.outcome import CheckedFault
 from simian_army.results.stages import StageTracker
 
@@ -138,8 +141,14 @@ class Simulation(Struct):
     inexact: set[str] = field(default_factory=set)
 
     @classmethod
-    def of(cls, context: EngineContext, entries: Mapping[str, ConfiguredMonkey], now: datetime) -> Simulation:
-        """Start a simulation from the state at ``now``.
+    def of(
+        cls,
+        context: EngineContext,
+        entries: Mapping[str, ConfiguredMonkey],
+        now: datetime,
+        found: Mapping[str, Sequence[Target]] | None = None,
+    ) -> Simulation:
+        """Start a simulation from the state at ``now``. ``found`` has each monkey's targets, if already listed.
 
         Raises:
             PlatformError: the targets could not be listed.
@@ -147,13 +156,14 @@ class Simulation(Struct):
         """
         ledger = SimulatedLedger(context.ledger, now, history_start(context, now))
         platforms = {entry.platform.name: CachedPlatform(entry.platform, ledger.affected) for entry in entries.values()}
+        found = found or {name: _find_targets(context, entry) for name, entry in entries.items()}
         return cls(
             _simulated_context(context, ledger, platforms),
             ledger,
             {name: replace(entry, platform=platforms[entry.platform.name]) for name, entry in entries.items()},
-            {name: Screening(entry, find_and_warn(entry)) for name, entry in entries.items()},
+            {name: Screening(entry, found[name]) for name, entry in entries.items()},
             platforms,
-            inexact=set(entries) if ledger.affected else set(),
+            inexact=set(entries) if ledger.active else set(),
         )
 
     def fires(self, days: FireList) -> Iterator[Forecast]:
@@ -165,7 +175,13 @@ class Simulation(Struct):
             PlatformError: a platform could not be read.
             LedgerError: the ledger could not be read.
         """
-        for at, name in islice(days.all(self.entries), FIRES):
+        # The agent skips every run during a halt. For monkeys that inject faults, the halt guard explains this.
+        names = [
+            name
+            for name, entry in self.entries.items()
+            if entry.monkey.needs.faults or not self.context.halts.read_now().halt
+        ]
+        for at, name in islice(days.all(names), FIRES):
             yield self.fire(name, at)
 
     def fire(self, name: str, at: datetime) -> Forecast:
@@ -177,7 +193,12 @@ class Simulation(Struct):
         entry, context = self.entries[name], replace(self.context, clock=FrozenClock(at))
         is_exact = name not in self.inexact
         screened = self.screenings[name].at(context, self.simulated_ledger.hidden)
-        forecast = forecast_screened(context, entry, screened, self._begin)
+        if _orders_by_last_test(entry):
+            forecast = forecast_screened(context, entry, self._with_simulated_tests(screened), self._begin)
+            if forecast.rates is None:  # share the candidates between runs, instead of storing a copy for each
+                forecast = replace(forecast, candidates=screened.candidates)
+        else:
+            forecast = forecast_screened(context, entry, screened, self._begin)
         due_after = context.due_after
         if entry.monkey.needs.faults and (due_after.fleet or due_after.monkeys):
             due_after.opted.remember(screened.candidates.eligible, EventFactory(context.clock, "plan"), name)
@@ -201,13 +222,39 @@ class Simulation(Struct):
                     if isinstance(fault, Fault):
                         yield check_fault(context, entry, fault, screened.neighbours)
 
+    def _with_simulated_tests(self, screened: ScreenedCandidates) -> ScreenedCandidates:
+        """Update each workload's last test, so that workloads take turns as they do in the agent."""
+
+        def updated(target: Target) -> Target:
+            ended = self.simulated_ledger.tested.get(target.id)
+            if ended is None:
+                return target
+            last_test = ended.timestamp(), target.facts.get(REVISION) or ""
+            return replace(target, facts={**target.facts, LAST_TEST: last_test})
+
+        eligible = [updated(target) for target in screened.candidates.eligible]
+        return ScreenedCandidates(replace(screened.candidates, eligible=eligible), screened.neighbours)
+
     def _begin(self, run: Run, checked: CheckedFault) -> None:
         if run.dry_run and not self.context.dry_run:
             return  # only this monkey is in a dry run; a fleet-wide dry run is planned as if it were live
         fault, options = checked.fault, self.context.kinds.options[checked.fault.kind]
-        self.simulated_ledger.begin(run, fault, hides=options.hides_target)
+        expected = timedelta(seconds=checked.planned_tests.expected if checked.planned_tests else 0)
+        self.simulated_ledger.begin(run, fault, hides=options.hides_target, expected=expected)
+        if fault.is_test:  # its duration is an estimate
+            self.inexact.add(run.entry)
         gone = _destroyed(options, fault)  # their replacements have ids that are not known yet
         self.inexact |= {name for name, screening in self.screenings.items() if not gone.isdisjoint(screening.ids)}
+
+
+def _orders_by_last_test(entry: ConfiguredMonkey) -> bool:
+    return any(LAST_TEST in selector.facts for selector in entry.selectors)
+
+
+def _find_targets(context: EngineContext, entry: ConfiguredMonkey) -> Sequence[Target]:
+    """Return a monkey's targets, with their history if it can affect which of them get a fault."""
+    found = find_and_warn(entry)
+    return add_history(context, entry, found) if entry.monkey.needs.faults else found
 
 
 def _destroyed(options: FaultOptions, fault: Fault) -> frozenset[str]:
@@ -231,12 +278,16 @@ def _simulated_context(
         else CachedGuard(guard, cached_platforms, options.same_later)
         for guard, options in zip(context.guards, context.guards.options, strict=True)
     ]
-    held = frozenset(target for targets in simulated_ledger.affected.values() for target in targets)
+    held = frozenset(fault.attempt.target for fault in simulated_ledger.active)
+
+    def is_held_now(target: Target) -> bool:
+        faults = simulated_ledger.real.open_faults()
+        return any(intent.target == target.id and phase is not Phase.STUCK for intent, phase in faults)
 
     def prepared_fault(name: str) -> FaultKind | None:
         kind = context.kinds[name]
         cached = cached_platforms.get(kind.platform)
-        return cast(FaultKind, PreparedFault(kind, cached, held)) if cached else None
+        return cast(FaultKind, PreparedFault(kind, cached, held, is_held_now)) if cached else None
 
     due_after = replace(context.due_after, ledger=ledger, opted=OptInHistory(ledger))
     return replace(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from copy import copy
 from dataclasses import dataclass, field
 from datetime import datetime
 from itertools import islice
@@ -15,15 +16,15 @@ from simian_army.core.guards import Guards, ask_guard, ask_guards, denials
 from simian_army.core.model import Fault, Finding, Selector, Target, Verdict
 from simian_army.core.origin import cluster_of, seen_from
 from simian_army.core.protocols import ConfiguredMonkey, Guard, Scene
-from simian_army.core.targets import NamedScope, find_by_name, group_label, resolve
+from simian_army.core.targets import NamedScope, find_by_name, group_label, is_called, resolve
 from simian_army.core.values import Value, replace
-from simian_army.engine.advice import Change, CommandBuilder, changes
+from simian_army.engine.advice import Change, CommandBuilder, changes, with_schedule_fix
 from simian_army.engine.check import history_start, scene_of
 from simian_army.engine.context import EngineContext
 from simian_army.engine.find import find_and_warn
-from simian_army.engine.forecast.ledger import SimulatedLedger
+from simian_army.engine.forecast.ledger import WHOLE, SimulatedFault, SimulatedLedger
 from simian_army.engine.forecast.selection_checks import DryRunCheck, mode_checks, pace_checks
-from simian_army.engine.forecast.simulation import HeldTargetGuard
+from simian_army.engine.forecast.simulation import FireList, HeldTargetGuard, Simulation
 from simian_army.engine.history import add_history
 from simian_army.engine.outcome import Candidates, Neighbours, denial
 from simian_army.engine.screen import affects, screen_targets
@@ -38,6 +39,12 @@ FIRES = 3
 
 GROUPS = 10
 """The maximum number of groups that `simian why` reports in detail for a namespace."""
+
+SIMULATED_RUNS = 200
+"""The maximum number of runs to simulate when looking for other monkeys' faults. Each may take several API requests."""
+
+WORKLOAD_KINDS = frozenset({"pod", "deployment", "statefulset", "daemonset", "rollout"})
+"""The kinds of target that a name refers to first, if a Service or another object has the same name."""
 
 
 class LaterAnswer(Value):
@@ -101,11 +108,12 @@ class UpcomingFires(Value):
     """The monkeys' schedules. ``upcoming(name, start)`` yields a monkey's run times after ``start``.
 
     ``after_rollouts`` names the monkeys that are triggered by rollouts. Such a run always selects at least one target
-    from the workload that was rolled out.
+    from the workload that was rolled out. ``schedule_fixes`` has advice for the monkeys that run only during blackouts.
     """
 
     upcoming: Callable[[str, datetime], Iterator[datetime]]
     after_rollouts: Collection[str] = ()
+    schedule_fixes: Mapping[str, str] = {}
 
 
 class CurrentAnswer(NamedTuple):
@@ -130,6 +138,7 @@ class WhyReport:
     found: Mapping[str, Sequence[Target]] = field(init=False)
     all_targets: Sequence[Target] = field(init=False)
     _eligible: dict[str, Sequence[Target]] = field(default_factory=dict, init=False)
+    _planned: dict[str, Sequence[SimulatedFault]] = field(default_factory=dict, init=False)
 
     def __post_init__(self) -> None:
         entries = self.entries.values()
@@ -144,20 +153,28 @@ class WhyReport:
         self.all_targets = [*listed, *(target for found in self.found.values() for target in found)]
 
     def resolve(self, name: str) -> Target | NamedScope:
-        """Resolve a name typed by a user to a target or namespace.
+        """Resolve a name typed by a user to a target or namespace. A workload takes precedence over its Service.
 
         Raises:
             UsageError: the name is unknown or ambiguous.
         """
-        return resolve(name, self.all_targets)
+        called = [target for target in self.all_targets if is_called(name, target)]
+        workloads = [target for target in called if target.kind in WORKLOAD_KINDS]
+        is_one_namespace = len({(target.platform, target.scope) for target in called}) == 1
+        return resolve(name, workloads if workloads and is_one_namespace else self.all_targets)
 
-    def about(self, target: Target) -> list[MonkeyAnswer]:
+    def about(self, target: Target, name: str = "") -> list[MonkeyAnswer]:
         """Check whether each monkey could inject a fault into the target. Return one result per monkey and fault.
 
         If the target is a group, such as a Deployment, only its first pod or instance is checked, because all members
-        of a group are created from the same template.
+        of a group are created from the same template. A monkey that does not select the target is checked against
+        another object that the typed ``name`` refers to, such as the Service with the same name.
         """
-        return [answer for entry in self.entries.values() for answer in self._answers(entry, target)]
+        return [
+            answer
+            for entry in self.entries.values()
+            for answer in self._answers(entry, _target_or_namesake(target, name, self.found[entry.name]))
+        ]
 
     def within(self, place: NamedScope) -> list[PlaceAnswer]:
         """Report whether each monkey could inject faults into the groups in a namespace, region or server."""
@@ -252,16 +269,47 @@ class WhyReport:
     def _later(self, current: CurrentAnswer, simulated_ledger: SimulatedLedger) -> Iterator[LaterAnswer]:
         """Yield the guards' verdicts on the same fault for each of the monkey's next runs.
 
-        This assumes that active faults end on schedule and that nothing else changes in the meantime.
+        This assumes that active faults end on schedule, and counts the faults that other monkeys are expected to hold
+        at the time of each run.
         """
+        name = current.entry.name
+        schedule_fix = self.ahead.schedule_fixes.get(name, "") if self.ahead else ""
+        if name not in self._planned:
+            self._planned[name] = self._faults_of_others(current.entry)
         for at in self._next_runs(current.entry):
             simulated_ledger.advance(at)
-            recent = simulated_ledger.attempts(history_start(self.context, at))
+            for fault in self._planned[name]:
+                if fault.attempt.at <= at <= fault.ends:
+                    simulated_ledger.include(fault)
+            recent = simulated_ledger.attempts(history_start(self.context, at), with_tests=current.scene.fault.is_test)
             scene = replace(current.scene, now=at, recent=seen_from(cluster_of(current.scene.identity), recent))
             guards = zip(current.guards, current.guards.options, current.verdicts, strict=True)
             pairs = [(old, old if options.same_later else ask_guard(guard, scene)) for guard, options, old in guards]
-            denied = denials([new for _, new in pairs])
+            denied = with_schedule_fix(denials([new for _, new in pairs]), schedule_fix)
             yield LaterAnswer(at, not denied, [new for old, new in pairs if new.allowed != old.allowed], denied)
+
+    def _faults_of_others(self, entry: ConfiguredMonkey) -> Sequence[SimulatedFault]:
+        """Predict the other monkeys' faults, if their schedules can overlap with this monkey's next runs."""
+        if self.ahead is None:
+            return ()
+        now = self.context.clock.now()
+        injecting = {name: each for name, each in self.entries.items() if each.monkey.needs.faults}
+        overlapping = [
+            at
+            for at in self._next_runs(entry)
+            for name, other in injecting.items()
+            if name != entry.name and any(FireList(self.ahead.upcoming, max(now, at - other.hold - WHOLE), at).of(name))
+        ]
+        if not overlapping:
+            return ()
+        simulation = Simulation.of(self.context, injecting, now, self.found)
+        runs = simulation.fires(FireList(self.ahead.upcoming, now, max(overlapping)))
+        return [
+            copy(fault)
+            for forecast in islice(runs, SIMULATED_RUNS)
+            for fault in simulation.simulated_ledger.active
+            if forecast.entry != entry.name and fault.attempt.run == forecast.run.id
+        ]
 
 
 class Advice(Value):
@@ -286,13 +334,13 @@ def advice(answer: MonkeyAnswer, commands: CommandBuilder) -> Advice:
     return Advice(None, changes(answer.target, denied, commands))
 
 
-def why_report(context: EngineContext, monkeys: Monkeys) -> WhyReport:
+def why_report(context: EngineContext, monkeys: Monkeys, schedule_fixes: Mapping[str, str]) -> WhyReport:
     """Return a report that explains whether individual targets are eligible for a fault, now and in the next runs.
 
     Raises:
         PlatformError: the targets could not be listed.
     """
-    return WhyReport(context, monkeys.entries, UpcomingFires(monkeys.upcoming, monkeys.after_rollouts))
+    return WhyReport(context, monkeys.entries, UpcomingFires(monkeys.upcoming, monkeys.after_rollouts, schedule_fixes))
 
 
 def _prepare(context: EngineContext, fault: Fault) -> tuple[list[Verdict], Sequence[str]]:
@@ -316,6 +364,14 @@ def why(context: EngineContext, entries: Mapping[str, ConfiguredMonkey], name: s
     """
     report = WhyReport(context, entries)
     return report.about(find_by_name(name, report.all_targets))
+
+
+def _target_or_namesake(target: Target, name: str, found: Sequence[Target]) -> Target:
+    """Return ``target`` if ``found`` covers it, or else an object in the same namespace that is called ``name``."""
+    if not name or _find_representative(target, found):
+        return target
+    nearby = (other for other in found if (other.platform, other.scope) == (target.platform, target.scope))
+    return next((other for other in nearby if is_called(name, other)), target)
 
 
 def _find_representative(target: Target, found: Sequence[Target]) -> Target | None:
