@@ -201,20 +201,21 @@ def _summarize(halts: Sequence[Halt], unknown: Sequence[Halt]) -> HaltState:
     return HaltState(first, tuple(halt for halt in halts if halt.scope))
 
 
-class TimeLeft(Struct):
-    """A callable that returns how many more seconds this process may spend on new changes to the cluster.
+class Interruption(Struct):
+    """A callable that returns why this process must stop changing the cluster, or "" if it may continue.
 
-    The Kubernetes platform calls it during changes that take several API requests, such as bulk evictions. The result
-    is the time left on the leader lease, or zero during a halt, a shutdown or a blackout.
+    The Kubernetes platform calls it during changes that take several API requests, such as bulk evictions.
 
     ``halts`` is assigned after construction, because the platforms are created before the halt reader.
     """
 
-    lease_left: Callable[[], float]
     is_blackout: Callable[[], bool]
     stopping: threading.Event
     halts: HaltSwitch | None = None
 
-    def __call__(self) -> float:
-        halted = self.halts is not None and self.halts.last_read().halt is not None
-        return 0.0 if halted or self.stopping.is_set() or self.is_blackout() else self.lease_left()
+    def __call__(self) -> str:
+        if self.stopping.is_set():
+            return "the agent is shutting down"
+        if self.halts is not None and (halt := self.halts.last_read().halt) is not None:
+            return str(halt)
+        return "a blackout is active" if self.is_blackout() else ""

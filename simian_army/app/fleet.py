@@ -2,8 +2,8 @@
 
 Read-only commands need only these components; `build.py` adds the ones that inject faults.
 
-`build_fleet` creates each component after its dependencies. The exception is `TimeLeft`, which is created before the
-`HaltReader` that it needs, and receives the reader afterwards.
+`build_fleet` creates each component after its dependencies. The exception is `Interruption`, which is created before
+the `HaltReader` that it needs, and receives the reader afterwards.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from simian_army.core.protocols import ConfiguredMonkey, Platform
 from simian_army.core.spare import stop_command
 from simian_army.core.values import Value, replace
 from simian_army.engine.context import EngineContext
-from simian_army.safety.halts.reader import TimeLeft
+from simian_army.safety.halts.reader import Interruption
 from simian_army.scheduler.monkeys import Monkeys
 
 if TYPE_CHECKING:
@@ -90,11 +90,11 @@ def build_fleet(context: Context, *, dry_run: bool = False, stopping: threading.
     with ExitStack() as closing:
         blackouts = blackout_guard(loaded, clock)
         stopping = stopping or threading.Event()
-        time_left = TimeLeft(context.lease.seconds_left, partial(is_blackout, blackouts, clock), stopping)
+        interruption = Interruption(partial(is_blackout, blackouts, clock), stopping)
 
-        connected = connect(loaded, clock, closing, time_left)
+        connected = connect(loaded, clock, closing, context.lease.seconds_left, interruption)
         platforms = connected.platforms
-        time_left.halts = halts = halt_reader(context, platforms)
+        interruption.halts = halts = halt_reader(context, platforms)
         closing.callback(halts.close)
 
         kinds = load_faults(platforms)

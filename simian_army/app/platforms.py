@@ -51,17 +51,23 @@ class ConnectedPlatforms(Value):
 
 
 def connect(
-    loaded: LoadedConfig, clock: Clock, closing: ExitStack, time_left: Callable[[], float] = lambda: float("inf")
+    loaded: LoadedConfig,
+    clock: Clock,
+    closing: ExitStack,
+    time_left: Callable[[], float] = lambda: float("inf"),
+    interruption: Callable[[], str] = lambda: "",
 ) -> ConnectedPlatforms:
     """Connect to every configured platform. The connections are closed when ``closing`` exits.
 
-    ``time_left`` returns the number of seconds for which the agent may still make changes. Long operations, such as
-    evicting many pods, call it to decide whether to continue.
+    ``time_left`` returns the number of seconds left on the leader lease, and ``interruption`` any other reason to
+    stop. Long operations, such as evicting many pods, call both to decide whether to continue.
 
     Raises:
         ConfigError: a platform cannot be used as configured.
     """
-    connector = _Connector(loaded, clock, closing, time_left, json.loads(os.environ.get(EMBEDDED_URLS, "{}")))
+    connector = _Connector(
+        loaded, clock, closing, time_left, interruption, json.loads(os.environ.get(EMBEDDED_URLS, "{}"))
+    )
     section = loaded.settings.platforms
     with loaded.locating():
         if section.kubernetes:
@@ -102,6 +108,7 @@ class _Connector(Value):
     clock: Clock
     closing: ExitStack
     time_left: Callable[[], float]
+    interruption: Callable[[], str]
     embedded_urls: Mapping[str, str]
     connected: ConnectedPlatforms = field(default_factory=ConnectedPlatforms)
 
@@ -114,7 +121,7 @@ class _Connector(Value):
 
             server = self.closing.enter_context(demo_cluster())
             self.connected.servers["kubernetes"], url = server, server.url
-        platform = Kubernetes.connect(cluster_settings(self.loaded, url), self.clock, self.time_left)
+        platform = Kubernetes.connect(cluster_settings(self.loaded, url), self.clock, self.time_left, self.interruption)
         self.closing.callback(platform.close)
         if section.server and not is_same_server(platform.client.host, section.server):
             problem = f"context {section.context} points to {platform.client.host}, not to {section.server}"

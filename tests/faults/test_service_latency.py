@@ -38,7 +38,7 @@ class Cluster(FakeClock):
     def __init__(self, world: KubernetesWorld) -> None:
         super().__init__()
         self.world, self.clock, self.status = world, self, SLOW
-        self.may_go_on: Callable[[], bool] = lambda: True
+        self.reason_to_stop: Callable[[], str] = lambda: ""
         self.harness = FaultHarness(ServiceLatency, world, {"latency": 300})
         self.kind = ServiceLatency(self)  # type: ignore[arg-type]  # the embedded port has the other methods
 
@@ -104,8 +104,8 @@ def test_proxy_pods_need_different_nodes_and_let_nobody_else_control_toxiproxy(c
 def test_a_halt_while_its_proxy_pods_start_keeps_a_service_as_it_is(cluster: Cluster) -> None:
     fault = cluster.harness.prepared()
     before = cluster.world.look()
-    cluster.may_go_on = lambda: False
-    with pytest.raises(Refused, match="proxy pod startup was cancelled because the fleet was halted"):
+    cluster.reason_to_stop = lambda: "a blackout is active"
+    with pytest.raises(Refused, match="proxy pod startup was cancelled: a blackout is active$"):
         cluster.kind.inject(fault, cluster.harness.mark(fault))
     assert cluster.world.look() == before
 

@@ -95,6 +95,7 @@ def test_an_agent_that_is_to_stop_waits_for_no_change_of_many_requests(shop: Sho
         assert platform.may_go_on()
         build_agent(app).stopping.set()
         assert not platform.may_go_on()
+        assert platform.reason_to_stop() == "the agent is shutting down"
 
 
 def test_an_agent_waits_for_a_cluster_that_is_away(shop: Shop) -> None:

@@ -229,8 +229,8 @@ class Responder(Value):
             raise Refused(f"the cluster UID {identity.id} does not match `platforms.kubernetes.cluster_uid`")
         if halt := self.context.halts.read_now(cluster.name, [scope]).halt_for(scope):
             raise Refused(str(halt))
-        if not cluster.may_go_on():
-            raise Refused("a blackout is active, or this agent is no longer the leader")
+        if reason := cluster.reason_to_stop():
+            raise Refused(reason)
 
     def _had_fault(self, watch: Watch) -> bool:
         """Return True if any workload had an active fault shortly before the rollout began, or at any time since.

@@ -195,6 +195,10 @@ class KubernetesProxyPodPort(KubernetesCreatePort, KubernetesBatchPort, Kubernet
         """The clock that times the startup and shutdown of proxy pods."""
         ...
 
+    def reason_to_stop(self) -> str:
+        """Return why ``may_go_on`` is False, or an empty string if it is True."""
+        ...
+
     def may_go_on(self) -> bool:
         """Return True if the agent is the leader and is not stopping, and no halt or blackout is active."""
         ...

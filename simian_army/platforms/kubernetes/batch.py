@@ -60,20 +60,19 @@ def patch_objects(
 
 
 def evict_pods(
-    evict: Callable[[Target], None], pods: Sequence[Target], may_send: Callable[[], bool]
+    evict: Callable[[Target], None], pods: Sequence[Target], reason_to_skip: Callable[[], str]
 ) -> list[SimianError | None]:
-    """Evict pods, without retries, as long as ``may_send`` returns True.
+    """Evict pods, without retries, unless ``reason_to_skip`` returns a reason.
 
     Return one item per pod: None if the pod was evicted, or an error if its eviction failed or was skipped.
     """
 
-    def send(pod: Target) -> bool:
+    def send(pod: Target) -> None:
+        if reason := reason_to_skip():
+            raise Refused(f"eviction skipped: {reason}")
         evict(pod)
-        return True
 
-    answers = send_all(send, pods, may_send)
-    unsent = Refused("eviction skipped: the deadline passed, the leader lease is expiring, or a halt or blackout began")
-    return [unsent if answer is None else answer if isinstance(answer, SimianError) else None for answer in answers]
+    return send_all(send, pods, lambda: True)
 
 
 def send_all(

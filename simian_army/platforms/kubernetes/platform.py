@@ -95,6 +95,7 @@ class Kubernetes(Value):
     extensions: WebhookServices
     cached: CachedLists
     time_left: Callable[[], float] = lambda: float("inf")
+    interruption: Callable[[], str] = lambda: ""
     name: str = PLATFORM
     checked_pods: CheckedPods = field(default_factory=CheckedPods)
     _known_uids: dict[Identity, str] = field(default_factory=dict)  # by address, until a target is not found
@@ -105,13 +106,14 @@ class Kubernetes(Value):
         settings: ClusterSettings,
         clock: Clock | None = None,
         time_left: Callable[[], float] = lambda: float("inf"),
+        interruption: Callable[[], str] = lambda: "",
     ) -> Kubernetes:
         """Create the platform with the credentials named in ``settings``.
 
         No connection is opened until the first request.
 
-        ``time_left`` returns how many seconds the agent has left to make changes. Bulk evictions check it
-        before evicting each pod.
+        ``time_left`` returns the seconds left on the leader lease, and ``interruption`` any other reason to stop making
+        changes. Bulk evictions check both before evicting each pod.
 
         Raises:
             ConfigError: the context or URL is missing or unusable.
@@ -136,6 +138,7 @@ class Kubernetes(Value):
             WebhookServices(client, time),
             CachedLists(lists, finder.catalog),
             time_left,
+            interruption,
         )
 
     def close(self) -> None:
@@ -370,7 +373,14 @@ class Kubernetes(Value):
         return self.client.clock
 
     def may_go_on(self) -> bool:
-        return self.time_left() >= self.client.timeout + MARGIN
+        return not self.reason_to_stop()
+
+    def reason_to_stop(self) -> str:
+        if reason := self.interruption():
+            return reason
+        left = max(0.0, self.time_left())
+        needed = self.client.timeout + MARGIN
+        return f"the leader lease has {left:.1f} s left, and a change needs {needed:g} s" if left < needed else ""
 
     def last_log_line(self, pod: Target, container: str) -> str:
         query = (("container", container), ("tailLines", "1"), ("limitBytes", str(LONGEST_LOG_LINE)))
@@ -430,10 +440,14 @@ class Kubernetes(Value):
         clock = self.client.clock
         latest = clock.monotonic() + batch.EVICTING
 
-        def may_send() -> bool:
-            return clock.monotonic() <= latest and clock.now() < ends and self.may_go_on()
+        def reason_to_skip() -> str:
+            if clock.now() >= ends:
+                return "the fault's deadline passed"
+            if clock.monotonic() > latest:
+                return f"the earlier evictions took more than {batch.EVICTING:g} s"
+            return self.reason_to_stop()
 
-        return batch.evict_pods(lambda pod: self.evict(pod, grace), pods, may_send)
+        return batch.evict_pods(lambda pod: self.evict(pod, grace), pods, reason_to_skip)
 
     def listed(
         self, kind: str, labels: str = "", fields: Sequence[tuple[str, str]] = (), scope: str = ""
@@ -464,7 +478,7 @@ class Kubernetes(Value):
 
     def policy_reports(self, monkeys: Collection[str] = ()) -> PolicyReports:
         """Return a writer that publishes these monkeys' findings as policy reports."""
-        return PolicyReports(self.finder, self.settings.fleet, frozenset(monkeys), self.may_go_on)
+        return PolicyReports(self.finder, self.settings.fleet, frozenset(monkeys), self.reason_to_stop)
 
     def policy_results(self, policies: tuple[str, ...], results: frozenset[str]) -> PolicyResults:
         """Return a reader that finds violations of ``policies`` in the cluster's policy reports.

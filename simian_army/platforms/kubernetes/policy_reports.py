@@ -53,14 +53,14 @@ Place: TypeAlias = tuple[str, str]
 class PolicyReports(Value):
     """Manages the policy reports that this fleet writes to a cluster. Other reports are never modified.
 
-    ``monkeys`` lists all monkeys that write reports. A write is skipped if the ``may_go_on`` callback returns False,
+    ``monkeys`` lists all monkeys that write reports. A write is skipped if ``reason_to_stop`` returns a reason,
     for example because this agent is no longer the leader.
     """
 
     finder: Finder
     fleet: str
     monkeys: frozenset[str] = frozenset()
-    may_go_on: Callable[[], bool] = lambda: True
+    reason_to_stop: Callable[[], str] = lambda: ""
 
     def update(self, monkey: str, findings: Sequence[Finding], *, is_complete: bool) -> None:
         """Update a monkey's reports to match its current findings. Only changed reports are written.
@@ -128,8 +128,8 @@ class PolicyReports(Value):
             warn("cannot write policy reports", number=str(len(errors)), why=str(errors[0]))
 
     def _try(self, call: Call) -> SimianError | None:
-        if not self.may_go_on():
-            return PlatformError("a halt or blackout is active, or this agent is stopping or losing its leader lease")
+        if reason := self.reason_to_stop():
+            return PlatformError(reason)
         try:
             self.finder.lists.client.act(call)
         except NOTHING_CHANGED as error:

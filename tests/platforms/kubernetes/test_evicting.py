@@ -27,8 +27,9 @@ def test_each_eviction_is_sent_once_and_only_while_the_fault_lasts_and_this_agen
     success, refusal = Reply(201, {"kind": "Status", "status": "Success"}), status(429, "Cannot evict pod")
     with serving(lambda request: refusal if "web-0/" in request.path else success) as server:
         # a request may take 5 s, and 2 s more of the lease must be left
-        for answers in (evict(server.url, timedelta(0), 100), evict(server.url, HOUR, 6.9)):
-            assert all(isinstance(answer, Refused) and "eviction skipped" in str(answer) for answer in answers)
+        for lasts, lease, cause in ((timedelta(0), 100, "deadline passed"), (HOUR, 6.9, "lease has 6.9 s left")):
+            answers = evict(server.url, lasts, lease)
+            assert all(isinstance(answer, Refused) and cause in str(answer) for answer in answers)
         assert server.requests == []
         refused, *others = evict(server.url, HOUR, 7.1)
         assert isinstance(refused, Refused) and "Cannot evict" in str(refused)

@@ -193,9 +193,8 @@ class ProxyPods(Value):
         clock, pause = self.port.clock, _FIRST_PAUSE
         deadline = clock.monotonic() + seconds
         while True:
-            if not self.port.may_go_on():
-                reason = "the fleet was halted, a blackout began, or the agent was shutting down"
-                raise Refused(f"{self.fault.target}: proxy pod startup was cancelled because {reason}")
+            if reason := self.port.reason_to_stop():
+                raise Refused(f"{self.fault.target}: proxy pod startup was cancelled: {reason}")
             pods = [pod for pod in self._pods() if str(pod["metadata"]["name"]).startswith(f"{name}-")]
             if sum(map(is_ready, pods)) >= COUNT:
                 return
