@@ -218,6 +218,14 @@ class MonkeyEntry(Section):
             "otherwise, it only opens TCP connections. Kubernetes only."
         ),
     )
+    callers: bool = Field(
+        default=False,
+        description=(
+            "If true, send requests to the workloads that call an affected Service, and fail the run on errors. "
+            "Only callers that have opted in to the fault are measured, on the routes in their `simian-army/request` "
+            "and `simian-army/requests` annotations. Kubernetes only."
+        ),
+    )
     judge: JudgeSection | None = Field(
         default=None,
         description=(
@@ -247,20 +255,18 @@ class MonkeyEntry(Section):
         wrong += self.judge.too_short(self.hold) if self.judge else ()
         wrong += hold_mistakes(self.plugin.needs.faults if self.plugin else (), self.hold)
         if runs_tests(self.use):
-            unused = sorted({"hold", "steady_state", "traffic", "judge", "stages", "announce"} & self.model_fields_set)
+            for_faults = {"hold", "steady_state", "traffic", "callers", "judge", "stages", "announce"}
+            unused = sorted(for_faults & self.model_fields_set)
             hint = "remove this key, and configure tests in the `resilience` section"
             wrong += [(key, "does not apply to the `resilience` monkey", hint) for key in unused]
         elif self.select.kinds and self.on == "kubernetes":
             why = "on Kubernetes, only the `resilience` monkey supports `kinds`"
             wrong.append(("select.kinds", why, "to select pods by workload kind, use `owners`"))
-        if self.traffic and self.on != "kubernetes":
-            wrong.append(
-                (
-                    "traffic",
-                    f"`traffic` is supported only on Kubernetes, not {self.on}",
-                    "use an `http` probe in `steady_state`",
-                )
-            )
+        wrong += [
+            (key, f"`{key}` is supported only on Kubernetes, not {self.on}", "use an `http` probe in `steady_state`")
+            for key, is_set in (("traffic", self.traffic), ("callers", self.callers))
+            if is_set and self.on != "kubernetes"
+        ]
         if self.schedule.after and self.on != "kubernetes":
             wrong.append(
                 (

@@ -118,6 +118,7 @@ networkPolicy:
   from: []                     # - {namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}
   # Egress rules; by default, egress is unrestricted. For DNS, the API server, PostgreSQL and Prometheus:
   # - ports: [{port: 53, protocol: UDP}, {port: 53}, {port: 443}, {port: 6443}, {port: 5432}, {port: 9090}]
+  # A monkey with `traffic` or `callers` also needs the container ports of the workloads that it measures.
   egress: []
 
 # For the Prometheus operator and Grafana. Monitors require config.observe.token to come from a Secret. See docs/guides/monitoring.md#prometheus-and-grafana.

@@ -30,16 +30,18 @@ SUCCESS = range(200, 400)
 class ServiceClient(Value):
     """Sends requests to a Kubernetes Service, using a new connection for each.
 
-    A reused connection would stay with one pod, and never reach that pod's replacement.
+    A reused connection would stay with one pod, and never reach that pod's replacement. ``caller`` names the
+    workload if it is measured as a caller, in which case each of its routes has a client.
     """
 
     address: ServiceAddress
     clock: Clock
+    caller: str = ""
 
     @property
     def name(self) -> str:
         """The name under which this Service appears in results."""
-        return f"Service {self.address.name}"
+        return f"caller {self.caller} {self.address.path}" if self.caller else f"Service {self.address.name}"
 
     def source(self, group: str) -> RequestSource:
         """Return a ``RequestSource`` that uses this client. ``group`` names the workload behind the Service."""
@@ -58,7 +60,8 @@ class ServiceClient(Value):
         took = round((self.clock.monotonic() - started) * 1000, 1)
         if status is None:
             return Response(fine=True, detail=f"{self.name}: connected", took=took)
-        detail = f"{self.name}: GET {self.address.path} returned {status}"
+        request = self.name if self.caller else f"{self.name}: GET {self.address.path}"
+        detail = f"{request} returned {status}"
         return Response(status in SUCCESS, detail, took, is_throttled=status == TOO_MANY_REQUESTS)
 
     def _exchange(self) -> int | None:
@@ -69,6 +72,13 @@ class ServiceClient(Value):
         with closing(HttpClient(self.address.url)) as client:
             headers = {"Connection": "close"}
             return client.request("GET", self.address.path, None, headers, timeout=TIMEOUT, limit=LIMIT).status
+
+
+def reachable(found: ServiceAddress | Reason, *, embedded: bool) -> ServiceAddress | Reason:
+    """Reject an address that the embedded cluster made up, because it may belong to a real host on the network."""
+    if isinstance(found, ServiceAddress) and embedded and not ip_address(found.ip).is_loopback:
+        return Reason(Code.NO_SERVICE, "the simulated cluster has no real containers to send requests to")
+    return found
 
 
 def find_traffic(
@@ -84,10 +94,7 @@ def find_traffic(
         yield Reason(Code.NO_SERVICE, f"the fault on {affected[0]} does not affect any Kubernetes workload")
         return
     for group, target in list(workloads.items())[:MOST_WORKLOADS]:
-        found = find_address(cluster, target)
-        if isinstance(found, ServiceAddress) and embedded and not ip_address(found.ip).is_loopback:
-            # The embedded cluster makes up its addresses, so this one may belong to a real host on the local network.
-            found = Reason(Code.NO_SERVICE, "the simulated cluster has no real containers to send requests to")
+        found = reachable(find_address(cluster, target), embedded=embedded)
         if isinstance(found, Reason):
             yield replace(found, text=f"{group}: {found}")
         else:

@@ -15,7 +15,7 @@ from simian_army.app.context import Context
 from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.app.kubernetes_events import kubernetes_events
 from simian_army.app.watchdog import watchdog_client
-from simian_army.core.model import Health, Target
+from simian_army.core.model import Fault, Health, Target
 from simian_army.core.optional_methods import survey_of
 from simian_army.core.protocols import Platform
 from simian_army.engine.early_end import has_opted_in, objection_to
@@ -31,9 +31,12 @@ from simian_army.recovery.recovery import Recovery
 from simian_army.recovery.watchdog.record import SignedRecords
 
 if TYPE_CHECKING:
+    from simian_army.core.events import Run
     from simian_army.core.pods import PodSource
+    from simian_army.core.reasons import Reason
     from simian_army.platforms.kubernetes.platform import Kubernetes
     from simian_army.recovery.watchdog.store import RecordStore
+    from simian_army.results.request_stream import RequestSource
 
 
 class App(Fleet):
@@ -89,6 +92,7 @@ def add_engine(fleet: Fleet, start_watchdog: Callable[[], None] | None = None) -
                 context.loaded, kubernetes, context.clock, lambda run: context.ledger.query(run=run)
             )
             context.listeners.append(closing.enter_context(telling))
+        pod_sources = {KUBERNETES: cache(partial(_pod_source, fleet, kubernetes))} if kubernetes else {}
         watchdog = watchdog_client(context, fleet.connected, fleet.stopping, start_watchdog)
         closing.callback(watchdog.stop)
         fault_holder = FaultHolder(
@@ -97,7 +101,8 @@ def add_engine(fleet: Fleet, start_watchdog: Callable[[], None] | None = None) -
             objection=partial(objection_to, engine_context, partial(entry_of_held_fault, monkeys)),
             health=partial(_health, platforms),
             groups_health=_groups_health(platforms),
-            pod_sources={KUBERNETES: cache(lambda: _pod_source(kubernetes))} if kubernetes else {},
+            pod_sources=pod_sources,
+            caller_traffic=partial(_caller_traffic, fleet, pod_sources),
             has_opted_in=partial(has_opted_in, engine_context, partial(entry_of_held_fault, monkeys)),
         )
         closing.callback(fault_holder.pods.close)
@@ -115,10 +120,19 @@ def _recovery(key: bytes, engine: Engine, platforms: Mapping[str, Platform], rec
     return Recovery(context, fault_holder, engine.in_flight, record_scan, MarkScan(platforms, orphans))
 
 
-def _pod_source(kubernetes: Kubernetes) -> PodSource:
-    from simian_army.platforms.kubernetes.pod_feeds import PodFeeds  # loaded after the first injection, not before it
+def _pod_source(fleet: Fleet, kubernetes: Kubernetes) -> PodSource:
+    from simian_army.app.callers import pod_source  # loaded after the first injection, not before it
 
-    return PodFeeds.of(kubernetes.finder, kubernetes.settings, kubernetes.checked_pods)
+    return pod_source(fleet, kubernetes)
+
+
+def _caller_traffic(
+    fleet: Fleet, sources: Mapping[str, Callable[[], PodSource]], run: Run, fault: Fault
+) -> Iterator[RequestSource | Reason]:
+    from simian_army.app.callers import caller_traffic
+
+    if kubernetes := kubernetes_of(fleet.platforms):
+        yield from caller_traffic(fleet, kubernetes, sources[KUBERNETES](), run, fault)
 
 
 def _health(platforms: Mapping[str, Platform], target: Target) -> Health:

@@ -125,6 +125,7 @@ def build_fleet(context: Context, *, dry_run: bool = False, stopping: threading.
             steady_states=steady_states,
             comparisons=comparisons,
             find_traffic=partial(_find_traffic, context, platforms),
+            measuring_callers=frozenset(monkey.name for monkey in settings.monkeys if monkey.callers),
             publish=_findings_publisher(context, platforms, monkeys.entries),
             monkeys=monkeys.entries,
             cluster_uid=settings.platforms.cluster_uid,

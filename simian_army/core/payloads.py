@@ -462,6 +462,7 @@ class EndData(EventData):
     - ``why``: the reason for the revert. ``detail``: the state observed afterwards. ``took``: the revert's duration in
       seconds.
     - ``tries``: how many revert attempts failed.
+    - ``proxy_traffic``: ``no-traffic`` or ``traffic-unknown`` if the fault's proxy pods counted no connection.
     - ``unmarked``: the objects from which the fault's mark (its label and annotation) has been removed.
     - ``inconclusive``: why the outcome will be inconclusive, if that is already known.
     - ``steps``: the actions that the platform took during the fault, as reported by the fault kind. ``timed_steps``
@@ -479,6 +480,7 @@ class EndData(EventData):
     inconclusive: Reason = coded("inconclusive", optional=True)
     took: float | None = seconds_or_none("took")
     tries: int = integer("tries")
+    proxy_traffic: str = text("proxy_traffic", optional=True)
     unmarked: Sequence[str] = texts("unmarked", optional=True)
     steps: object = stored("platform_steps", ARRAY, None)
     timed_steps: Sequence[tuple[datetime, str]] = stored("platform_steps", ARRAY, (), decode=_read_steps)

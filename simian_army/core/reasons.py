@@ -59,6 +59,13 @@ class Code(StrEnum):
     INVALID_PATH = "invalid-path"
     BASELINE_FAILED = "baseline-failed"
     TOO_MANY_WORKLOADS = "too-many-workloads"
+    NO_ROUTE = "no-route"
+    CALLER_NOT_OPTED_IN = "caller-not-opted-in"
+    CALLER_DISTURBED = "caller-disturbed"  # its requests failed while another fault may have affected it
+
+    # Why a fault's proxy may have affected no client
+    NO_TRAFFIC = "no-traffic"
+    TRAFFIC_UNKNOWN = "traffic-unknown"
 
     # Runs, recovery and game days
     FAULT_BEGINNING = "fault-beginning"  # the text names a fault that may be anywhere in the fleet

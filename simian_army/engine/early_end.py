@@ -93,10 +93,15 @@ def has_opted_in(
     This runs the ``opt-in`` guard as if ``other`` were the fault's target.
     """
     entry = context.monkeys.get(held.run.entry) or entry_of_step(held.run.entry, held.fault.kind)
+    return entry is not None and allows_fault(context, entry, held.fault, other)
+
+
+def allows_fault(context: CheckContext, entry: ConfiguredMonkey, fault: Fault, other: Target) -> bool:
+    """Return True if the ``opt-in`` guard would let this monkey inject the fault into ``other``."""
     guards = [guard for guard in context.guards if guard.name == "opt-in"]
-    if entry is None or not guards:
+    if not guards:
         return False
-    scene = Scene(context.clock.now(), context.fleet, entry.use, entry.name, replace(held.fault, target=other))
+    scene = Scene(context.clock.now(), context.fleet, entry.use, entry.name, replace(fault, target=other))
     return not denials(ask_guards(guards, scene))
 
 

@@ -215,7 +215,7 @@ class Engine(Value):
 
         peers = checked.scene.peers if checked.scene else ()
         takes_baseline = self.fault_holder.measurements.takes_baseline(run)
-        measured = self.fault_holder.measurements.begin(run, fault.target, fault.others, peers)
+        measured = self.fault_holder.measurements.begin(run, fault, peers)
         with self.in_flight.under_way(run.id, fault.target.id), measured as problem:
             why = self._reason_to_stop(run)  # again, because a baseline takes seconds
             if why or problem:

@@ -36,7 +36,7 @@ from simian_army.engine.pod_watch import PodWatch
 from simian_army.engine.resilience_runs import ResilienceRuns
 from simian_army.engine.revert import FaultUpdate, OpenFault, batches, revert_batch, update_of
 from simian_army.results.record import TIME_IS_OVER
-from simian_army.results.run_measurements import RunMeasurements
+from simian_army.results.run_measurements import FindCallerTraffic, RunMeasurements
 
 TICK, IDLE_TICK = 0.1, 0.3
 """Seconds between checks of faults and halts: ``TICK`` while any fault is active, and ``IDLE_TICK`` otherwise."""
@@ -68,6 +68,7 @@ class FaultHolder:
     - ``groups_health`` returns the health of several groups, given their platform and names.
     - ``pod_sources`` maps each platform to the object that reads its pods.
     - ``has_opted_in`` returns whether one of the target's client pods has opted in to the fault.
+    - ``caller_traffic`` finds the routes on which to measure a fault's callers.
     """
 
     context: EngineContext
@@ -77,6 +78,7 @@ class FaultHolder:
     groups_health: GroupsHealth = lambda _platform, _groups: {}
     pod_sources: Mapping[str, Callable[[], PodSource]] = field(default_factory=dict)
     has_opted_in: Callable[[HeldFault, Target], bool] = lambda _held, _pod: False
+    caller_traffic: FindCallerTraffic = lambda _run, _fault: ()
     pods: PodWatch = field(init=False)
     measurements: RunMeasurements = field(init=False)
     group_recovery: GroupRecoveryCheck = field(init=False)
@@ -104,7 +106,15 @@ class FaultHolder:
         self._effects = EffectCheck(context, self._lock, self._outbox.write)
         self.pods = PodWatch(context, self.pod_sources, self.has_opted_in, self.end)
         self.tests = ResilienceRuns(context, self._write, self._is_ending, self.end)
-        self.measurements = RunMeasurements(context, self._write, self.end, self._is_unjudged, self._are_groups_judged)
+        self.measurements = RunMeasurements(
+            context,
+            self._write,
+            self.end,
+            self._is_unjudged,
+            self._are_groups_judged,
+            self.caller_traffic,
+            self.pods.other_fault_on,
+        )
         self.group_recovery = GroupRecoveryCheck(
             context,
             self.health,

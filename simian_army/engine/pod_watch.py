@@ -11,7 +11,7 @@ from typing import TypeAlias
 
 from msgspec import Struct, field
 
-from simian_army.core.events import BAD, CLEAN, AuditEvent, HeldFault, Phase
+from simian_army.core.events import BAD, CLEAN, AuditEvent, HeldFault, Phase, Run
 from simian_army.core.fault_options import BLAST_RADIUS, NOBODY, FaultOptions
 from simian_army.core.model import Fault, Target
 from simian_army.core.payloads import OutcomeData
@@ -230,6 +230,19 @@ class PodWatch(Struct):
             data |= OutcomeData(outcome=BAD, coded_detail=reason, unrecovered=sorted({*data.unrecovered, *crashed}))
         return replace(event, data=data.data)
 
+    def other_fault_on(self, key: Key, caller: str) -> Fault | None:
+        """Return another fault that may have affected a caller since the fault with this key was injected."""
+        with self._lock:
+            if (watched := self._faults.get(key)) is None:
+                return None
+            for other in self._overlapping(watched):
+                is_on_dependency = caller in other.histories and other.held.run.id != watched.held.run.id
+                # We cannot tell which workloads depend on a cloud resource or a proxy, so any fault on those counts.
+                is_elsewhere = other.held.fault.target.platform not in self.sources
+                if other is not watched and (caller in other.groups or is_on_dependency or is_elsewhere):
+                    return other.held.fault
+        return None
+
     def forget(self, held: HeldFault) -> None:
         """Stop watching the pods that a fault affects."""
         unused = list[WorkloadHistory]()
@@ -280,20 +293,13 @@ class PodWatch(Struct):
                 stop()
 
     def _find_callers(self, watched: WatchedFault) -> None:
-        target, only_in = watched.held.fault.target, watched.held.run.only_in
+        held = watched.held
         with self._lock:
             samples = (islice(history.pods.values(), SAMPLE) for history in watched.histories.values())
-            pods = [target, *(pod.latest.target for sample in samples for pod in sample)]
-        try:
-            found = self.sources[target.platform]().callers([target] if target.kind == "service" else pods)
-        except Exception as error:  # noqa: BLE001 - otherwise every tick would list all workloads again
-            found = Callers(
-                gaps=(f"callers: cannot determine which workloads call the target ({type(error).__name__})",)
-            )
-        # Tenants can read a GameDay object's result, so it must not name workloads outside their namespace.
-        groups = {group for group in found.groups - watched.groups if only_in in ("", group.partition("/")[0])}
-        self._follow(watched, groups)
-        watched.callers = Callers(frozenset(groups), found.gaps)
+            pods = [pod.latest.target for sample in samples for pod in sample]
+        callers = find_callers(self.sources[held.fault.target.platform](), held.run, held.fault, pods)
+        self._follow(watched, callers.groups)
+        watched.callers = callers
 
     def _crashes(self, watched: WatchedFault) -> list[PodEvent]:
         """Return an event for each watched pod that has restarted since the fault was injected.
@@ -307,30 +313,24 @@ class PodWatch(Struct):
             crashes = [(pod.latest.target, crash) for pod in pods if (crash := pod.crash(watched.since))]
             if not crashes:
                 continue
-            overlapping = [*self._faults.values(), *(other for other in self._finished if _overlaps(other, watched))]
+            overlapping = self._overlapping(watched)
             is_caller, excuse = group not in watched.groups, None
             if is_caller:
                 failed = [pod for pod, crash in crashes if crash.fails]
-                excuse = self._caller_excuse(watched, group, failed, overlapping)
+                excuse = self._caller_excuse(watched, group, failed)
             for pod, crash in crashes:
                 is_intended = any(not other.stopped.isdisjoint((pod.id, group)) for other in overlapping)
                 own_excuse = Excuse.INTENDED if is_intended else crash.excuse or excuse
                 events.append(replace(crash, is_caller=is_caller, excuse=own_excuse))
         return events
 
-    def _caller_excuse(
-        self, watched: WatchedFault, group: str, crashed: Collection[Target], overlapping: Collection[WatchedFault]
-    ) -> Excuse | None:
+    def _overlapping(self, watched: WatchedFault) -> list[WatchedFault]:
+        return [*self._faults.values(), *(other for other in self._finished if _overlaps(other, watched))]
+
+    def _caller_excuse(self, watched: WatchedFault, group: str, crashed: Collection[Target]) -> Excuse | None:
         if not all(self.has_opted_in(watched.held, pod) for pod in crashed):
             return Excuse.NOT_OPTED_IN
-        # Another run's fault on a different dependency of this caller could also be the cause. We cannot tell which
-        # workloads depend on a cloud resource or a proxy, so any fault on those counts.
-        if any(
-            group in other.groups
-            or (group in other.histories and other.held.run.id != watched.held.run.id)
-            or other.held.fault.target.platform not in self.sources
-            for other in overlapping
-        ):
+        if self.other_fault_on(watched.held.key, group):
             return Excuse.OTHER_FAULT
         pods = [pod for pod in watched.histories[group].pods.values() if not pod.leaving or pod.leaving > watched.since]
         # One crash among several pods may be a coincidence, so it takes two, or the caller's only pod.
@@ -359,6 +359,20 @@ class PodWatch(Struct):
             callers=tuple(sorted(callers.groups))[:MAX_NAMES],
             gaps=tuple(dict.fromkeys((*gaps, *callers.gaps)))[:MAX_NAMES],
         )
+
+
+def find_callers(source: PodSource, run: Run, fault: Fault, pods: Sequence[Target]) -> Callers:
+    """Return the workloads that call a fault's target, or a Service in front of the affected ``pods``."""
+    target = fault.target
+    try:
+        found = source.callers([target] if target.kind == "service" else [target, *pods])
+    except Exception as error:  # noqa: BLE001 - otherwise every tick would list all workloads again
+        return Callers(gaps=(f"callers: cannot determine which workloads call the target ({type(error).__name__})",))
+    # An external host has no pods: the workloads that its fault affects are its possible callers.
+    providers = frozenset() if fault.kind == "dependency-latency" else _affected_groups(fault)
+    # Tenants can read a GameDay object's result, so it must not name workloads outside their namespace.
+    groups = (group for group in found.groups - providers if run.only_in in ("", group.partition("/")[0]))
+    return Callers(frozenset(groups), found.gaps)
 
 
 _IMPORTANT = (PodChange.CRASHED, PodChange.STILL_TERMINATING)

@@ -257,6 +257,7 @@ def update_of(open_fault: OpenFault, evidence: Evidence, now: float) -> FaultUpd
         fault=open_fault.held.fault.kind,
         is_test=open_fault.held.fault.is_test,
         inconclusive=open_fault.inconclusive,
+        proxy_traffic=str(evidence.code) if evidence.code in (Code.NO_TRAFFIC, Code.TRAFFIC_UNKNOWN) else "",
     )
     if evidence.holds:
         if STEPS in (evidence.facts or ()):

@@ -23,6 +23,7 @@ from simian_army.gameday.monitor import SteadyStateMonitor
 from simian_army.gameday.progress import GameDayProgress, StepProgress
 from simian_army.gameday.steps import GameDayPlan, Step
 from simian_army.results import measuring
+from simian_army.results.callers import traffic_caveats
 from simian_army.results.game_days import (
     BROKEN,
     DONE,
@@ -251,8 +252,10 @@ class RunningSteps(Struct):
 
         This covers the requests from the game day's own probes, and those from the monkeys that ran its steps.
         """
-        of_monkeys = [totals for step in self.day.steps.values() for totals in self.record(step).requests]
-        return evidence_text([*self.day_requests(), *of_monkeys])
+        runs = [self.record(step) for step in self.day.steps.values()]
+        requests = [*self.day_requests(), *(totals for run in runs for totals in run.requests)]
+        caveats = traffic_caveats(fault for run in runs for fault in run.injected)
+        return "; ".join((evidence_text(requests), *caveats))
 
     def begin_steady_state(self, number: int) -> Ending | None:
         """Start monitoring the steady state of step ``number``, or of the whole game day if ``number`` is ``DAY``.

@@ -111,6 +111,8 @@ def cell_text(cell: Cell | None) -> str:
     """Return the text of a cell in the table. None stands for a test that does not apply."""
     if cell is None:
         return NOT_APPLICABLE
+    if cell.is_unmeasured:
+        return f"{cell.state} (unmeasured)"
     return f"{cell.state} earlier" if cell.is_outdated else cell.state
 
 
@@ -162,7 +164,7 @@ def exempt_rows(workloads: Sequence[WorkloadCoverage]) -> list[list[str]]:
 
 
 def reason_rows(coverage: Coverage) -> list[list[str]]:
-    """Return table rows that explain why workloads lack an up-to-date test result, with one row per reason.
+    """Return table rows that explain why workloads lack an up-to-date, measured result, with one row per reason.
 
     ``REASON_HEADS`` has the column headings.
     """
@@ -170,7 +172,7 @@ def reason_rows(coverage: Coverage) -> list[list[str]]:
     names: defaultdict[tuple[str, str], dict[str, None]] = defaultdict(dict)
     for workload in coverage.workloads:
         for test, cell in workload.cells.items():
-            if workload.is_counted and cell.detail and cell.state not in TESTED:
+            if workload.is_counted and cell.detail and (cell.state not in TESTED or cell.is_unmeasured):
                 tests[cell.state, cell.detail][test] = names[cell.state, cell.detail][workload.name] = None
     return [
         [state, ", ".join(tests[state, reason]), join_first(list(names[state, reason]), NAMED), reason]

@@ -60,6 +60,7 @@ class Cell(Value):
 
     ``run`` and ``at`` are the run ID and the time of that result. They are unset if there is no result.
     ``is_outdated`` is True for a failure whose weakness is still open, although it has not been tested recently.
+    ``is_unmeasured`` is True for a latency fault that passed with a caveat, which ``detail`` then gives.
     """
 
     state: State
@@ -67,6 +68,7 @@ class Cell(Value):
     run: str = ""
     at: datetime | None = None
     is_outdated: bool = False
+    is_unmeasured: bool = False
 
 
 class Weakness(Value):
@@ -336,7 +338,7 @@ def _conclusive_cell(test: str, result: PastResult, workload: Target, now: datet
     if reason := _outdated_because(test, result.at, result.subject, workload, now):
         state = "outdated" if state == "passed" else state
         return Cell(state, f"{result.word} {reason}", result.run, result.at, is_outdated=state == "failed")
-    return Cell(state, result.detail, result.run, result.at)
+    return Cell(state, result.caveat or result.detail, result.run, result.at, is_unmeasured=bool(result.caveat))
 
 
 def _cell_of_test(latest: PastTest, failure: PastTest | None, workload: Target, now: datetime) -> Cell:

@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from datetime import datetime
+from functools import cache
 from itertools import islice
 
 from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads import OutcomeData, SummaryData
+from simian_army.core.payloads import EndData, OutcomeData, SteadyStateData, SummaryData
 from simian_army.core.reasons import Code
 from simian_army.core.subjects import Subject, is_other_cluster
 from simian_army.core.values import Value
 from simian_army.ledger.latest_outcomes import find_latest_outcomes, find_latest_tests
 from simian_army.ledger.ledger import SqlLedger
+from simian_army.results.callers import traffic_caveat, uses_proxy
 from simian_army.results.faults import outcome_word
+from simian_army.results.measurements import conclusion_of
 from simian_army.results.model import Word
+from simian_army.results.requests import NO_REQUESTS
 from simian_army.results.resilience_history import WorkloadTests, summarize_tests
 
 SEARCHED_DENIALS = 500
@@ -26,13 +30,17 @@ The search is limited because a single event can list a hundred denied faults.
 
 
 class PastResult(Value):
-    """The result of one test or fault on a workload. ``subject`` holds the tested revision and images, if known."""
+    """The result of one test or fault on a workload. ``subject`` holds the tested revision and images, if known.
+
+    ``caveat`` says what a pass leaves unproven.
+    """
 
     word: Word
     run: str
     at: datetime
     detail: str
     subject: Subject | None = None
+    caveat: str = ""
 
 
 class Denial(Value):
@@ -55,6 +63,7 @@ def read_fault_results(
         LedgerError: the ledger cannot be read.
     """
     found: defaultdict[str, dict[str, list[PastResult]]] = defaultdict(dict)
+    caveat_of = _caveat_reader(ledger)
     for judged, intent in find_latest_outcomes(ledger.database, embedded=embedded):
         if is_other_cluster(intent.cluster, cluster):
             continue
@@ -63,7 +72,8 @@ def read_fault_results(
             results = found[workload].setdefault(data.fault, [])
             results[:] = [result for result in results if result.word != word]
             detail = data.detail if word != "passed" or workload == data.group else "recovered"
-            results.append(PastResult(word, judged.run, judged.at, detail, subjects.get(workload)))
+            caveat = caveat_of(judged) if word == "passed" and uses_proxy(data.target.platform, data.fault) else ""
+            results.append(PastResult(word, judged.run, judged.at, detail, subjects.get(workload), caveat))
     return found
 
 
@@ -109,6 +119,35 @@ def read_denials(
                 verdict = min(denials, key=lambda denial: denial.guard in temporary)
                 found[key] = Denial(event.at, f"{verdict.guard}: {verdict.reason}")
     return found
+
+
+def _caveat_reader(ledger: SqlLedger) -> Callable[[AuditEvent], str]:
+    """Return a function that gives the caveats of a passed proxy fault. It reads each run only once."""
+
+    def has_requests(concluded: AuditEvent) -> bool:
+        return any(each.is_evidence for each in conclusion_of(concluded.data).requests)
+
+    @cache
+    def measured_by_game_days() -> set[str]:
+        events = filter(has_requests, ledger.read({"phase": Phase.CONCLUDED}, json='"runs"'))
+        return {run for event in events for run in SteadyStateData.of(event).runs}
+
+    @cache
+    def is_measured(run: str) -> bool:
+        return (
+            any(map(has_requests, list(ledger.query(run=run, phase=Phase.CONCLUDED)))) or run in measured_by_game_days()
+        )
+
+    @cache
+    def endings(run: str) -> dict[str, EndData]:
+        return {event.target: EndData.of(event) for event in ledger.query(run=run, phase=Phase.REVERTED)}
+
+    def caveat_of(judged: AuditEvent) -> str:
+        requests = "" if is_measured(judged.run) else NO_REQUESTS
+        ending = endings(judged.run).get(judged.target, EndData())
+        return ", and ".join(filter(None, (requests, traffic_caveat(OutcomeData.of(judged).target.platform, ending))))
+
+    return caveat_of
 
 
 def _words_by_workload(judged: AuditEvent) -> Iterator[tuple[str, Word]]:

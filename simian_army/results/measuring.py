@@ -29,7 +29,7 @@ from simian_army.results.measurements import (
 )
 from simian_army.results.record import broken_steady_state
 from simian_army.results.request_stream import RequestSource, RequestStream, SendsRequests
-from simian_army.results.requests import RequestSecond, failures_text
+from simian_army.results.requests import NO_REQUESTS, RequestSecond, failures_text
 
 EVERY = 2.0
 """The interval between a probe's samples, in seconds.
@@ -198,6 +198,11 @@ class SteadyStateRecord(Struct):
             if causes == {target.id}:
                 self.streams.pop(name).close()
 
+    def discard(self, probe: str) -> None:
+        """Stop sending a Service probe's requests, and leave its results out of the conclusion."""
+        self.causes[probe] = frozenset()
+        self.streams.pop(probe).close()
+
     def broken_traffic(self) -> dict[str, Reason]:
         """Find the faults that must end because requests to an affected Service are failing.
 
@@ -322,6 +327,8 @@ class SteadyStateRecord(Struct):
         if self.comparison:
             compared, judgement = self.comparison.conclude()
             found[compared.probe] = compared
+        if self.causes and not found:
+            return Conclusion("held", NO_REQUESTS, ())
         deciding = [found[name] for name in found if not self.probes[name].latest.tolerated]
         worst: Sequence[SteadyStateResult] = ("broken", "inconclusive")
         for result in worst:

@@ -17,6 +17,7 @@ from typing import Protocol, runtime_checkable
 from msgspec import Struct, field
 
 from simian_army.core.clock import Clock
+from simian_army.core.reasons import Reason
 from simian_army.core.threads import start_thread
 from simian_army.core.values import Value, replace
 from simian_army.results.measurements import Answer, Measure, Sample
@@ -59,6 +60,7 @@ class RequestSource(Value):
     - ``send``: a function that sends one request and returns within ``timeout`` seconds.
     - ``rate``: requests per second after an injection or revert; 0 to send only one request per sample.
     - ``group``: the workload whose Service receives the requests; empty if the user configured the probe's URL.
+    - ``objection``: set only for a caller; returns the reason, if any, why it must get no more requests.
     """
 
     template: Answer
@@ -67,6 +69,7 @@ class RequestSource(Value):
     rate: int = RATE
     unit: Unit = "requests"
     group: str = ""
+    objection: Callable[[], Reason] | None = None
 
 
 @runtime_checkable

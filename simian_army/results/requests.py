@@ -11,6 +11,8 @@ from simian_army.core.values import Value
 
 Unit: TypeAlias = Literal["requests", "connections"]
 
+NO_REQUESTS = "no requests were measured"
+
 
 class RequestSecond(Value, array_like=True):
     """A summary of the requests sent during a one-second interval.
@@ -57,6 +59,11 @@ class RequestTotals(Value):
         return "; ".join(filter(None, (failures_text([self]), self.times_text)))
 
     @property
+    def is_evidence(self) -> bool:
+        """True if HTTP requests were sent, and their failure would have failed the run."""
+        return self.unit == "requests" and self.sent > 0 and not self.tolerated
+
+    @property
     def times_text(self) -> str:
         """The response times as text, such as ``p50 12 ms, p99 40 ms (baseline: 10 ms, 31 ms)``.
 
@@ -93,7 +100,7 @@ def evidence_text(totals: Sequence[RequestTotals]) -> str:
 
     Probes whose failures are tolerated are omitted, because they cannot fail a run.
     """
-    return failures_text([each for each in totals if not each.tolerated]) or "no requests were measured"
+    return failures_text([each for each in totals if not each.tolerated]) or NO_REQUESTS
 
 
 def requests_to(group: str, totals: Iterable[RequestTotals], *, is_alone: bool) -> tuple[int, tuple[str, ...]]:
@@ -105,7 +112,7 @@ def requests_to(group: str, totals: Iterable[RequestTotals], *, is_alone: bool) 
     names. Such a URL could belong to any workload, so the fallback applies only if the run affected no other workload
     (``is_alone``).
     """
-    deciding = [each for each in totals if each.unit == "requests" and each.sent and not each.tolerated]
+    deciding = [each for each in totals if each.is_evidence]
     if own := sum(each.sent for each in deciding if each.group == group):
         return own, ()
     configured = [each for each in deciding if is_alone and not each.group]

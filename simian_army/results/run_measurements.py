@@ -14,6 +14,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import timedelta
+from functools import cache
+from typing import TypeAlias
 
 from msgspec import Struct, field
 
@@ -22,7 +24,7 @@ from simian_army.core.clock import Clock
 from simian_army.core.errors import LedgerError
 from simian_army.core.events import BAD, CLEAN, INCONCLUSIVE, AuditEvent, EventFactory, Phase, Run
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.model import Target
+from simian_army.core.model import Fault, Target
 from simian_army.core.payloads import OutcomeData, SteadyStateData
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.values import replace
@@ -47,6 +49,11 @@ UNCOMPARED = Reason(Code.TAKEN_OVER, "the process comparing the metrics exited, 
 The other process was comparing the fault's metrics when it exited, and a comparison cannot be resumed.
 """
 
+OPT_IN_EVERY = 10.0
+"""Seconds between checks that a measured caller is still opted in. Each check lists pods, so not every sample does."""
+
+FindCallerTraffic: TypeAlias = Callable[[Run, Fault], Iterable[RequestSource | Reason]]
+
 
 class MeasuredRun(Struct):
     """A run whose steady state is being measured. Times are monotonic seconds.
@@ -57,6 +64,7 @@ class MeasuredRun(Struct):
     - ``struck``: when the last fault was injected. It is set only if all of the run's faults are momentary, such as
       evictions. The post-fault measurement is then timed from ``struck`` instead of ``ended``.
     - ``taken_over``: true if an earlier process measured the first part of the run.
+    - ``blamed``: the callers' probes whose failure has been attributed to this run.
     """
 
     record: SteadyStateRecord
@@ -68,6 +76,8 @@ class MeasuredRun(Struct):
     measuring: bool = False
     taken_over: bool = False
     is_injecting: bool = False
+    next_opt_in_check: float = 0.0
+    blamed: set[str] = field(default_factory=set)
 
 
 @dataclass(frozen=True, init=False, eq=False, repr=False, kw_only=True)
@@ -80,6 +90,7 @@ class MeasureContext:
     - ``comparisons``: maps a monkey's name to a factory for its metric comparison, if it has a judge configured.
     - ``find_traffic``: given the targets that a fault affects, returns the destinations for test requests, or the
       reasons why requests cannot be sent.
+    - ``measuring_callers``: the names of the monkeys that have ``callers: true``.
     """
 
     kinds: FaultKinds
@@ -90,6 +101,7 @@ class MeasureContext:
     steady_states: Mapping[str, Measure] = dataclasses.field(default_factory=dict)
     comparisons: Mapping[str, Callable[[], GroupComparison]] = dataclasses.field(default_factory=dict)
     find_traffic: Callable[[Sequence[Target]], Iterable[RequestSource | Reason]] = lambda _affected: ()
+    measuring_callers: frozenset[str] = frozenset()
 
 
 class RunMeasurements(Struct):
@@ -101,6 +113,8 @@ class RunMeasurements(Struct):
     - ``revert_faults`` reverts a run's faults for the given reason.
     - ``is_open`` returns whether a run has an active fault.
     - ``is_judged`` returns whether every fault in a run has an outcome.
+    - ``caller_traffic`` is like ``find_traffic``, for the callers of a fault's target.
+    - ``other_fault_on`` takes a fault's key and a caller, and returns another fault that may have affected the caller.
     """
 
     context: MeasureContext
@@ -108,29 +122,29 @@ class RunMeasurements(Struct):
     revert_faults: Callable[[str, Reason, str], object]
     is_open: Callable[[str], bool]
     is_judged: Callable[[str], bool]
+    caller_traffic: FindCallerTraffic
+    other_fault_on: Callable[[tuple[str, str], str], Fault | None]
     _runs: dict[str, MeasuredRun] = field(default_factory=dict)
     _lock: threading.RLock = field(default_factory=threading.RLock)
 
     def takes_baseline(self, run: Run) -> bool:
         """Return True if ``begin`` will spend several seconds measuring a baseline before the run's next fault."""
         has_probes = run.entry in self.context.steady_states or run.entry in self.context.comparisons
-        return run.traffic or (has_probes and run.id not in self._runs)
+        return self._sends_traffic(run) or (has_probes and run.id not in self._runs)
 
     @contextmanager
-    def begin(
-        self, run: Run, target: Target, others: Sequence[Target] = (), group: Sequence[Target] = ()
-    ) -> Iterator[str]:
+    def begin(self, run: Run, fault: Fault, group: Sequence[Target] = ()) -> Iterator[str]:
         """Start measuring a fault's effects. Use this as a context manager around the injection.
 
         Before a run's first fault, the context manager takes a baseline measurement of the steady state. It yields an
         empty string if the injection may proceed, or else the reason why not.
 
-        ``others`` are the targets that the fault affects in addition to ``target``. ``group`` lists the pods or
-        instances of the target's workload.
+        ``group`` lists the pods or instances of the target's workload.
         """
+        target = fault.target
         measure, compare = self.context.steady_states.get(run.entry), self.context.comparisons.get(run.entry)
         begun, problem = self._runs.get(run.id), NO_REASON
-        if not (begun or measure or compare or run.traffic):
+        if not (begun or measure or compare or self._sends_traffic(run)):
             yield ""
             return
         measured = begun or MeasuredRun(SteadyStateRecord(run, self.context.event_factory, measure or _ask_nothing))
@@ -139,12 +153,12 @@ class RunMeasurements(Struct):
             if compare and not begun:
                 record.comparison = compare()
             if record.comparison:
-                record.comparison.add_fault(target, others, group)
+                record.comparison.add_fault(target, fault.others, group)
             if not begun:  # for a run's later faults, the `probes` guard runs the probes
                 problem = record.add_baseline([target])
                 self.write(*record.events(now=True))
-            if run.traffic and not problem:
-                problem = self._add_traffic(record, target, others)
+            if self._sends_traffic(run) and not problem:
+                problem = self._add_traffic(record, fault)
             if record.probes:
                 with self._lock:
                     self._runs.setdefault(run.id, measured)
@@ -153,13 +167,20 @@ class RunMeasurements(Struct):
         finally:
             self._end_injection(measured, target)
 
-    def _add_traffic(self, record: SteadyStateRecord, target: Target, others: Sequence[Target]) -> Reason:
-        """Start sending requests to the workloads that a fault affects.
+    def _sends_traffic(self, run: Run) -> bool:
+        return run.traffic or run.entry in self.context.measuring_callers
+
+    def _add_traffic(self, record: SteadyStateRecord, fault: Fault) -> Reason:
+        """Start sending requests to the workloads that a fault affects, to their callers, or to both.
 
         If an earlier fault has already broken one of these workloads, return a ``Reason`` that explains why this fault
         must not be injected. Otherwise, return ``NO_REASON``.
         """
-        found = list(self.context.find_traffic([target, *others]))
+        run = record.run
+        target = fault.target
+        found = list(self.context.find_traffic([target, *fault.others])) if run.traffic else []
+        if run.entry in self.context.measuring_callers:
+            found += self.caller_traffic(run, fault)
         gaps = [each for each in found if isinstance(each, Reason)]
         gaps += record.add_traffic(target, [each for each in found if isinstance(each, RequestSource)])
         if gaps:
@@ -276,6 +297,7 @@ class RunMeasurements(Struct):
             over = run.ended if run.struck is None else run.struck
             passed = 0.0 if over is None else now - over
             problem = run.record.add_sample("during" if is_open else "after", list(run.targets.values()), passed)
+            self._review_callers(run, now)
             endings = {"": problem} if problem else run.record.broken_traffic()
             for target, reason in endings.items() if is_open else ():
                 self.revert_faults(run_id, reason, target)
@@ -286,6 +308,35 @@ class RunMeasurements(Struct):
                 self.write(*run.record.events(now=bool(endings) and is_open))  # the cause must survive a crash
         finally:
             run.measuring = False
+
+    def _review_callers(self, run: MeasuredRun, now: float) -> None:
+        """Stop measuring each caller that has opted out, or whose first failure may be due to another fault."""
+        record = run.record
+        if is_due := now >= run.next_opt_in_check:
+            run.next_opt_in_check = now + OPT_IN_EVERY
+        check = cache(lambda objection: objection())  # a caller's routes share one check
+        for name, stream in list(record.streams.items()):
+            source = stream.source
+            failure = record.probes[name].broken
+            if source.objection is None or not (is_due or failure):
+                continue
+            if name in run.blamed:
+                if is_due and check(source.objection).code is Code.CALLER_NOT_OPTED_IN:
+                    record.streams.pop(name).close()  # the failure still counts
+            elif why := check(source.objection) or (self._other_cause(record, source) if failure else NO_REASON):
+                record.discard(name)
+                self.write(record.unmeasured_event(replace(why, text=f"{failure or source.group}: {why}")))
+            elif failure:
+                run.blamed.add(name)
+
+    def _other_cause(self, record: SteadyStateRecord, source: RequestSource) -> Reason:
+        """Return the reason not to attribute a caller's failed requests to this run, if there is one."""
+        for target in record.causes[source.template.probe]:
+            if other := self.other_fault_on((record.run.id, target), source.group):
+                # Tenants can read a GameDay object's result, so it must not name other targets.
+                name = "another fault" if record.run.only_in else f"{other.kind} on {other.target}"
+                return Reason(Code.CALLER_DISTURBED, f"{name} may have been the cause")
+        return NO_REASON
 
     def close(self) -> None:
         """Save all samples to the ledger before the process exits.

@@ -9,6 +9,7 @@ from simian_army.core.payloads import FindingData
 from simian_army.core.printed_commands import current_destination
 from simian_army.core.text import join_first
 from simian_army.core.values import replace
+from simian_army.results.callers import caller_notes, run_caveats
 from simian_army.results.denials import NAMED, denials_text, findings_text, nothing_selected_text, with_gaps
 from simian_army.results.faults import fault_result
 from simian_army.results.measurements import JUDGE, Conclusion
@@ -39,7 +40,7 @@ def _monkey_result(run: RunRecord) -> Result:
         return _tests_result(run)
     if run.injected:
         reports = [report for fault in run.injected if (report := fault.judgement.pods)]
-        return replace(_faults_result(run, measured), pods=pod_notes(reports))
+        return replace(_faults_result(run, measured), pods=(*caller_notes(run), *pod_notes(reports)))
     if measured:
         return measured[0]
     if run.error:
@@ -129,7 +130,8 @@ def _success(run: RunRecord) -> str:
     seconds = [fault.recovery_seconds for fault in run.injected if fault.recovery_seconds is not None]
     what = "pods" if all(fault.platform == "kubernetes" for fault in run.injected) else "everything"
     recovered = f"{what} recovered within {max(seconds):g} s" if seconds else ""
-    measured = "the steady state held" if run.steady_state else ""
+    was_discarded = run.unmeasured and run.steady_state and not run.steady_state.probes
+    measured = "the steady state held" if run.steady_state and not was_discarded else ""
     if run.steady_state and run.steady_state.judge:
         measured += "".join(f" ({probe.reason})" for probe in run.steady_state.probes if probe.probe == JUDGE)
     basis = ", and ".join(filter(None, (recovered, measured)))
@@ -139,7 +141,9 @@ def _success(run: RunRecord) -> str:
         if is_counted_elsewhere
         else evidence_text(run.requests)
     )
-    return " ".join(sentence(part) for part in (reverted, "; ".join(filter(None, (basis, evidence)))) if part)
+    caveats = run_caveats(run)
+    findings = "; ".join(part for part in (basis, evidence) if part and part not in caveats)
+    return " ".join(sentence(part) for part in (", and ".join(caveats), reverted, findings) if part)
 
 
 def _with_unmeasured(found: Result, run: RunRecord) -> Result:

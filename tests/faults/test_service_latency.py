@@ -13,6 +13,7 @@ import pytest
 from simian_army.core.errors import Refused
 from simian_army.core.model import Fault, Json, Mark, Selector, Target
 from simian_army.core.ports.toxiproxy import toxics_from_params
+from simian_army.core.reasons import Code
 from simian_army.core.targets import is_harmed
 from simian_army.core.values import replace
 from simian_army.faults.kubernetes.latency.probes import find_request
@@ -375,3 +376,10 @@ def test_the_sidecar_is_told_everything_literally(cluster: Cluster) -> None:
     assert spec
     assert spec.request
     assert spec.request.path == "/$(HOME)$$"
+
+
+@pytest.mark.parametrize(("connections", "code"), [(0, Code.NO_TRAFFIC), (3, Code.OTHER)])
+def test_revert_reports_idle_proxy_pods(cluster: Cluster, connections: int, code: Code) -> None:
+    fault, mark = cluster.inject()
+    cluster.status = SidecarStatus("ended", total=connections)
+    assert cluster.kind.revert(fault, mark).code is code

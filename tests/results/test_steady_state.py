@@ -69,7 +69,7 @@ class Measured(HolderSetup):
     def begin(self, hold: float = 60) -> tuple[FaultHolder, HeldFault]:
         """Inject a fault, measured before."""
         fault_holder, held = self.fault_holder(), self.inject(hold=hold)
-        with fault_holder.measurements.begin(held.run, held.fault.target) as problem:
+        with fault_holder.measurements.begin(held.run, held.fault) as problem:
             assert problem == ""
             fault_holder.hold(held)
         return fault_holder, held
@@ -184,7 +184,7 @@ def test_nothing_starts_in_an_unsteady_state_and_what_is_tolerated_decides_nothi
     setup = Measured()
     setup.probe.fine = None
     fault_holder, held = setup.fault_holder(), setup.inject()
-    with fault_holder.measurements.begin(held.run, held.fault.target) as problem:
+    with fault_holder.measurements.begin(held.run, held.fault) as problem:
         assert problem == "the steady state is unknown: the page is None"
     assert fault_holder.measurements.pending() == 0
     setup.probe.tolerated = True

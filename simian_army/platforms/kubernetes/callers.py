@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any, TypedDict, TypeVar, cast
 
 import msgspec
@@ -14,6 +14,7 @@ from simian_army.core.errors import PlatformError
 from simian_army.core.model import Json, Target
 from simian_army.core.patterns import Scopes
 from simian_army.core.pods import Callers
+from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.discovery import KEPT
 from simian_army.platforms.kubernetes.facts import at
 from simian_army.platforms.kubernetes.finder import Finder, make_target
@@ -41,14 +42,26 @@ class _Index(Struct):
     gaps: list[str] = field(default_factory=list)
 
 
+class Dependents(Value):
+    """The workloads that are known to use each host, such as ``redis.shop``, and what could not be read."""
+
+    by_host: Mapping[str, Collection[str]]
+    gaps: Sequence[str] = ()
+
+
 class CallerSearch(Struct):
     """Searches the configured namespaces for workloads that call a Service. Thread-safe.
 
     Results are cached for 30 s and shared between faults.
+
+    ``read_dependents`` returns callers that a pod template may not reveal. It lists all workloads again, so it is used
+    only if a target is a Service, or if ``always_reads_dependents`` is set.
     """
 
     finder: Finder
     settings: ClusterSettings
+    read_dependents: Callable[[], Dependents] = lambda: Dependents({})
+    always_reads_dependents: bool = False
     _cache: dict[str, tuple[float, object]] = field(default_factory=dict)
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
@@ -70,6 +83,10 @@ class CallerSearch(Struct):
             else f"{meta.namespace}/{kind.name}/{meta.name}"
             for kind, meta in found
         }
+        if services and (self.always_reads_dependents or any(target.kind == "service" for target in targets)):
+            dependents = self._cached("/dependents", self.read_dependents)  # the other keys are namespaces
+            groups.update(*(dependents.by_host.get(f"{each.name}.{each.namespace}", ()) for each in services))
+            gaps += dependents.gaps
         return Callers(frozenset(groups), tuple(f"callers: {gap}" for gap in (*gaps, *index.gaps)))
 
     def _services(self, targets: Sequence[Target], gaps: list[str]) -> Iterator[ServiceName]:

@@ -30,7 +30,6 @@ from simian_army.platforms.kubernetes.metadata import Entry
 from simian_army.platforms.kubernetes.owners import Owners
 from simian_army.platforms.kubernetes.pod_states import STATE_FIELDS, pod_state
 from simian_army.platforms.kubernetes.request import Call
-from simian_army.platforms.kubernetes.settings import ClusterSettings
 from simian_army.platforms.kubernetes.target_reads import CheckedPods
 from simian_army.platforms.kubernetes.watch import current_version, stream_changes
 
@@ -55,14 +54,6 @@ class PodFeeds(Struct):
     checked: CheckedPods
     _feeds: dict[Call, Feed] = field(default_factory=dict)
     _lock: threading.Lock = field(default_factory=threading.Lock)
-
-    @classmethod
-    def of(cls, finder: Finder, settings: ClusterSettings, checked: CheckedPods) -> PodFeeds:
-        """Create a ``PodFeeds`` instance that streams pod changes from a cluster.
-
-        No requests are sent until it is first used.
-        """
-        return cls(finder, CallerSearch(finder, settings), checked)
 
     def follow(self, group: str, listener: PodListener, among: Collection[str] = ()) -> Callable[[], None]:
         """Send updates about a workload's pods to a listener. Return a function that unsubscribes it.

@@ -32,7 +32,7 @@ from simian_army.faults.kubernetes.latency.proxy_pods import (
     ProxyPods,
     new_selector,
 )
-from simian_army.faults.kubernetes.latency.proxy_report import describe_effect, describe_end
+from simian_army.faults.kubernetes.latency.proxy_report import describe_effect, describe_end, traffic_code
 
 HELPER_KIND = "service"
 """The kind of helper object that the fault creates to own its proxy pods."""
@@ -163,9 +163,9 @@ class ProxyFault(KubernetesFault):
         if not deleted.holds:
             return deleted
         if reports.spec is None:  # the fault ended before its proxy pods were created, or after they were deleted
-            return restored
+            return replace(restored, code=traffic_code(reports))
         # an earlier attempt may have restored the field, so `restored` may not reflect it
-        return Evidence(holds=True, detail=f"{state}; {describe_end(reports)}")
+        return Evidence(holds=True, detail=f"{state}; {describe_end(reports)}", code=traffic_code(reports))
 
     def _describe(self, fault: Fault, change: FieldChange) -> str:
         """Describe the result of the revert, including whether the Service's changed field was restored."""

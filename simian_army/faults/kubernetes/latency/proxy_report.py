@@ -7,7 +7,9 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from simian_army.core.model import Evidence
+from simian_army.core.reasons import Code
 from simian_army.faults.kubernetes.latency.probes import why_no_greeting
+from simian_army.faults.kubernetes.latency.proxy_manifests import COUNT
 from simian_army.faults.kubernetes.latency.proxy_pods import Reports
 from simian_army.sidecar.messages import Measurement, SidecarSpec
 
@@ -59,6 +61,13 @@ def describe_end(reports: Reports) -> str:
     elif not why:
         why = "the proxy pods have not reported their status yet"
     return _sentence(reports, f"not measured: {why}" if why else f"measured {_times(reports, 'during')}")
+
+
+def traffic_code(reports: Reports) -> Code:
+    """Return ``NO_TRAFFIC`` or ``TRAFFIC_UNKNOWN``, or ``OTHER`` if a proxy pod counted a connection."""
+    if _total(reports):
+        return Code.OTHER
+    return Code.NO_TRAFFIC if len(reports.statuses) >= COUNT else Code.TRAFFIC_UNKNOWN
 
 
 def _describe_measured(reports: Reports) -> Evidence:

@@ -94,7 +94,10 @@ class ServiceLatency(ProxyFault):
         if service_type in ("NodePort", "LoadBalancer"):
             yield f"the Service's pods will see proxy pod IPs instead of client IPs (spec.type is {service_type})"
         if find_request(service, self._ready_pods(fault, service), probe_path(fault)) is None:
-            yield "latency will not be measured: the pods have no HTTP readiness probe; set `probe` to an HTTP path"
+            yield (
+                "latency will not be measured: the pods have no HTTP readiness probe; set `probe` to an HTTP path or, "
+                "if the Service does not use HTTP, rely on `callers: true`"
+            )
 
     def helper_spec(self, service: Json, proxies: Json) -> dict[str, Any]:
         del proxies  # the helper selects the target's pods, so that the proxy pods can connect to them

@@ -1,0 +1,95 @@
+"""Implement ``callers: true``, which requests the annotated routes of the workloads that call a fault's target."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cache, partial
+
+from simian_army.core.errors import SimianError
+from simian_army.core.label_selectors import selector_to_query
+from simian_army.core.model import Json, Selector, Target
+from simian_army.core.reasons import NO_REASON, Code, Reason
+from simian_army.core.targets import MOST_WORKLOADS
+from simian_army.core.values import Value, replace
+from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at
+from simian_army.platforms.kubernetes.platform import Kubernetes
+from simian_army.platforms.kubernetes.service_address import REQUEST, ServiceAddress, address_of, is_path, workload_of
+from simian_army.resilience.kubernetes.endpoint import REQUESTS
+from simian_army.resilience.kubernetes.workload import listed_words
+from simian_army.resilience.plan import MAX_ROUTES
+from simian_army.results.request_stream import RATE, RequestSource
+from simian_army.safety.probes.traffic import ServiceClient, reachable
+
+MIN_RATE = 2
+"""The fewest requests per second to one route. At a lower rate, three failures would not fit into 2 s."""
+
+
+class CallerTraffic(Value):
+    """Decides which of one fault's callers get requests. ``has_opted_in`` checks whether a pod allows that fault."""
+
+    cluster: Kubernetes
+    has_opted_in: Callable[[Target], bool]
+    embedded: bool = False
+
+    def find(self, callers: Iterable[str]) -> Iterator[RequestSource | Reason]:
+        """Yield a ``RequestSource`` for each route of these workloads, or the reason why a workload gets none."""
+        pods_in = cache(self._pods)
+        measured = 0
+        for group in sorted(callers):
+            found: list[RequestSource] | Reason
+            try:
+                found = self._sources(group, [pod for pod in pods_in(group.partition("/")[0]) if pod.group == group])
+            except SimianError as error:
+                found = Reason(Code.UNREADABLE, str(error))
+            if isinstance(found, Reason):
+                yield replace(found, text=f"{group}: {found}")
+            elif measured == MOST_WORKLOADS:
+                yield Reason(Code.TOO_MANY_WORKLOADS, f"{group}: only the first {MOST_WORKLOADS} callers are measured")
+            else:
+                measured += 1
+                yield from found
+
+    def _sources(self, group: str, pods: Sequence[Target]) -> list[RequestSource] | Reason:
+        if not pods or not (owner := workload_of(pods[0])):
+            return Reason(Code.NO_SERVICE, "the caller has no pods")
+        if not any(map(self.has_opted_in, pods)):
+            return Reason(Code.CALLER_NOT_OPTED_IN, "the caller has not opted in to this fault")
+        scope = pods[0].scope
+        workload = self.cluster.find_by_name(owner[0], scope, owner[1]) or {}
+        services = {
+            f"{scope}/{at(each, 'metadata.name')}": each for each in self.cluster.list_namespace("service", scope)
+        }
+        address = reachable(address_of(workload, services.values()), embedded=self.embedded)
+        if isinstance(address, Reason):
+            return address
+        paths = _routes(workload, address)
+        if isinstance(paths, Reason):
+            return paths
+        objection = partial(self._objection, scope, services[address.name])
+        rate = max(MIN_RATE, RATE // len(paths))  # the routes share one probe's rate
+        clients = (ServiceClient(replace(address, path=path), self.cluster.clock, caller=group) for path in paths)
+        return objection() or [replace(client.source(group), rate=rate, objection=objection) for client in clients]
+
+    def _objection(self, scope: str, service: Json) -> Reason:
+        """Return why a Service must get no requests. They can reach any pod that it selects, of any workload."""
+        try:
+            pods = self._pods(scope, selector_to_query({"matchLabels": at(service, "spec.selector")}))
+        except SimianError as error:
+            return Reason(Code.UNREADABLE, f"the caller's opt-in cannot be confirmed: {error}")
+        if pod := next((pod for pod in pods if not self.has_opted_in(pod)), None):
+            return Reason(Code.CALLER_NOT_OPTED_IN, f"the caller's Service selects {pod}, which has not opted in")
+        return NO_REASON
+
+    def _pods(self, scope: str, labels: str = "") -> list[Target]:
+        """Return the matching pods, except our own test and proxy pods."""
+        return [pod for pod in self.cluster.find(Selector("pod", (scope,), labels)) if not pod.facts.get("made")]
+
+
+def _routes(workload: Json, address: ServiceAddress) -> list[str] | Reason:
+    """Return the paths in a workload's annotations, or the reason why there is none to request."""
+    annotations = (at(workload, prefix + ANNOTATIONS) or {} for prefix in ("", "spec.template."))
+    paths = list(dict.fromkeys(filter(None, (address.path, *listed_words(REQUESTS, *annotations)))))
+    if len(paths) > MAX_ROUTES or not all(map(is_path, paths)):
+        text = f"the annotation {REQUESTS} must list at most {MAX_ROUTES} paths, such as '/products, /cart'"
+        return Reason(Code.INVALID_PATH, text)
+    return paths or Reason(Code.NO_ROUTE, f"the caller needs an annotation such as {REQUEST}=/products")

@@ -1,0 +1,50 @@
+"""Connect a run to the callers of its targets: those in the manifests, and those that resilience tests found."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+
+from simian_army.app.fleet import Fleet
+from simian_army.core.events import Run
+from simian_army.core.model import Fault, Target
+from simian_army.core.pods import PodSource
+from simian_army.core.reasons import Code, Reason
+from simian_army.engine.early_end import allows_fault
+from simian_army.engine.pod_watch import find_callers
+from simian_army.platforms.kubernetes.callers import CallerSearch, Dependents
+from simian_army.platforms.kubernetes.platform import Kubernetes
+from simian_army.platforms.kubernetes.pod_feeds import PodFeeds
+from simian_army.results.request_stream import RequestSource
+from simian_army.safety.protected import protection
+
+
+def pod_source(fleet: Fleet, cluster: Kubernetes) -> PodSource:
+    """Return the object that watches a cluster's pods and finds their callers."""
+    # A measured caller must not be blamed on one run while another evicts a pod of any of its dependencies.
+    for_pods = bool(fleet.engine_context.measuring_callers)
+    search = CallerSearch(cluster.finder, cluster.settings, partial(_read_dependents, fleet), for_pods)
+    return PodFeeds(cluster.finder, search, cluster.checked_pods)
+
+
+def caller_traffic(
+    fleet: Fleet, cluster: Kubernetes, source: PodSource, run: Run, fault: Fault
+) -> Iterator[RequestSource | Reason]:
+    """Yield a ``RequestSource`` for each route of a fault's callers, and a reason for each caller that gets none."""
+    from simian_army.safety.probes.callers import CallerTraffic  # an eviction must not wait for this import
+
+    context = fleet.engine_context
+    protected = tuple(fleet.context.loaded.settings.safety.protected)
+
+    def has_opted_in(pod: Target) -> bool:
+        return protection(protected, pod.scope).allowed and allows_fault(context, fleet.entries[run.entry], fault, pod)
+
+    callers = find_callers(source, run, fault, fault.others)
+    yield from CallerTraffic(cluster, has_opted_in, context.event_factory.embedded).find(callers.groups)
+    yield from (Reason(Code.UNREADABLE, gap) for gap in callers.gaps)
+
+
+def _read_dependents(fleet: Fleet) -> Dependents:
+    from simian_army.app.dependency_impact import read_dependents  # an eviction must not wait for this import
+
+    return read_dependents(fleet)

@@ -1,0 +1,156 @@
+"""A latency run on the Service ``web`` is judged by its caller ``front``, whose Service is a loopback server."""
+
+import pytest
+
+from simian_army.app.coverage import read_coverage
+from simian_army.core.events import Phase, Run
+from simian_army.core.payloads import ResilienceData
+from simian_army.core.reasons import Code
+from simian_army.core.resilience import ResilienceReport, ResilienceTest
+from simian_army.report.coverage import cell_text
+from simian_army.results import measuring, run_measurements
+from simian_army.results.record import read_record
+from simian_army.results.runs import run_result
+from tests.stories.shop import OPT_IN, OPT_OUT, denials, events, monkey, result, run_monkey, skip_time, workload
+from tests.stub_server import Reply, serving
+from tools.cluster.waiting import until
+
+pytestmark = pytest.mark.slow
+
+FRONT = "shop/Deployment/front"
+LATENCY = "simian-army/latency"
+
+
+def configure(shop, callers="true"):
+    shop.configure(
+        monkey("slow", "service-latency", use="latency", select="{names: [web]}", hold="1m", callers=callers),
+        monkey("evict", "pod-evict", select="{labels: app=front}"),
+        cluster="proxy_pods: {sidecar: 'simian-army:1'}",
+        budget="cooldown: 0s, max_percent: 100, concurrent: 5",
+    )
+
+
+@pytest.fixture
+def statuses():
+    return {"/products": 200, "/cart": 200}
+
+
+@pytest.fixture(autouse=True)
+def front(shop, statuses, monkeypatch):
+    monkeypatch.setattr(measuring, "EVERY", 0.1)
+    monkeypatch.setattr(measuring, "AFTER", 0.2)
+    deployment = workload("Deployment", "front", {}, replicas=4)
+    deployment["metadata"]["labels"] = {LATENCY: "enabled", OPT_IN: "enabled"}
+    deployment["metadata"]["annotations"] = {"simian-army/requests": "/products, /cart"}
+    deployment["spec"]["template"]["spec"]["containers"][0]["args"] = ["--backend=http://web:80"]
+    shop.label("Service", "web", LATENCY, "enabled")
+    shop.label("Deployment", "web", LATENCY, "enabled")
+    configure(shop)
+    with serving(lambda request: Reply(statuses[request.url])) as server:
+        ports = [{"port": int(server.url.rpartition(":")[2])}]
+        spec = {"clusterIP": "127.0.0.1", "selector": {"app": "front"}, "ports": ports}
+        metadata = {"name": "front", "namespace": "shop"}
+        shop.create(deployment, {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec})
+        yield server
+
+
+def inject(app, name="slow"):
+    fired = run_monkey(app, name)
+    assert fired.taken, denials(fired)
+    return fired.run.id
+
+
+def record(app, run):
+    return read_record(events(app, run=run), all_injected=True)
+
+
+def hold_to_the_end(shop, app, run):
+    skip_time(shop, app, 56)
+    result(app, run)
+    return run_result(record(app, run))
+
+
+def wait_until_unmeasured(app, run):
+    return until("a caller to be dropped", lambda: app.fault_holder.tick() or record(app, run).unmeasured, 30)[0]
+
+
+def coverage_cell(app):
+    return next(row for row in read_coverage(app).workloads if row.name == "shop/web").cells["service-latency"]
+
+
+def test_failing_caller_fails_the_run(shop, statuses):
+    with shop.app() as app:
+        run = inject(app)
+        statuses["/cart"] = 503
+        result(app, run)
+        verdict = run_result(record(app, run))
+    assert verdict.word == "failed"
+    assert f"{FRONT} /cart returned 503" in verdict.reason
+    assert shop.get("Service", "web")["spec"]["selector"] == {"app": "web"}
+
+
+def test_healthy_caller_is_measured_on_every_route(shop, front):
+    with shop.app() as app:
+        verdict = hold_to_the_end(shop, app, inject(app))
+        assert "no requests" not in coverage_cell(app).detail
+    assert (verdict.word, verdict.pods[0]) == ("passed", f"Callers measured: {FRONT}.")
+    assert {request.url for request in front.requests} == {"/products", "/cart"}
+
+
+def test_unmeasured_pass_names_its_callers_including_tested_ones(shop, front):
+    configure(shop, callers="false")
+    report = ResilienceReport("shop/Deployment/checkout", "1", (ResilienceTest("dependency", "web"),))
+    with shop.app() as app:
+        test = Run("test", "resilience", shop.clock.now(), "")
+        tested = app.context.event_factory.create(Phase.TESTED, test, payload=ResilienceData(report=report))
+        app.context.ledger.append(tested)
+        verdict = hold_to_the_end(shop, app, inject(app))
+        cell = coverage_cell(app)
+    caveat = "no requests were measured, and it is unknown whether any traffic crossed the proxy"
+    assert verdict.reason.lower().startswith(caveat)
+    assert (cell_text(cell), cell.detail) == ("passed (unmeasured)", caveat)
+    assert verdict.pods[0] == f"Callers not measured: shop/Deployment/checkout, {FRONT}."
+    assert front.requests == []
+
+
+@pytest.mark.parametrize(
+    ("metadata", "code"),
+    [
+        ({"labels": {LATENCY: None}}, Code.CALLER_NOT_OPTED_IN),
+        ({"annotations": {"simian-army/requests": None}}, Code.NO_ROUTE),
+        ({"annotations": {"simian-army/requests": "/cart products"}}, Code.INVALID_PATH),
+    ],
+)
+def test_caller_needs_an_opt_in_and_valid_routes(shop, front, metadata, code):
+    shop.change("Deployment", "front", {"metadata": metadata})
+    with shop.app() as app:
+        (why,) = record(app, inject(app)).unmeasured
+    assert (why.code, front.requests) == (code, [])
+
+
+def test_one_opted_out_pod_behind_the_service_prevents_requests(shop, front):
+    shop.label("Pod", shop.pods("front")[0], OPT_OUT, "true")
+    with shop.app() as app:
+        (why,) = record(app, inject(app)).unmeasured
+    assert (why.code, front.requests) == (Code.CALLER_NOT_OPTED_IN, [])
+
+
+def test_caller_can_opt_out_during_the_run(shop, monkeypatch):
+    monkeypatch.setattr(run_measurements, "OPT_IN_EVERY", 0.1)
+    with shop.app() as app:
+        run = inject(app)
+        shop.label("Deployment", "front", LATENCY, None)
+        assert wait_until_unmeasured(app, run).code is Code.CALLER_NOT_OPTED_IN
+        verdict = hold_to_the_end(shop, app, run)
+    assert (verdict.word, verdict.pods[0]) == ("passed", f"Callers not measured: {FRONT}.")
+
+
+def test_caller_under_another_fault_does_not_fail_the_run(shop, statuses):
+    with shop.app() as app:
+        run = inject(app)
+        inject(app, "evict")
+        statuses["/cart"] = 503
+        assert wait_until_unmeasured(app, run).code is Code.CALLER_DISTURBED
+        verdict = hold_to_the_end(shop, app, run)
+    assert verdict.word == "passed"
+    assert "pod-evict on" in verdict.reason
