@@ -217,5 +217,5 @@ class Interruption(Struct):
         if self.stopping.is_set():
             return "the agent is shutting down"
         if self.halts is not None and (halt := self.halts.last_read().halt) is not None:
-            return str(halt)
+            return "the halt status is unknown" if halt.doubt else "the fleet is halted"
         return "a blackout is active" if self.is_blackout() else ""

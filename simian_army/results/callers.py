@@ -40,7 +40,7 @@ def traffic_caveats(injected: Iterable[FaultRecord]) -> Iterator[str]:
     for text in _TRAFFIC_CAVEATS.values():
         count = sum(traffic_caveat(fault.platform, fault.ending) == text for fault in faults)
         if count:
-            yield (text if count == len(faults) else f"{text} for {count} of {len(faults)} targets")
+            yield text if count == len(faults) else f"{text} for {count} of {len(faults)} targets"
 
 
 def caller_notes(run: RunRecord) -> list[str]:
