@@ -19,7 +19,7 @@ QUICK_TESTS := $(addprefix tests/,core engine halts recovery results safety watc
 	$(patsubst %,tests/stories/test_%.py,flow guards held_faults crashes halting)
 CRASH_TESTS := tests/stateful tests/api_faults tests/crash
 
-.PHONY: help demo quick test test-slow test-crash test-chart test-real test-weaknesses check format lint crash soak mutants bench verdict latency weaknesses cluster docs site screenshot lock image push release clean
+.PHONY: help demo quick test test-slow test-crash test-chart test-real test-weaknesses check format lint crash soak mutants bench verdict latency fleet weaknesses cluster docs site screenshot lock image push release clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
@@ -98,6 +98,9 @@ verdict: .venv/.ready ## measure how long `simian test` takes on a real node, co
 
 latency: .venv/.ready ## add latency to a Service on real nodes, and print its clients' response times (as root)
 	@REAL=1 $(BIN)/python -m tests.latency
+
+fleet: .venv/.ready ## install the chart on a real node, and run all four monkeys together (as root); MINUTES=60 sets the length
+	@REAL=1 $(BIN)/python -m tests.fleet $(if $(MINUTES),--minutes '$(MINUTES)') $(if $(RESULTS),--results '$(RESULTS)')
 
 weaknesses: .venv/.ready ## compare `simian test` with real failures on a real node (as root); REFRESH=1 observes those again
 	@REAL=1 $(BIN)/python -m tests.cluster.stock_programs

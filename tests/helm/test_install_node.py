@@ -28,7 +28,6 @@ IMAGE = {"repository": "simian.local/simian-army", "tag": "test", "pullPolicy": 
 RECORDS = f"{HOME}-{FULL}-records"
 LATE = "install-node-late"
 """A class whose volumes are bound once a pod uses them, and its volume."""
-COMES_AND_GOES = ("events", "pods", "componentstatuses")
 NOT_SEEN = {
     # the API server asks for it without a line in its audit log; tests/platforms/kubernetes/test_execution.py has it
     (SHOP, "", "pods/exec", "", "create"),
@@ -143,13 +142,7 @@ class Release:
 
     def objects(self) -> set[str]:
         """Return all objects of the cluster and of both namespaces, but for those that come and go by themselves."""
-        found = set()
-        for place in (("--namespaced=false",), *(("--namespaced=true", "-n", name) for name in (HOME, SHOP))):
-            kinds = self.node.kubectl("api-resources", "--verbs=list", "-o", "name", place[0]).split()
-            lasting = ",".join(kind for kind in kinds if kind.partition(".")[0] not in COMES_AND_GOES)
-            names = self.node.kubectl("get", lasting, *place[1:], "--ignore-not-found", "-o", "name")
-            found |= {f"{place[-1]} {name}" for name in names.split()}
-        return found
+        return self.node.object_names(HOME, SHOP)
 
     def calls(self, since: int) -> list[Call]:
         """Return what the accounts of the release asked of the API server."""

@@ -44,6 +44,7 @@ RESTRICTED = {"pod-security.kubernetes.io/enforce": "restricted"}
 
 KUBELETS = [f"system:node:{machine.name}" for machine in MACHINES]
 HOSTS = ["kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost", "127.0.0.1", "10.96.0.1", ADDRESS]
+TRANSIENT_KINDS = ("events", "pods", "componentstatuses")
 BUSYBOX = "docker.io/library/busybox:1.37"
 WEB = "trap 'exit 0' TERM; mkdir /tmp/www; echo $HOSTNAME > /tmp/www/index.html; httpd -f -p 8080 -h /tmp/www & wait"
 
@@ -140,6 +141,16 @@ class Node(Cluster):
     def exec(self, namespace: str, pod: str, *command: str) -> str:
         """Run a command in the first container of a pod, and return what it prints."""
         return self.kubectl("exec", "-n", namespace, pod, "--", *command)
+
+    def object_names(self, *namespaces: str) -> set[str]:
+        """Return the cluster-scoped objects and those in these namespaces, except for transient kinds."""
+        found = set[str]()
+        for place in (("--namespaced=false",), *(("--namespaced=true", "-n", name) for name in namespaces)):
+            kinds = self.kubectl("api-resources", "--verbs=list", "-o", "name", place[0]).split()
+            lasting = ",".join(kind for kind in kinds if kind.partition(".")[0] not in TRANSIENT_KINDS)
+            names = self.kubectl("get", lasting, *place[1:], "--ignore-not-found", "-o", "name")
+            found |= {f"{place[-1]} {name}" for name in names.split()}
+        return found
 
     def workload(
         self,

@@ -1,0 +1,127 @@
+"""`make fleet`: install the chart on a real node, upgrade it, run all four monkeys, halt, and uninstall.
+
+The upgrade comes first, so that one agent process is measured for the whole time. Exit code 1 means that a criterion
+was missed. The schedules repeat their overlaps every 30 minutes, so a shorter run may miss some.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shutil
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.payloads import AnyData, ResilienceData
+from tests.cluster import machine, stock_programs
+from tests.fleet.criteria import CLEANUP_SECONDS, Criterion, judge_ledger, judge_memory, none_of
+from tests.fleet.release import AGENT, POLL, Release, open_release
+from tests.fleet.scenario import BYSTANDER
+from tests.helm.chart import HOME
+from tools.cluster.waiting import CLOCK, NeverError, pause, until
+
+SAMPLES_PER_MINUTE = 4
+SHOWN = {Phase.INJECTED, Phase.JUDGED, Phase.TESTED, Phase.CHANGED, Phase.FAILED, Phase.STUCK, Phase.SKIPPED}
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--minutes", type=int, default=60, help="how long the monkeys run on their schedules")
+    parser.add_argument("--results", type=Path, help="the folder for the raw data; by default a new one in build/")
+    options = parser.parse_args()
+    if options.minutes < 1:
+        parser.error("--minutes must be at least 1; try 60")
+    results = (options.results or Path(f"build/fleet-{CLOCK.now():%Y%m%d-%H%M%S}")).resolve()
+    results.mkdir(parents=True, exist_ok=True)
+    machine.ready()
+    stock_programs.install(["go"])
+    criteria = []
+    with open_release(results) as release:
+        for criterion in exercise(release, options.minutes):
+            log(str(criterion))
+            criteria.append(criterion)
+    (results / "criteria.txt").write_text("".join(f"{each}\n" for each in criteria))
+    log(f"{sum(each.is_met for each in criteria)} of {len(criteria)} criteria are met; the raw data is in {results}")
+    return int(not all(each.is_met for each in criteria))
+
+
+def exercise(release: Release, minutes: int) -> Iterator[Criterion]:
+    """Take the release from its installation to its removal, and yield each criterion as soon as it is decided."""
+    inventory = release.inventory()
+    versions = release.bystander_versions()
+    log("installing the chart")
+    release.install()
+    try:
+        yield interrupt(release, "the upgrade", release.upgrade)
+        with release.background("agent", "logs", "--follow", "-n", HOME, AGENT):
+            yield from observe(release, minutes)
+            yield interrupt(release, "the halt", release.halt)
+            release.simian("resume", "--reason", "the drill is over")
+            yield interrupt(release, "uninstalling", release.uninstall)
+    finally:
+        release.save_ledger()
+        shutil.copy(release.node.audit_log, release.results)
+    yield none_of("nothing is left behind", remaining(lambda: release.inventory() ^ inventory))
+    yield none_of(f"{BYSTANDER} is untouched", (release.bystander_versions() ^ versions) | release.bystander_writes())
+    yield from judge_ledger(release.events())
+
+
+def interrupt(release: Release, name: str, action: Callable[[], None]) -> Criterion:
+    """Take an action during a fault and a test, and check that it ends both."""
+    log(f"starting a fault and a test before {name}")
+    with release.busy():
+        changes = release.changes()
+        start = CLOCK.monotonic()
+        action()
+        left = remaining(lambda: release.changes() & changes)
+    evidence = f"left {', '.join(left)}" if left else f"in {CLOCK.monotonic() - start:.0f} s"
+    return Criterion(f"{name} removes a fault and a test", not left, evidence)
+
+
+def remaining(find: Callable[[], set[str]]) -> set[str]:
+    """Return the objects that are still found when the time for cleaning up is over."""
+    with suppress(NeverError):
+        until("the cleanup", lambda: not find(), CLEANUP_SECONDS, POLL)
+        return set()
+    return find()
+
+
+def observe(release: Release, minutes: int) -> Iterator[Criterion]:
+    """Leave the monkeys to their schedules, print their results, and sample the agent's memory."""
+    pid = release.agent_pid()
+    start = CLOCK.monotonic()
+    samples = []
+    last_seq = 0
+    with (release.results / "memory.csv").open("w", buffering=1) as file:
+        file.write("seconds,resident_mib,peak_mib,load\n")
+        for number in range(1, minutes * SAMPLES_PER_MINUTE + 1):
+            pause(max(0, start + number * 60 / SAMPLES_PER_MINUTE - CLOCK.monotonic()))
+            resident, peak = release.memory(pid)
+            samples.append(resident)
+            file.write(f"{CLOCK.monotonic() - start:.0f},{resident:.2f},{peak:.2f},{os.getloadavg()[0]:.1f}\n")
+            for event in release.events(last_seq):
+                last_seq = event.seq
+                if event.phase in SHOWN:
+                    print(describe(event), flush=True)
+            if number % SAMPLES_PER_MINUTE == 0:
+                log(f"minute {number // SAMPLES_PER_MINUTE} of {minutes}: the agent uses {resident:.1f} MiB")
+    yield from judge_memory(samples, peak)
+
+
+def describe(event: AuditEvent) -> str:
+    data = AnyData.of(event)
+    detail = data.detail or data.error or data.reason
+    if report := ResilienceData.of(event).report:
+        detail = ", ".join(f"{test.title} {test.result}" for test in report.tests)
+    return f"{event.at:%T} {event.entry} {event.phase} {data.target.name}: {detail}"
+
+
+def log(message: str) -> None:
+    print(f"{CLOCK.now():%T} {message}", flush=True)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
