@@ -17,7 +17,7 @@ from pathlib import Path
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.payloads import AnyData, ResilienceData
 from tests.cluster import machine, stock_programs
-from tests.fleet.criteria import CLEANUP_SECONDS, Criterion, judge_ledger, judge_memory, none_of
+from tests.fleet.criteria import CLEANUP_SECONDS, Criterion, judge_ledger, judge_memory, none_of, not_interrupted
 from tests.fleet.release import AGENT, POLL, Release, open_release
 from tests.fleet.scenario import BYSTANDER
 from tests.helm.chart import HOME
@@ -74,15 +74,18 @@ def interrupt(release: Release, name: str, action: Callable[[], None]) -> Criter
     log(f"starting a fault and a test before {name}")
     with release.busy():
         changes = release.changes()
+        last_seq = release.events()[-1].seq
         start = CLOCK.monotonic()
         action()
         left = remaining(lambda: release.changes() & changes)
-    evidence = f"left {', '.join(left)}" if left else f"in {CLOCK.monotonic() - start:.0f} s"
-    return Criterion(f"{name} removes a fault and a test", not left, evidence)
+        seconds = CLOCK.monotonic() - start
+        unproven = remaining(lambda: not_interrupted(release.events(last_seq)))
+    problems = [*(f"left {each}" for each in left), *(f"interrupted no {monkey} run" for monkey in unproven)]
+    return Criterion(f"{name} removes a fault and a test", not problems, ", ".join(problems) or f"in {seconds:.0f} s")
 
 
 def remaining(find: Callable[[], set[str]]) -> set[str]:
-    """Return the objects that are still found when the time for cleaning up is over."""
+    """Return the names that are still found when the time for cleaning up is over."""
     with suppress(NeverError):
         until("the cleanup", lambda: not find(), CLEANUP_SECONDS, POLL)
         return set()

@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from statistics import median
 
 from simian_army.core.events import ENDS, AuditEvent, Phase
-from simian_army.core.payloads import EventData, IntentData, ResilienceData
+from simian_army.core.payloads import EndData, EventData, IntentData, ResilienceData
+from simian_army.core.reasons import Code
 from simian_army.core.resilience import ResilienceTest
 from simian_army.results.runs import result_of
 from tests.fleet.scenario import OPTED_IN, SERVICES, SOUND, WEAK, WEAKNESS
@@ -37,6 +38,13 @@ class Criterion:
 def none_of(name: str, violations: Collection[str]) -> Criterion:
     """Return a criterion that is met if there are no violations."""
     return Criterion(name, not violations, ", ".join(sorted(violations)) or "no exceptions")
+
+
+def not_interrupted(events: Sequence[AuditEvent]) -> set[str]:
+    """Return the monkeys without a revert due to a halt or a shutdown. A fault that merely expired proves nothing."""
+    reverts = (event for event in events if event.phase is Phase.REVERTED)
+    interrupted = {event.entry for event in reverts if EndData.of(event).why.code in (Code.HALTED, Code.SHUTDOWN)}
+    return {"latency", "resilience"} - interrupted
 
 
 def judge_memory(resident: Sequence[float], peak: float) -> Iterator[Criterion]:

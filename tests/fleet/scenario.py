@@ -9,7 +9,7 @@ from tools.weaknesses.services import Service
 
 _CALLER = Service("go", redis="redis:6379")
 SERVICES = {
-    "web": Service("go", replicas=2),
+    "web": Service("go", replicas=2, warm_up=60),  # its test lasts long enough to be interrupted
     "cart": replace(_CALLER, replicas=2),
     "orders": replace(_CALLER, env={"FALLBACK": "1"}),
     "search": replace(_CALLER, flaw="keeps-closed-connection"),
@@ -28,11 +28,11 @@ OPTED_IN = {
 }
 """The workloads that have opted in to each monkey."""
 
-# The intervals differ, so faults begin at different points of a test. The gaps are longer than a sound service's test.
+# Faults come together, and leave gaps of seven minutes. Tests have another interval, so faults meet different steps.
 _MONKEYS: dict[str, Obj] = {
     "resilience": {"schedule": {"every": "3m"}},
     "conformity": {"schedule": {"every": "5m"}},
-    "chaos": {"schedule": {"every": "8m"}, "with": {"fault": "pod-evict"}},
+    "chaos": {"schedule": {"every": "10m"}, "with": {"fault": "pod-evict"}},
     "latency": {
         "schedule": {"every": "10m"},
         "select": {"names": ["redis", BYSTANDER]},
