@@ -25,7 +25,7 @@ from simian_army.cli.common.coming import next_run_text
 from simian_army.cli.common.options import DEFAULT_CONFIG, ConfigFile, DryRun
 from simian_army.cli.common.output import count, note
 from simian_army.config.changes import EVERY, ConfigWatcher
-from simian_army.core.allocator import tune_malloc
+from simian_army.core.allocator import COLLECTION_INTERVAL, GarbageCollector, tune_malloc
 from simian_army.core.errors import ConfigError, PluginError, SimianError
 from simian_army.core.log import warn
 from simian_army.core.printed_commands import simian
@@ -125,6 +125,7 @@ class AgentProcess(Struct):
                 file_is_known=self.refused is not None,
             )
             task = PeriodicTask(watcher, context.clock, EVERY)
+            collector = PeriodicTask(GarbageCollector(), context.clock, COLLECTION_INTERVAL)
             with monitoring.watching(agent), monitoring.reporting_coverage(app), _answering(app), self._console(app):
                 if monitoring.url:
                     note(f"serving metrics and health checks at {monitoring.url}")
@@ -135,7 +136,9 @@ class AgentProcess(Struct):
                     take()
                 self.last_good, self.refused = self.loaded, None
                 task.start()
+                collector.start()
                 self.left = agent.run()
+                collector.stop()
                 task.stop()
 
     @contextmanager

@@ -1,7 +1,8 @@
-"""Tune the C allocator for a long-running process with many threads."""
+"""Limit the memory of a long-running process with many threads."""
 
 from __future__ import annotations
 
+import gc
 import os
 import platform
 from contextlib import suppress
@@ -16,6 +17,21 @@ _SETTINGS = {
     # use.
     "MALLOC_MMAP_THRESHOLD_": (-3, 128 * 1024),
 }
+
+COLLECTION_INTERVAL = 60.0
+"""The seconds between full garbage collections, each of which briefly pauses all threads."""
+
+
+class GarbageCollector:
+    """Periodic work that frees reference cycles.
+
+    To be fast, ``simian`` collects garbage only after 200,000 new objects, and fully only after a hundred such rounds.
+    An agent would hold the cycles of finished runs, and the buffers that they refer to, for hours or days.
+    """
+
+    def run_once(self) -> None:
+        """Run a full collection."""
+        gc.collect()
 
 
 def tune_malloc() -> None:

@@ -71,7 +71,7 @@ def read_awaited_runs(ledger: Ledger, now: datetime) -> Sequence[AwaitedRun]:
     """
     found = [
         event
-        for event in ledger.query(phase=Phase.FOUND, since=now - LONGEST_WAIT)
+        for event in ledger.read({"phase": Phase.FOUND}, since=now - LONGEST_WAIT)
         if FindingData.of(event).rule == RULE
     ]
     if not found:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Protocol, TypeAlias
 
@@ -71,6 +71,13 @@ class Ledger(Protocol):
         """Return the events that match all given filters, oldest first.
 
         Only events with a sequence number greater than ``after`` are returned.
+        """
+        ...
+
+    def read(self, filters: Mapping[str, str], *, since: datetime | None = None) -> Iterator[AuditEvent]:
+        """Yield the events whose columns match ``filters``, oldest first.
+
+        Unlike ``query``, this reads a page at a time, so a long history needs no more memory than a short one.
         """
         ...
 

@@ -87,13 +87,13 @@ def read_faults(
     """
     since = now - HISTORY_DAYS * DAY
     steady_states, requests = dict[str, str](), defaultdict[str, list[RequestTotals]](list)
-    for event in ledger.query(phase=Phase.CONCLUDED, since=since):
+    for event in ledger.read({"phase": Phase.CONCLUDED}, since=since):
         data = SteadyStateData.of(event)
         steady_states[event.run] = data.result
         for run in (event.run, *(data.runs if data.result == "held" else ())):
             requests[run] += conclusion_of(event.data).requests
     found: dict[tuple[str, str, str], PastFault] = {}
-    for event in ledger.query(phase=Phase.JUDGED, since=since):
+    for event in ledger.read({"phase": Phase.JUDGED}, since=since):
         if event.embedded != embedded or event.dry_run or event.run in ignored:
             continue
         steady_state, days = steady_states.get(event.run, ""), max(0.0, (now - event.at) / DAY)

@@ -119,7 +119,7 @@ def read_tests(ledger: Ledger, cluster: str = "", since: datetime | None = None)
     Raises:
         LedgerError: the ledger cannot be read.
     """
-    return summarize_tests(ledger.query(phase=Phase.TESTED, since=since), cluster)
+    return summarize_tests(ledger.read({"phase": Phase.TESTED}, since=since), cluster)
 
 
 def summarize_tests(events: Iterable[AuditEvent], cluster: str = "") -> Mapping[str, WorkloadTests]:

@@ -28,8 +28,8 @@ class Events:
         numbered = enumerate(zip(events, days, strict=True), 1)
         self.events = [replace(event, at=NOW - timedelta(days=day), seq=seq) for seq, (event, day) in numbered]
 
-    def query(self, *, phase: Phase, since: datetime) -> Iterator[AuditEvent]:
-        return (event for event in self.events if event.phase is phase and event.at >= since)
+    def read(self, filters: dict[str, str], *, since: datetime) -> Iterator[AuditEvent]:
+        return (event for event in self.events if event.phase is filters["phase"] and event.at >= since)
 
 
 def event(phase: Phase, run: str, **data: Any) -> AuditEvent:

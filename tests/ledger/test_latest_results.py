@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import tracemalloc
 from collections.abc import Iterator
 from itertools import count
 from random import Random
@@ -137,3 +138,20 @@ def test_grouping_loses_no_experiment(ledger: SqlLedger, runs) -> None:
         data = ResilienceData(report=ResilienceReport(WEB, "1", (test,), successors=successors))
         ledger.append(note(Phase.TESTED, f"run-{number}", data=data.data))
     assert read_test_results(ledger, "", embedded=False) == read_tests(ledger)
+
+
+def test_longer_history_needs_no_more_memory(ledger: SqlLedger, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("simian_army.ledger.ledger._PAGE", 5)
+    data = ResilienceData(report=ResilienceReport(WEB, notes=("long" * 5000,))).data
+
+    def peak_after(reports: int) -> int:
+        ledger.append(*(note(Phase.TESTED, f"run-{next(NUMBERS)}", data=data) for _ in range(reports)))
+        tracemalloc.start()
+        try:
+            read_tests(ledger)
+            return tracemalloc.get_traced_memory()[1]
+        finally:
+            tracemalloc.stop()
+
+    short = peak_after(10)
+    assert peak_after(90) < 2 * short
