@@ -255,6 +255,8 @@ class _Table(Value):
             elif not declared and cells.get(DEPENDENCY) == Cell("never run"):
                 cells[DEPENDENCY] = Cell("never run", UNKNOWN_DEPENDENCIES)
             cells |= cells_of_tests(tests, workload, self.now, declared)
+        if waiting := self._why_tests_wait(group, selecting):
+            cells |= {test: _with_reason(cells[test], waiting) for test in TESTS if test in cells}
         for fault in faults if opted_in else ():
             if fault.kind not in cells and not self.context.kinds.is_test(fault.kind):
                 same_kind, consent = (
@@ -279,6 +281,14 @@ class _Table(Value):
             tests=tuple(tests.latest.values()) if tests else (),
             self_reported=self_report_of(workload, tests, self.exemptions, self.now) if is_testable else None,
         )
+
+    def _why_tests_wait(self, group: str, faults: Sequence[_ConfiguredFault]) -> str:
+        """Return why the workload's latest scheduled test was denied or cut short by a fault; empty if it was not."""
+        monkeys = [fault.entry.name for fault in faults if self.context.kinds.is_test(fault.kind)]
+        attempts = [denial for name in monkeys if (denial := self.denials.get((group, name)))]
+        if (tests := self.tests.get(group)) and tests.last_run:
+            attempts.append(Denial(tests.last_run, tests.overlap))
+        return max(attempts, key=lambda each: each.at).reason if attempts else ""
 
     def _scene(self, use: str, monkey: str, kind: str, target: Target) -> Scene:
         fault = Fault(kind, target, is_test=self.context.kinds.is_test(kind))
@@ -328,6 +338,13 @@ def short_name(workload: Target) -> str:
     """Return a workload's name as users type it, such as ``shop/web``."""
     name = workload.group.removeprefix(f"{workload.scope}/").partition("/")[2] or workload.name
     return f"{workload.scope}/{name}" if workload.scope else name
+
+
+def _with_reason(cell: Cell, reason: str) -> Cell:
+    """Return a test's cell, with the reason why it has no current result."""
+    is_due = cell.state in ("never run", "outdated") or cell.is_outdated
+    details = dict.fromkeys(filter(None, (cell.detail, reason)))
+    return replace(cell, detail="; ".join(details)) if is_due else cell
 
 
 def _with_unique_names(rows: Sequence[WorkloadCoverage]) -> list[WorkloadCoverage]:

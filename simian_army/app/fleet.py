@@ -101,7 +101,7 @@ def build_fleet(context: Context, *, dry_run: bool = False, stopping: threading.
         seed = fleet_seed(loaded)
         monkeys = load_monkeys(loaded, seed, kinds, platforms)
         probing, steady_states, comparisons = _measuring(context, connected, kinds, closing)
-        inputs = GuardInputs(settings, kinds, blackouts, probing, platforms, monkeys.entries)
+        inputs = GuardInputs(settings, kinds, blackouts, probing, platforms, monkeys.entries, context)
 
         engine_context = EngineContext(
             fleet=settings.fleet,

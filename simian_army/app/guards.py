@@ -16,6 +16,7 @@ from simian_army.core.guards import MissingGuard, ThirdPartyGuard
 from simian_army.core.model import Target
 from simian_army.core.plugins import CONFORMITY, installed, pick
 from simian_army.core.protocols import ConfiguredMonkey, Guard, Monkey, Platform
+from simian_army.core.resilience import TEST_POD
 from simian_army.core.values import LazyMapping, Value, replace
 from simian_army.engine.pod_monkeys import matcher_of
 from simian_army.platforms.kubernetes.settings import own_namespace
@@ -30,6 +31,7 @@ from simian_army.safety.irreversible import IrreversibleGuard, Reversibility
 from simian_army.safety.min_age import MinAgeGuard
 from simian_army.safety.myself import MyselfGuard, OwnTask
 from simian_army.safety.opt_in import ForeignLabel, OptInGuard
+from simian_army.safety.overlap import OverlapGuard
 from simian_army.safety.policies import PoliciesGuard
 from simian_army.safety.probes_guard import ProbesGuard
 from simian_army.safety.protected import ProtectedGuard
@@ -43,6 +45,7 @@ from simian_army.safety.stuck import StuckGuard
 from simian_army.safety.webhooks import WebhooksGuard
 
 if TYPE_CHECKING:
+    from simian_army.app.context import Context
     from simian_army.config.safety import GuardPlugin, Quorum, Safety
     from simian_army.config.schema import Settings
     from simian_army.monkeys.conformity import ConformityMonkey
@@ -52,6 +55,7 @@ class GuardInputs(Value):
     """Everything needed to build the guards.
 
     The ``blackouts`` and ``probes`` guards are built in advance, because other components use them too.
+    The ``overlap`` guard needs the ``context`` for its ledger.
     """
 
     settings: Settings
@@ -60,6 +64,7 @@ class GuardInputs(Value):
     probes: ProbesGuard | None
     platforms: Mapping[str, Platform]
     monkeys: Mapping[str, ConfiguredMonkey]
+    context: Context | None = None
 
     @property
     def safety(self) -> Safety:
@@ -110,6 +115,7 @@ BUILT_IN: Mapping[type[Guard], Callable[[GuardInputs], Guard | None]] = {
     QuorumGuard: lambda given: _quorum_guard(given.safety.quorum, given.kinds),
     ProbesGuard: lambda given: given.probes,
     RecoveryGuard: lambda _: RecoveryGuard(),
+    OverlapGuard: lambda given: _overlap_guard(given) if given.has_cluster else None,
     SegmentGuard: lambda given: SegmentGuard(found) if (found := segments(given.settings)) else None,
     ZoneGuard: lambda given: ZoneGuard(found) if (found := segments(given.settings)) else None,
     ConformityGuard: lambda given: _conformity_guard(given.settings, given.platforms, given.monkeys),
@@ -208,6 +214,16 @@ def _quorum_guard(quorum: Quorum, kinds: FaultKinds) -> QuorumGuard:
     stops_by = LazyMapping(kinds, lambda name: kinds.options[name].stopped_by)
     spared = SparedMembers.of(quorum.spare.labels, ordinal_zero=quorum.spare.ordinal_zero)
     return QuorumGuard(stops, quorum.keep, quorum.spare_lone, quorum.whole, spared, stops_by)
+
+
+def _overlap_guard(given: GuardInputs) -> OverlapGuard | None:
+    """Return the `overlap` guard, or None if no monkey runs resilience tests."""
+    runs_tests = any(TEST_POD in entry.monkey.needs.faults for entry in given.monkeys.values())
+    if not (runs_tests and given.context and (kubernetes := kubernetes_of(given.platforms))):
+        return None
+    from simian_army.app.footprints import Footprints  # imports the test planner, which other fleets never need
+
+    return OverlapGuard(Footprints(kubernetes, given.context).read)
 
 
 def _load_guard(section: GuardPlugin) -> Guard:

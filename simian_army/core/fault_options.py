@@ -14,9 +14,10 @@ from msgspec import field
 from simian_army.core.errors import Refused
 from simian_army.core.model import Evidence, Fault, Json, Mark, Target
 from simian_army.core.older_names import FAULT_KIND
+from simian_army.core.overlaps import FleetProgress
 from simian_army.core.params import ParamProblem, Params, find_problems
 from simian_army.core.protocols import FaultKind, Platform
-from simian_army.core.resilience import Progress, ResilienceReport
+from simian_army.core.resilience import ResilienceReport
 from simian_army.core.targets import SWEPT
 from simian_army.core.text import span
 from simian_army.core.values import LazyMapping, Value, replace
@@ -157,7 +158,7 @@ class FaultOptions(Value):
     revert_all: Callable[[Sequence[tuple[Fault, Mark]]], Sequence[Evidence]] | None = None
     is_test: bool = False
     plan_tests: Callable[[Fault], ResilienceReport] | None = None
-    run_tests: Callable[[Fault, Mark, Progress], None] | None = None
+    run_tests: Callable[[Fault, Mark, FleetProgress], None] | None = None
     revert_permissions: Sequence[Sequence[str]] | None = None
     cluster_permissions: Sequence[Sequence[str]] = ()
     optional_permissions: Sequence[Sequence[str]] = ()

@@ -34,7 +34,8 @@ STARTUP, SHUTDOWN, DEPENDENCY = "startup", "shutdown", "dependency"
 LAST_TEST = "last-test"
 """The key in ``Target.facts`` for the time of a workload's last resilience test and the revision that was tested.
 
-The engine sets it to a ``(Unix timestamp, revision)`` pair, or to None if there was no recent test.
+The engine sets it to a ``(Unix timestamp, revision)`` pair, or to None if there was no recent test. The revision is
+None if the test is due again because a fault overlapped it.
 """
 
 POD_PREFIX = "simian-test-"
@@ -290,6 +291,7 @@ class ResilienceReport(Value, omit_defaults=True):
     - ``inconclusive``: how a route that worked at first stopped working without a failure of ours; otherwise empty.
     - ``successors``: for each route that the owner has declared gone, the route that replaces it.
     - ``selected``: the tests that ``--only`` names, and the titles of the named dependencies that it excludes.
+    - ``overlap``: describes one of our faults that has kept the tests from finishing; otherwise empty.
     """
 
     workload: str
@@ -310,6 +312,7 @@ class ResilienceReport(Value, omit_defaults=True):
     inconclusive: str = ""
     successors: Mapping[str, str] = {}
     selected: tuple[str, ...] = ()
+    overlap: str = ""
 
     @property
     def name(self) -> str:

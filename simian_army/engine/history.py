@@ -68,7 +68,9 @@ def add_history(context: CheckContext, entry: ConfiguredMonkey, targets: Sequenc
 def _with_last_tests(context: CheckContext, workloads: Sequence[Target]) -> list[Target]:
     tested = read_tests(context.ledger, context.cluster_uid, context.clock.now() - HISTORY_DAYS * DAY)
     last = {
-        group: (tests.last_run.timestamp(), tests.last_revision) for group, tests in tested.items() if tests.last_run
+        group: (tests.last_run.timestamp(), None if tests.is_due_again else tests.last_revision)
+        for group, tests in tested.items()
+        if tests.last_run
     }
     return [replace(each, facts={**each.facts, LAST_TEST: last.get(each.group)}) for each in workloads]
 

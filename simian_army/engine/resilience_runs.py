@@ -17,6 +17,7 @@ from msgspec import Struct, field
 from simian_army.core.errors import SimianError, Yielded
 from simian_army.core.events import AuditEvent, HeldFault, Phase, subjects_data
 from simian_army.core.origin import cluster_of
+from simian_army.core.overlaps import ActiveFault
 from simian_army.core.payloads import ChangeData, ResilienceData
 from simian_army.core.reasons import Code, Reason
 from simian_army.core.request_plots import Plot
@@ -25,6 +26,7 @@ from simian_army.core.targets import owners_of
 from simian_army.core.threads import start_thread
 from simian_army.core.values import replace
 from simian_army.engine.context import EngineContext
+from simian_army.engine.fault_feed import FaultFeed
 from simian_army.engine.revert import FaultUpdate
 from simian_army.results.resilience_history import WorkloadTests, read_tests
 
@@ -33,7 +35,7 @@ OUT_OF_TIME = Reason(Code.TIME_OVER, "the tests have reached their time limit")
 
 
 class ResilienceRun(Struct):
-    """Tracks the resilience tests that are running for one workload. Implements the ``Progress`` protocol.
+    """Tracks the resilience tests that are running for one workload. Implements ``FleetProgress``.
 
     ``is_ending`` returns True once cleanup of the test pod has been requested. ``plots`` are those that the ledger
     already has. ``began`` is in monotonic time.
@@ -45,9 +47,18 @@ class ResilienceRun(Struct):
     is_ending: Callable[[], bool]
     began: float
     pool_lock: Callable[[str], threading.Lock]
+    recent_faults: Callable[[], Sequence[ActiveFault]]
     report: ResilienceReport | None = None
     history: WorkloadTests = field(default_factory=WorkloadTests)
     plots: tuple[Plot, ...] = ()
+
+    @property
+    def known_dependencies(self) -> list[str]:
+        return self.history.dependencies
+
+    @property
+    def was_overlapped(self) -> bool:
+        return bool(self.history.overlap)
 
     def update(self, report: ResilienceReport, activity: str = "") -> None:
         if not self.is_ending():  # a test that lost its pod to the revert has measured nothing
@@ -122,8 +133,15 @@ class ResilienceRuns(Struct):
 
     def start(self, held: HeldFault) -> None:
         """Start running the tests on a test pod that has just been created."""
+        faults = FaultFeed(self.context.ledger, cluster_of(held.fault.origin))  # read only by the tests' own thread
         run = ResilienceRun(
-            self.context, held, self.write, lambda: self.is_ending(held), self.context.clock.monotonic(), self.pool_lock
+            self.context,
+            held,
+            self.write,
+            lambda: self.is_ending(held),
+            self.context.clock.monotonic(),
+            self.pool_lock,
+            faults.read,
         )
         self._runs[held.key] = run
         start_thread(lambda: self._run(run))

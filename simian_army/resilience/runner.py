@@ -1,13 +1,16 @@
 """Run a service's tests one after another: carry out their experiments, and try the fixes.
 
-Every result is published as soon as it is known, so an interruption loses nothing that was found.
+Every result is published as soon as it is known, so an interruption loses nothing that was found. Whatever
+one of our faults overlaps is discarded instead, and repeated after the fault.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Any
+from copy import copy
+from functools import partial
+from typing import Any, TypeVar
 
 from msgspec import Struct, field
 
@@ -27,6 +30,7 @@ from simian_army.resilience.discovery import Discovery, Peer, describe_outside, 
 from simian_army.resilience.experimenting import CANNOT_TEST, Scenario, run_experiment, scenario_of
 from simian_army.resilience.fix_trials import try_fixes
 from simian_army.resilience.judging import UNFINISHED, Outcome, combine, failures_in, result_of
+from simian_army.resilience.overlaps import Overlapped, Overlaps
 from simian_army.resilience.plan import Plan
 from simian_army.resilience.plots import plots_of
 from simian_army.resilience.replica import Replicas, Stopped
@@ -34,6 +38,8 @@ from simian_army.resilience.scenarios.bench import Bench, first_routes
 
 _WORTH_STARTING = 170
 """The seconds that must be left to begin a dependency's test. Its first experiments count even if time runs out."""
+
+_Result = TypeVar("_Result")
 
 
 class Runner(Struct):
@@ -49,9 +55,12 @@ class Runner(Struct):
     clock: Clock
     report: ResilienceReport
     discovery: Discovery | None = None
+    overlaps: Overlaps = Overlaps()
     cannot_start: str = ""
     _bench: Bench | None = None
+    _run_began: float = 0.0
     _began: float = 0.0
+    _has_given_up: bool = False
     _activity: str = ""
     _identified: set[Peer] = field(default_factory=set)
 
@@ -63,9 +72,9 @@ class Runner(Struct):
 
     def run(self) -> None:
         """Run the tests until all have finished, or the run is stopped."""
-        began = self.clock.monotonic()
+        self._run_began = self.clock.monotonic()
         # Dependencies for which the time ran out get their turn in the next run.
-        if self.plan.settings.timeout or self.plan.expected > self.plan.time_limit:
+        if self.plan.settings.timeout or self.plan.expected > self.plan.time_limit or self.overlaps.cut_last_run:
             tests = sorted(
                 self.report.tests, key=lambda test: (test.dependency and self.progress.last_tested(test.title)) or 0
             )
@@ -75,43 +84,96 @@ class Runner(Struct):
                 self._survey()
             while self.report.finished < len(self.report.tests):
                 planned, self._began = self._current, self.clock.monotonic()
-                if problem := self._why_skipped(planned, began + self.plan.time_limit):
+                if self.report.overlap and self._began > self._last_start:  # waiting has used up the time
+                    self._has_given_up = True
+                if problem := self._why_skipped(planned):
                     self._publish(result_of(planned, self.plan, (), problem))
                 else:
                     self._announce(f"testing {planned.title}")
-                    self.run_test(planned)
+                    with suppress(Overlapped):  # the result already names the fault
+                        self.run_test(planned)
                 self.report = replace(self.report, finished=self.report.finished + 1)
                 self._add_findings()
+                if self.report.finished == len(self.report.tests) and not self._has_given_up:
+                    self.report = replace(self.report, overlap="")
                 self.progress.update(self.report)
 
     def run_test(self, planned: ResilienceTest) -> None:
-        """Carry out a test's experiments, publish each result, and try a fix for each weakness that has one."""
+        """Carry out a test's experiments, publish each result, and try a fix for each weakness that has one.
+
+        Raises:
+            Overlapped: a fault has not ended in time.
+        """
         needed = self.bench.needed
         try:
-            scenario = scenario_of(planned, self.bench)
+            scenario = self._between_faults(
+                lambda: scenario_of(planned, self.bench),
+                lambda overlap: self._publish(result_of(planned, self.plan, (), overlap)),
+            )
         except CANNOT_TEST as error:
             self._publish(self._timed(result_of(planned, self.plan, (), str(error))))
             return
-        outcomes = self._run_experiments(planned, scenario)
+        scenario, outcomes = self._run_experiments(planned, scenario)
         if not self.bench.has_served:
             self.cannot_start = f"the test pod failed to serve requests; see the result of the {planned.name} test"
         if added := self.bench.needed[len(needed) :]:
             note = f"The pod starts slowly, so the remaining tests ran with {added[0].summary} that allows more time."
             self._note(note)
-        if self.plan.has_manifest and not self.bench.breakdown:
-            self._try_fixes(scenario, outcomes)
+        if self.plan.has_manifest and failures_in(combine(outcomes)) and not self.bench.breakdown:
+            self._between_faults(partial(self._try_fixes, self._current, scenario, outcomes))
 
-    def _run_experiments(self, planned: ResilienceTest, scenario: Scenario) -> list[Outcome]:
+    def _run_experiments(self, planned: ResilienceTest, scenario: Scenario) -> tuple[Scenario, list[Outcome]]:
+        """Return the scenario with what it has learned, and the outcome of each experiment."""
         experiments = scenario.experiments()
         outcomes = [Outcome.unobserved(each, not_tested(UNFINISHED)) for each in experiments]
-        for number, experiment in enumerate(experiments):
-            for outcome in run_experiment(scenario, experiment, failures_in(combine(outcomes))):
+
+        def carry_out(number: int) -> Scenario:
+            attempt = copy(scenario)  # what it learns during a fault must not reach later experiments
+            outcomes[number:] = [Outcome.unobserved(each, not_tested(UNFINISHED)) for each in experiments[number:]]
+            for outcome in run_experiment(attempt, experiments[number], failures_in(combine(outcomes))):
+                self.overlaps.check()
                 outcomes[number] = outcome
                 self._add_plots(outcome)
                 self._publish(self._timed(result_of(planned, self.plan, outcomes)))
+            return attempt
+
+        def postpone(number: int, overlap: str) -> None:
+            outcomes[number:] = [Outcome.unobserved(each, not_tested(overlap)) for each in experiments[number:]]
+            self._publish(self._timed(result_of(planned, self.plan, outcomes)))
+
+        for number in range(len(experiments)):
+            scenario = self._between_faults(partial(carry_out, number), partial(postpone, number))
             if self.bench.breakdown:
                 break
-        return outcomes
+        return scenario, outcomes
+
+    def _between_faults(self, work: Callable[[], _Result], postpone: Callable[[str], None] | None = None) -> _Result:
+        """Repeat ``work`` until no fault overlaps it. ``postpone`` publishes the result that holds in the meantime.
+
+        Raises:
+            Overlapped: a fault has not ended in time.
+        """
+        while True:
+            before = self.bench.snapshot()
+            try:
+                with self.overlaps.checking():
+                    return work()
+            except Overlapped as overlap:
+                self.bench.restore(before)
+                self.report = replace(self.report, overlap=str(overlap))
+                self._note(f"Warning: {overlap}. The experiments that it overlaps count only if they are repeated.")
+                if postpone:
+                    postpone(str(overlap))
+                self._announce("waiting for the fault to end")
+                if not self.overlaps.wait_for_gap(self.progress, self.clock, self._last_start):
+                    self._has_given_up = True
+                    raise
+                self._announce("resuming the tests after the fault")
+
+    @property
+    def _last_start(self) -> float:
+        """The monotonic time after which too little of the time limit is left to begin anything lengthy."""
+        return self._run_began + self.plan.time_limit - _WORTH_STARTING
 
     @property
     def _current(self) -> ResilienceTest:
@@ -121,8 +183,8 @@ class Runner(Struct):
         """Start a replica only to see what it connects to."""
         self._announce("looking for dependencies")
         try:
-            self.bench.serve()
-        except CANNOT_TEST as error:
+            self._between_faults(self.bench.serve)
+        except (Overlapped, *CANNOT_TEST) as error:
             self.cannot_start = str(error)
         self._add_findings()
         if self.plan.is_empty:
@@ -176,13 +238,15 @@ class Runner(Struct):
         if note not in self.report.notes:
             self.report = replace(self.report, notes=(*self.report.notes, note))
 
-    def _why_skipped(self, planned: ResilienceTest, deadline: float) -> str:
+    def _why_skipped(self, planned: ResilienceTest) -> str:
+        if self._has_given_up:
+            return self.report.overlap
         if self.bench.breakdown:
             return "the service had stopped working"
         if not planned.dependency:
             return self.cannot_start
         problem = next(each.problem for each in self.plan.dependencies if each.name == planned.dependency)
-        is_late = self.clock.monotonic() + _WORTH_STARTING > deadline
+        is_late = self.clock.monotonic() > self._last_start
         late = f"too little time was left; raise {setting('resilience.timeout')}" if is_late else ""
         return problem or self.cannot_start or late
 
@@ -208,15 +272,16 @@ class Runner(Struct):
             limit = MAX_PLOTS if fixed or failures_in(outcome.verdicts) else MAX_PLOTS // 2
             self.report = replace(self.report, plots=merge_plots(self.report.plots, plots, limit))
 
-    def _try_fixes(self, scenario: Scenario, outcomes: Sequence[Outcome]) -> None:
+    def _try_fixes(self, untried: ResilienceTest, scenario: Scenario, outcomes: Sequence[Outcome]) -> None:
         found = {weakness.id for test in self.report.tests for weakness in test.weaknesses}
         for trial in try_fixes(scenario, outcomes, found):
+            self.overlaps.check()
             if patch := trial.patch:
                 for each in trial.retests:
                     self._add_plots(each, patch.fixed)
                 self._amend({*patch.fixed}, patch=patch)
             else:
-                advice = next(each.advice for each in self._current.weaknesses if each.id == trial.weakness)
+                advice = next(each.advice for each in untried.weaknesses if each.id == trial.weakness)
                 rejection = f"A retest with {trial.fix.summary} did not pass: {trial.problem}."
                 self._amend({trial.weakness}, advice=f"{advice} {rejection}")
 

@@ -34,7 +34,7 @@ def report_result(report: ResilienceReport) -> Result:
     elif any(test.result == "passed" for test in report.tests):
         outcome = result("passed", " ".join(_describe_pass(report, missing)))
     else:
-        outcome = result("not tested", "no test could be completed")
+        outcome = result("not tested", ": ".join(filter(None, ("no test could be completed", report.overlap))))
     return replace(outcome, missing=missing)
 
 

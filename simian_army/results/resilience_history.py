@@ -48,6 +48,9 @@ class WorkloadTests(Struct):
     - ``last_run``, ``last_revision``: the time and the workload revision of the last test, whatever its result.
     - ``without_dependencies``: the last revision in which a test searched for dependencies and found none.
     - ``has_successors``: a test has named the successor of a route.
+    - ``overlap``: describes the fault that kept the last run from finishing, if any.
+    - ``is_due_again``: the workload goes first because of that fault. It never does twice in a row, or a workload whose
+      faults leave no gaps would take the others' turns.
     """
 
     latest: dict[str, PastTest] = field(default_factory=dict)
@@ -57,6 +60,8 @@ class WorkloadTests(Struct):
     last_revision: str = ""
     without_dependencies: str | None = None
     has_successors: bool = False
+    overlap: str = ""
+    is_due_again: bool = False
 
     @property
     def open_weaknesses(self) -> list[OpenWeakness]:
@@ -68,6 +73,11 @@ class WorkloadTests(Struct):
         """The dependency tests whose results or weaknesses still count."""
         tests = (*self.latest.values(), *(each.found for each in self.weaknesses.values()))
         return [past for past in tests if past.test.dependency]
+
+    @property
+    def dependencies(self) -> list[str]:
+        """The names of the dependencies in those tests."""
+        return sorted({past.test.dependency for past in self.of_dependencies})
 
     def reassessed(self, exemption: Callable[[str], str], is_removed: Callable[[PastTest], bool]) -> WorkloadTests:
         """Return the results as they stand today, which may differ from what was stored.
@@ -97,6 +107,8 @@ class WorkloadTests(Struct):
     def add(self, report: ResilienceReport, run: str, at: datetime) -> None:
         """Update the results with a report. Reports must be added in chronological order."""
         self.last_run, self.last_revision = at, report.revision
+        self.is_due_again = bool(report.overlap) and not self.overlap
+        self.overlap = report.overlap
         self.has_successors |= bool(report.successors)
         if report.has_no_dependencies:
             self.without_dependencies = report.revision

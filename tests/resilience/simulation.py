@@ -16,6 +16,7 @@ from simian_army.resilience import fixes
 from simian_army.resilience.harness import clock
 from simian_army.resilience.harness.messages import Forward, Spec, encode
 from simian_army.resilience.harness.sidecar import Sidecar
+from simian_army.resilience.overlaps import Overlaps
 from simian_army.resilience.plan import Dependency, Endpoint, Plan
 from simian_army.resilience.replica import HookFailure, Lifecycle, Replica, Termination
 from simian_army.resilience.runner import Runner
@@ -137,7 +138,7 @@ class SimulatedReplica(Replica):
         await asyncio.sleep(0.3)
         self.started = world.loop.unix_time()
         while True:
-            process = Process(self.app, world.port, world.proxy_port if self.setup.dependency else 0)
+            process = Process(self.app, world.port, world.proxy_port if self.setup.dependency else world.direct_port)
             self.processes.append(process)
             probes = [asyncio.ensure_future(each(process)) for each in (self._probe_readiness, self._probe_liveness)]
             try:
@@ -179,6 +180,8 @@ class SimulatedReplica(Replica):
 class World:
     """Implements ``Replicas`` and ``Progress``. ``stops_at`` is a function of the report and activity, like Ctrl-C."""
 
+    direct_port = 0  # without the proxy, the application skips its calls to the store
+
     def __init__(self, app, pod=None, *, paths=("/products",), need="", protocol="http", exempt=(), **settings):
         self.app, self.pod, self.replicas, self.reports = app, pod or Pod(), [], []
         self.stops_at, self.is_stopped = lambda _report, _activity: False, False
@@ -186,6 +189,7 @@ class World:
         self.peers, self.can_fail_over, self.history = (), True, {}
         self.apps = {}  # for the replicas that behave differently, by their position
         self.busy_until = 0
+        self.overlaps = Overlaps()
         self.sees_closed = True
         self.lock = threading.Lock()
         self.discovery, self.secret_headers = None, ()
@@ -211,11 +215,13 @@ class World:
             self.port, self.proxy_port = (stack.enter_context(_reserved()).getsockname()[1] for _ in range(2))
             stack.enter_context(patch.object(clock, "now", self.loop.unix_time))
             stack.callback(self.loop.cancel_all)
-            store = stack.enter_context(closing(self.loop.run_until_complete(asyncio.start_server(_echo, HOST, 0))))
+            store = stack.enter_context(
+                closing(self.loop.run_until_complete(asyncio.start_server(self._echo, HOST, 0)))
+            )
             self.store_port = store.sockets[0].getsockname()[1]
             stack.callback(self._remove_replica)
             report = ResilienceReport("shop/Deployment/web", tests=plan.tests)
-            Runner(plan, self, self, self.loop, report, self.discovery).run()
+            Runner(plan, self, self, self.loop, report, self.discovery, self.overlaps).run()
         return self.reports[-1].tests
 
     def fail(self, *failures):
@@ -253,6 +259,16 @@ class World:
         self.loop.sleep(seconds)
         return self.is_stopped
 
+    def store_delay(self):
+        return 0
+
+    async def _echo(self, reader, writer):
+        with closing(writer), suppress(OSError, asyncio.CancelledError):
+            while data := await reader.read(100):
+                if delay := self.store_delay():
+                    await asyncio.sleep(delay)
+                writer.write(data)
+
     def _remove_replica(self):
         if self.replicas:
             self.replicas[-1].remove()
@@ -264,9 +280,3 @@ def _reserved():
     reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     reserved.bind((HOST, 0))
     return reserved
-
-
-async def _echo(reader, writer):
-    with closing(writer), suppress(OSError, asyncio.CancelledError):
-        while data := await reader.read(100):
-            writer.write(data)

@@ -25,11 +25,11 @@ DROPS_REQUESTS = ResilienceTest(SHUTDOWN, evidence=WEAKNESS.evidence, weaknesses
 DRAINS = ResilienceTest(SHUTDOWN, evidence=PATCH.verified, ruled_out=(DROPS,), is_complete=True)
 
 
-def record_test(shop: Shop, *tests: ResilienceTest, revision: str = "1", **fields) -> None:
-    """Record a run with these tests of ``shop/web``."""
+def record_test(shop: Shop, *tests: ResilienceTest, name: str = "web", revision: str = "1", **fields) -> None:
+    """Record a run with these tests of a Deployment in the shop."""
     with open_context(read_config(shop.config), clock=shop.clock) as context:
         run = Run(f"test-{context.ledger.last_seq()}", "resilience", shop.clock.now(), "")
-        data = ResilienceData(report=ResilienceReport("shop/Deployment/web", revision, tests, **fields))
+        data = ResilienceData(report=ResilienceReport(f"shop/Deployment/{name}", revision, tests, **fields))
         context.ledger.append(context.event_factory.create(Phase.TESTED, run, payload=data))
 
 

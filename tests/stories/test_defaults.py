@@ -71,7 +71,18 @@ def test_denials_name_their_key(shop, entry, safety, key):
 def test_every_guard_has_a_key_or_no_setting():
     names = {guard.name for guard in (*BUILT_IN, *STEPS)}
     from_the_verdict = {"identity", "stuck"}
-    without_setting = {"opt-in", "spare-on", "myself", "controlled", "blast-radius", "skew", "halt", "recovery", "lock"}
+    without_setting = {
+        "opt-in",
+        "spare-on",
+        "myself",
+        "controlled",
+        "blast-radius",
+        "skew",
+        "halt",
+        "recovery",
+        "lock",
+        "overlap",
+    }
     assert names == KEYS.keys() | from_the_verdict | without_setting
     reference = (DOCS / "reference/configuration.md").read_text()
     assert [key for key in KEYS.values() if f"`{key.rpartition('.')[2]}`" not in reference] == []

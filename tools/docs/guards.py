@@ -18,6 +18,7 @@ ELSEWHERE = {
     "dry-run": "overview.md",
     "halt": "../guides/recovery.md#stop-everything",
     "opt-in": "../guides/opt-in.md",
+    "overlap": "../guides/scheduled-tests.md#tests-and-faults",
     "pace": "scheduling.md#frequency-per-group",
     "probes": "probes.md#probes",
     "quorum": "#quorum",

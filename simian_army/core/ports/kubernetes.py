@@ -260,6 +260,10 @@ class KubernetesResiliencePort(KubernetesCreatePort, KubernetesServicePort, Prot
         """Return the objects that match the label and field selectors, keyed by UID. ``scope`` is their namespace."""
         ...
 
+    def find(self, selector: Selector) -> Sequence[Target]:
+        """Return all targets that match the selector, as ``Platform.find`` does."""
+        ...
+
     def pod_reads(self) -> PodReadPort:
         """Return a client that reads a pod's log and Events, and watches the pod for changes."""
         ...

@@ -11,10 +11,11 @@ from simian_army.core.errors import Conflict, Gone, Refused
 from simian_army.core.fault_options import NOBODY
 from simian_army.core.masking import masked_errors
 from simian_army.core.model import Evidence, Fault, Json, Mark, Target
+from simian_army.core.overlaps import FleetProgress
 from simian_army.core.params import Param, read_params
 from simian_army.core.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.printed_commands import simian
-from simian_army.core.resilience import DEPENDENCY, POD_PREFIX, SHUTDOWN, STARTUP, TEST_POD, Progress, ResilienceReport
+from simian_army.core.resilience import DEPENDENCY, POD_PREFIX, SHUTDOWN, STARTUP, TEST_POD, ResilienceReport
 from simian_army.core.text import quoted
 from simian_army.core.values import replace
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
@@ -34,6 +35,7 @@ from simian_army.resilience.kubernetes.admission import (
 from simian_army.resilience.kubernetes.dependencies import ENDPOINT_SLICES, HOST_AND_PORT
 from simian_army.resilience.kubernetes.discovery import PodDiscovery
 from simian_army.resilience.kubernetes.endpoint import HEADER, PATH, given_paths
+from simian_army.resilience.kubernetes.fault_watch import FaultWatch
 from simian_army.resilience.kubernetes.mesh import AUTHORIZATION, MESH_POLICIES, describe_interception, proxy_of
 from simian_army.resilience.kubernetes.planning import Lookups, PodPlan, plan_tests
 from simian_army.resilience.kubernetes.pods import CLEANUP_GRACE, Pods
@@ -41,6 +43,7 @@ from simian_army.resilience.kubernetes.scheduling import PRIORITY_CLASSES, expec
 from simian_army.resilience.kubernetes.secret_headers import parse_headers
 from simian_army.resilience.kubernetes.surroundings import PRECAUTIONS
 from simian_army.resilience.kubernetes.yielding import Lookout, YieldingPod
+from simian_army.resilience.overlaps import ATTENDED_PATIENCE, SCHEDULED_PATIENCE, Overlaps
 from simian_army.resilience.plan import MAX_ROUTES
 from simian_army.resilience.replica import Setup
 from simian_army.resilience.runner import Runner
@@ -181,7 +184,7 @@ class ResilienceTests(KubernetesFault):
         pod = self._create(fault, mark, planned, first_setup(planned.plan))
         self._injected[mark.run, fault.target.id] = planned, lookout, pod
 
-    def run_tests(self, fault: Fault, mark: Mark, progress: Progress) -> None:
+    def run_tests(self, fault: Fault, mark: Mark, progress: FleetProgress) -> None:
         """Run the tests, starting on the pod that ``inject`` created.
 
         A test may replace that pod. The last test pod is deleted when the fault is reverted.
@@ -197,7 +200,12 @@ class ResilienceTests(KubernetesFault):
                 return self._create(fault, mark, discovery.planned, setup)
 
             pods = Pods(self.port, progress, planned, create, lookout, pod, first_setup(planned.plan))
-            Runner(planned.plan, pods, progress, self.port.clock, planned.report, discovery).run()
+            is_attended = bool(fault.params.get("attended"))
+            watch = FaultWatch(self.port, fault.target, progress, discovery, reads_marks=is_attended)
+            lookout.on_check = watch.poll_marks
+            patience = ATTENDED_PATIENCE if is_attended else SCHEDULED_PATIENCE
+            overlaps = Overlaps(watch.find_overlap, pods.remove, patience, progress.was_overlapped)
+            Runner(planned.plan, pods, progress, self.port.clock, planned.report, discovery, overlaps).run()
 
     def observe(self, fault: Fault) -> Evidence:
         pod = PodForTests(self.port, "pod", fault)

@@ -42,13 +42,18 @@ class Pods(Struct):
         if setup.dependency and (proxy := proxy_of(self.pod.obj, self.planned.mesh_proxies)):
             raise NotTested(describe_interception(proxy))
         if setup != self.unused:
-            if not (self.pod.is_gone or self.pod.delete(CLEANUP_GRACE)):
-                raise NotTested("the previous test pod is still terminating")
+            self.remove()
             self.pod.pause(0)
             self.lookout.check(self.pod.obj)
             self.pod = YieldingPod(self.lookout, self.progress, self.create(setup))
         self.unused = None
         return self.pod
+
+    def remove(self) -> None:
+        """Delete the current pod, and raise ``NotTested`` if it does not go away."""
+        self.unused = None
+        if not (self.pod.is_gone or self.pod.delete(CLEANUP_GRACE)):
+            raise NotTested("the previous test pod is still terminating")
 
     def patch(self, fixes: Sequence[Fix]) -> VerifiedPatch | None:
         workload, port = self.planned.workload, self.planned.plan.endpoint.port

@@ -31,13 +31,15 @@ _DISPLACED = ("PreemptionByScheduler", "EvictionByEvictionAPI")
 class Lookout(Struct):
     """Watches the real replicas during the tests of one workload.
 
-    ``known`` holds, for each reader, the troubles that are older than the first test pod.
+    ``known`` holds, for each reader, the troubles that are older than the first test pod. ``on_check`` lets
+    another watcher poll at the same pace.
     """
 
     port: KubernetesResiliencePort
     workload: Workload
     known: dict[_Reader, set[str]] = field(default_factory=dict)
     _due: float = 0.0
+    on_check: Callable[[], None] = lambda: None
 
     @classmethod
     def start(cls, port: KubernetesResiliencePort, workload: Workload, *, shares_quota: bool) -> Self:
@@ -62,6 +64,7 @@ class Lookout(Struct):
         """
         for cause in self._causes(pod):
             raise Yielded(cause)
+        self.on_check()
         self._due = self.port.clock.monotonic() + CHECK_EVERY
 
     def _causes(self, pod: Json) -> Iterator[str]:

@@ -138,6 +138,20 @@ class Bench(Struct):
         """Make the next experiment start a fresh replica."""
         self._idle = None
 
+    def snapshot(self) -> Bench:
+        """Return a copy to ``restore``."""
+        return replace(self, _served=set(self._served))
+
+    def restore(self, snapshot: Bench) -> None:
+        """Forget how the service has behaved since the snapshot, and discard the current replica."""
+        self.routes = snapshot.routes
+        self.needed = snapshot.needed
+        self.speaks_http = snapshot.speaks_http
+        self.breakdown = snapshot.breakdown
+        self.has_searched = snapshot.has_searched
+        self._served = snapshot._served
+        self.discard()
+
     @contextmanager
     def trying(self, fixes: tuple[Fix, ...]) -> Iterator[None]:
         """Start all replicas with these fixes meanwhile."""

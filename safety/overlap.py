@@ -1,0 +1,36 @@
+"""The ``overlap`` guard: a scheduled resilience test waits for the faults that would distort its results."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import ClassVar
+
+from simian_army.core.model import Fix, Target, Verdict
+from simian_army.core.overlaps import ActiveFault, Footprint, describe_overlap
+from simian_army.core.protocols import Scene
+from simian_army.core.values import Value
+
+
+class OverlapGuard(Value):
+    """Deny faults that are scheduled resilience tests, while a fault affects the workload or a known dependency.
+
+    A fault that begins just after this check is noticed by the running test.
+    """
+
+    name: ClassVar[str] = "overlap"
+    temporary: ClassVar[bool] = True
+    footprint_of: Callable[[Target], Footprint]
+
+    def __call__(self, scene: Scene) -> Verdict:
+        """Deny the test, and name the fault that it waits for."""
+        if not scene.fault.is_test or scene.fault.params.get("attended"):
+            return Verdict(self.name, allowed=True, reason="not applicable: only scheduled tests wait for faults")
+        faults = [
+            ActiveFault(each.kind, each.name, each.run, (each.target, each.group, *each.groups))
+            for each in scene.recent
+            if each.open and not each.is_test
+        ]
+        if faults and (overlap := describe_overlap(faults, self.footprint_of(scene.fault.target))):
+            fix = Fix("wait", "wait until the fault ends, or schedule tests in the gaps between faults")
+            return Verdict(self.name, allowed=False, reason=f"the test waits while {overlap}", fix=fix)
+        return Verdict(self.name, allowed=True, reason="no fault affects the workload or a known dependency")
