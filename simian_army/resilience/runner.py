@@ -206,8 +206,7 @@ class Runner(Struct):
             self.report = replace(self.report, unused_paths=endpoint.paths)
             why = "No path worked" if self.bench.lacks_path else "The port does not serve HTTP"
             self._note(f"{why}, so the tests only open connections to port {endpoint.port}.")
-        for warning in broker_warnings(self.bench):
-            self._note(warning)
+        self._warn_of_brokers()
         if self.discovery:
             if self.plan.watches_connections:
                 self._add_dependencies(self.discovery)
@@ -234,6 +233,10 @@ class Runner(Struct):
         if found.outside:
             self._note(describe_outside(found.outside))
 
+    def _warn_of_brokers(self) -> None:
+        for warning in broker_warnings(self.bench):
+            self._note(warning)
+
     def _note(self, note: str) -> None:
         if note not in self.report.notes:
             self.report = replace(self.report, notes=(*self.report.notes, note))
@@ -251,6 +254,7 @@ class Runner(Struct):
         return problem or self.cannot_start or late
 
     def _announce(self, activity: str) -> None:
+        self._warn_of_brokers()  # before a dependency fails, which is when jobs are lost
         trial = f"trying {self.bench.trial[-1].summary}: " if self.bench.trial else ""
         self._activity = f"{trial}{activity}".removesuffix(": ")
         self.progress.update(self.report, self._activity)
