@@ -17,7 +17,7 @@ from tools.weaknesses.selection import is_fixed
 
 pytestmark = [pytest.mark.real, pytest.mark.weaknesses, pytest.mark.timeout(60, func_only=True)]
 SLICE = (
-    "nginx",
+    "nginx-drops-requests-on-shutdown",
     "nginx-advised",
     "gunicorn-no-timeout",
     "go-keeps-dead-connections",
@@ -39,7 +39,7 @@ def results(tmp_path_factory):
     except build.CannotBuildError as error:
         needs(f"the real node cannot be built: {error}")
     folder = tmp_path_factory.mktemp("weaknesses")
-    options = ["--kinds=routes", "--rounds=1", f"--parallel={len(SLICE)}", f"--results={folder}", "--services", *SLICE]
+    options = ["--kinds=routes", f"--parallel={len(SLICE)}", f"--results={folder}", "--services", *SLICE]
     # Its exit code also judges durations, which depend on the machine.
     subprocess.run(
         [sys.executable, "-m", "tools.weaknesses", *options], cwd=Path(__file__).parents[2], timeout=1500, check=False

@@ -285,6 +285,7 @@ class Node(Cluster):
             f"--config={folder}/{name}.json",
             f"--kubeconfig={config}",
             f"--cert-dir={folder}/{name}-certs",
+            "--housekeeping-interval=1m",  # no test reads the containers' statistics, so collect them rarely
         ]
 
     def _run(self, name: str, command: Sequence[str]) -> None:

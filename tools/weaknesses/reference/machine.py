@@ -115,6 +115,7 @@ def open_machine(testbed: Testbed) -> Iterator[Machine]:
     node = testbed.node
     # A Service without endpoints refuses connections with ICMP, which the kernel would limit to one a second.
     node.run("sh", "-c", "echo 0 > /proc/sys/net/ipv4/icmp_ratemask")
+    _prioritize_kubernetes(node)
     with (
         _in_group_of(node, "cpu"),  # without the node's high weight, our clients would starve whenever it is busy
         _in_group_of(node, "cpuacct"),  # our clients and the commands that we start are part of the load
@@ -129,6 +130,13 @@ def open_machine(testbed: Testbed) -> Iterator[Machine]:
         control.one_at_a_time(machine.target(pod.address, SERVERS["backend"].port), "/healthz", 0.5, 60, reuse=True)
         with closing(machine), repeating(INTERVAL, machine.cpu.record):
             yield machine
+
+
+def _prioritize_kubernetes(node: Node) -> None:
+    """Raise the priority of Kubernetes' own threads. Otherwise busy containers delay the kubelet by 10 s or more."""
+    for thread in (CGROUPS / "pids" / node.folder.name / "tasks").read_text().split():
+        with suppress(OSError):  # the thread has ended, or we lack CAP_SYS_NICE
+            os.setpriority(os.PRIO_PROCESS, int(thread), -10)
 
 
 def _enter_network(node: Node) -> None:
