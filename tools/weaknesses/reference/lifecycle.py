@@ -133,6 +133,7 @@ def _restart(workload: Workload) -> tuple[Ending, dict[Request, str]]:
     """Return how the old pod ended, and the outcome of every request."""
     old, service, baselines = workload.pod, workload.service_target(), workload.baselines
     fastest = min(baselines, key=lambda path: baselines[path].seconds)
+    began = CLOCK.monotonic()
     until("kube-proxy's rules", lambda: Connection(service).get(fastest, TIMEOUT).end == "answered", every=0.5)
     workload.machine.wait_for_capacity()
     with Load() as steady, Load() as burst:
@@ -150,7 +151,10 @@ def _restart(workload: Workload) -> tuple[Ending, dict[Request, str]]:
             period = workload.template["spec"]["terminationGracePeriodSeconds"]
             ending, stopped_listening = _wait_for_end(old, period, listening)
         requests += steady.finish()
-    if workload.pod.first_restart(workload.pod.created) or len(old.exits) > 1 or len(workload.pod.readiness) > 1:
+    new_failed = workload.pod.first_restart(workload.pod.created) or len(workload.pod.readiness) > 1
+    # If the old pod is unready before its deletion, the Service has no endpoint and refuses every connection.
+    old_failed = len(old.exits) > 1 or any(began < time < deleted and not ready for time, ready in old.readiness)
+    if new_failed or old_failed:
         raise UnreliableError(f"a pod of {workload.name} failed its probes under the load")
     errors = [classify_error(each, deleted, workload.probe_paths) for each in requests if each.previous is None]
     ending = replace(ending, errors_in_flight=errors.count("error"), rejected=errors.count("rejected"))
