@@ -20,7 +20,7 @@ from simian_army.resilience.fixes import Fix
 from simian_army.resilience.harness.messages import TICK, Request, Step, Tick
 from simian_army.resilience.timeline import Period, Restart, Timeline
 
-POLL_EVERY, POLL_RARELY = 0.5, 2.0
+POLL_EVERY, POLL_RARELY = 0.5, 3.0
 """A long wait polls less and less often. Measurements are timed by the sidecar, so they lose no precision."""
 
 STEP_TIMEOUT = 90.0
@@ -183,8 +183,8 @@ class Replica(ABC):
             raise NotTested(f"container {restart.container} was stopped for an unknown reason")
         return replace(period, restart=restart)
 
-    def wait_until(self, condition: Callable[[], object], seconds: float, rarely: float = POLL_RARELY) -> bool:
-        """Poll for up to ``seconds``, and return whether the condition was met. ``rarely`` is the longest pause.
+    def wait_until(self, condition: Callable[[], object], seconds: float, every: float = 0.0) -> bool:
+        """Poll for up to ``seconds``, and return whether the condition was met. ``every`` sets a fixed interval.
 
         Raises:
             NotTested: the replica has failed, or can no longer be observed.
@@ -194,7 +194,7 @@ class Replica(ABC):
         while not condition():
             if (waited := self.clock.monotonic() - began) >= seconds:
                 return False
-            self.pause(min(max(POLL_EVERY, waited / 8), rarely, seconds - waited + TICK))
+            self.pause(min(every or max(POLL_EVERY, waited / 8), POLL_RARELY, seconds - waited + TICK))
             self._poll()
             self.timeline.add_state(self.unready, self.restarts() - self._failed_starts)
         return True

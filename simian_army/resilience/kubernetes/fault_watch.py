@@ -22,6 +22,9 @@ from simian_army.resilience.kubernetes.footprint import read_footprint
 _MARKED_KINDS = ("Service", "Pod", "Deployment", "NetworkPolicy")
 """The kinds that faults mark, and that a user who runs tests can usually list."""
 
+_POLL_EVERY = 15.0
+"""Seconds between two looks at the marks, each of which takes several lists. Held faults rarely end sooner."""
+
 
 class FaultWatch(Struct):
     """Finds faults in the ledger and, with ``reads_marks``, on the objects, since a user's ledger may not have them.
@@ -36,6 +39,7 @@ class FaultWatch(Struct):
     reads_marks: bool
     _marked: set[ActiveFault] = field(default_factory=set)
     _footprint: dict[str, str] = field(default_factory=dict)
+    _next_poll: float = 0.0
 
     def find_overlap(self) -> str:
         """Describe a fault that has affected the tests since the previous call; empty if there was none."""
@@ -51,7 +55,9 @@ class FaultWatch(Struct):
 
     def poll_marks(self) -> None:
         """Remember the current marks, which leave no trace once their fault has ended."""
-        self._marked.update(self._read_marks())
+        if (now := self.port.clock.monotonic()) >= self._next_poll:
+            self._next_poll = now + _POLL_EVERY
+            self._marked.update(self._read_marks())
 
     @property
     def _dependencies(self) -> list[str]:

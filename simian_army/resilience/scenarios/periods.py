@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import TypeAlias
 
 from simian_army.resilience.harness.messages import Step
-from simian_army.resilience.replica import NotTested, Replica
+from simian_army.resilience.replica import POLL_RARELY, NotTested, Replica
 from simian_army.resilience.timeline import Period
 
 Condition: TypeAlias = Callable[[Period], object]
@@ -36,7 +36,8 @@ def watch(replica: Replica, began: float, seconds: float, is_known: Condition | 
     def is_over() -> object:
         return timeline.exits or timeline.tick.time - began >= seconds or (is_known and is_known(timeline.since(began)))
 
-    # The first wait ends on time, whereas a long one polls only now and then.
-    if not (replica.wait_until(is_over, began + seconds - replica.now()) or replica.wait_until(is_over, _LOG_DELAY)):
+    # Without a condition, only an exit can end the wait early, so rare polls are enough.
+    is_on_time = replica.wait_until(is_over, began + seconds - replica.now(), 0.0 if is_known else POLL_RARELY)
+    if not (is_on_time or replica.wait_until(is_over, _LOG_DELAY)):
         raise NotTested(f"the test pod's log is delayed by more than {_LOG_DELAY} s; run the test again")
     return replica.period_since(began)
