@@ -30,8 +30,8 @@ from tools.weaknesses.services import Entry
 from tools.weaknesses.testbed import Testbed, open_testbed
 from tools.weaknesses.trials import TrialRunner
 
-PARALLEL = {"compare": min(14 * CORES, 60), "observe": 60}
-"""The most jobs that fit on the node: each has up to four of its 250 pods, and a trial's pods request about 60m of CPU.
+PARALLEL = {"compare": min(7 * CORES, 60), "observe": 60}
+"""The most jobs that fit on the node: each has up to four of its 250 pods, and a trial uses a tenth of a core.
 
 Below that, the measured CPU load decides when a job starts.
 """

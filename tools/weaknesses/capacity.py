@@ -15,6 +15,11 @@ INTERVAL = 0.5
 PRESSURE = Path("/proc/pressure/cpu")
 
 
+def runnable_per_core() -> float:
+    """Return how many tasks on the whole machine are running or waiting for a core right now, per core."""
+    return int(Path("/proc/loadavg").read_text().split()[3].partition("/")[0]) / CORES
+
+
 class Usage(Struct, frozen=True):
     """The load over a number of seconds."""
 

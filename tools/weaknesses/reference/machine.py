@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from tools.cluster.node import Node
 from tools.cluster.waiting import CLOCK, pause, until
-from tools.weaknesses.capacity import INTERVAL, CpuMeter, Usage
+from tools.weaknesses.capacity import INTERVAL, CpuMeter, Usage, runnable_per_core
 from tools.weaknesses.jobs import repeating
 from tools.weaknesses.reference.client import Load, Target
 from tools.weaknesses.reference.pods import PodWatch
@@ -29,6 +29,8 @@ ADMISSION_SHARE = 0.65
 """No job is started above this share, which leaves room for the pods that running jobs will start."""
 ADMISSION_WINDOWS = (2, 10)
 """The seconds over which that share is measured: the last job's start, and one period of the default probes."""
+MAX_RUNNABLE = 4
+"""The node's own share also looks low if other programs crowd it out, but then tasks queue for each core."""
 STARVED = 2.0
 """If the idle control pod takes this many seconds to respond, whatever was observed at the time is discarded."""
 KUBELET_DELAY = 10
@@ -82,7 +84,7 @@ class Machine:
     def has_room(self) -> bool:
         """Return whether the machine can afford another job. Jobs that are waiting to start a pod come first."""
         is_calm = all(self.cpu.usage(seconds).busy < ADMISSION_SHARE for seconds in ADMISSION_WINDOWS)
-        return is_calm and not self._turn.locked()
+        return is_calm and runnable_per_core() <= MAX_RUNNABLE and not self._turn.locked()
 
     def wait_for_capacity(self) -> None:
         """Wait until the node can afford to start a pod. Callers take turns, at most two a second."""
