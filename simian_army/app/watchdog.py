@@ -16,6 +16,8 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from msgspec import Struct
+
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import Context, fleet_key
 from simian_army.app.platforms import EMBEDDED_URLS, ConnectedPlatforms, connect
@@ -23,7 +25,6 @@ from simian_army.core.backends import Ledger
 from simian_army.core.clock import Clock
 from simian_army.core.errors import ConfigError, SimianError
 from simian_army.core.protocols import Platform
-from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.settings import IN_CLUSTER, own_namespace
 from simian_army.recovery.watchdog.client import WatchdogClient
 from simian_army.recovery.watchdog.files import FileRecordStore
@@ -105,22 +106,25 @@ def _is_in_cluster(loaded: LoadedConfig) -> bool:
     return section is not None and section.context == IN_CLUSTER
 
 
-class WatchdogStarter(Value):
+class WatchdogStarter(Struct):
     """Starts a watchdog in its own session, so that Ctrl-C or closing the terminal stops only the agent."""
 
     config: Path
     server_urls: dict[str, str]
+    _child: subprocess.Popen[bytes] | None = None
 
     def __call__(self) -> None:
         """Start a watchdog. If another one is using the same directory, the new one exits immediately."""
+        if self._child and self._child.poll() is None:  # on a busy machine, further ones would slow its start down
+            return
         log = self.config.parent / FOLDER / "watchdog.log"
         log.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         command = [sys.executable, "-m", "simian_army", "watchdog", "-c", str(self.config), "--until-idle"]
         # Pass on the embedded servers' URLs, or the watchdog would start its own servers, without our faults.
         env = {**os.environ, **({EMBEDDED_URLS: json.dumps(self.server_urls)} if self.server_urls else {})}
         with log.open("ab") as out:
-            child = subprocess.Popen(
+            self._child = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, env=env, cwd="/", start_new_session=True
             )
         # A child that exits before us remains a zombie until it is reaped.
-        threading.Thread(target=child.wait, name="watchdog-exit", daemon=True).start()
+        threading.Thread(target=self._child.wait, name="watchdog-exit", daemon=True).start()
