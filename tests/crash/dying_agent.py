@@ -28,8 +28,8 @@ TIME_LIMIT = 120
 STEPS = {Phase.INJECTED: "injected", Phase.OBSERVED: "observed", Phase.NO_EFFECT: "observed"}
 STEPS |= dict.fromkeys(ENDS - {Phase.DENIED}, "told")  # other targets may have been denied before
 READS = (b"GET ", b"HEAD ")
-NO_ACTS = (b"Action=Describe", b"Action=Get", b"/events HTTP")
-"""What else is in requests that change nothing: reads of AWS, and Events, which another thread writes at any time."""
+NO_ACTS = (b"Action=Describe", b"Action=Get", b"dryRun=All", b"/events HTTP")
+"""Other requests that change nothing: AWS reads, dry runs, and Events, which another thread writes at any time."""
 
 
 def run_agent(config: Path, fault: str, point: str, environment: Mapping[str, str]) -> None:

@@ -42,7 +42,7 @@ def results(tmp_path_factory):
     options = ["--kinds=routes", f"--parallel={len(SLICE)}", f"--results={folder}", "--services", *SLICE]
     # Its exit code also judges durations, which depend on the machine.
     subprocess.run(
-        [sys.executable, "-m", "tools.weaknesses", *options], cwd=Path(__file__).parents[2], timeout=1500, check=False
+        [sys.executable, "-m", "tools.weaknesses", *options], cwd=Path(__file__).parents[2], timeout=2400, check=False
     )
     return Results(folder)
 

@@ -243,7 +243,8 @@ def test_pod_is_admitted_under_strict_policies(web, simian_test, required_label)
 def test_role_without_the_optional_reads_is_enough(web, monkeypatch):
     web.deploy()
     here, everywhere = [], [rights.rule("", "namespaces", "get")]
-    for verb, group, *resource in {*ResilienceTests.permissions} - {*ResilienceTests.optional_permissions}:
+    required = [each for each in ResilienceTests.permissions if each not in ResilienceTests.optional_permissions]
+    for verb, group, *resource in required:
         rules = everywhere if (verb, group, *resource) in ResilienceTests.cluster_permissions else here
         rules.append(rights.rule(group, with_subresource(*resource), verb))
     here.append(rights.rule("apps", "deployments", "list"))
@@ -252,7 +253,8 @@ def test_role_without_the_optional_reads_is_enough(web, monkeypatch):
     port = Kubernetes.connect(settings)
     try:
         until(
-            "the roles", lambda: not port.missing_permissions(web.namespace, *[ResilienceTests.cluster_permissions] * 2)
+            "the roles",
+            lambda: not port.missing_permissions(web.namespace, required, ResilienceTests.cluster_permissions),
         )
         (target,) = port.find(Selector("deployment", (web.namespace,)))
         kind, fault = ResilienceTests(port), Fault(TEST_POD, target, {}, hold=timedelta(minutes=20))
