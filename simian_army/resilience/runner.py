@@ -12,10 +12,9 @@ from copy import copy
 from functools import partial
 from typing import Any, TypeVar
 
-from msgspec import Struct, field
+from msgspec import Struct
 
 from simian_army.core.clock import Clock
-from simian_army.core.discovery import RequestPath
 from simian_army.core.printed_commands import setting
 from simian_army.core.request_plots import MAX_PLOTS, merge_plots
 from simian_army.core.resilience import (
@@ -26,8 +25,9 @@ from simian_army.core.resilience import (
 from simian_army.core.values import replace
 from simian_army.resilience.brokers import broker_warnings
 from simian_army.resilience.check import not_tested
-from simian_army.resilience.discovery import Discovery, Peer, describe_outside, describe_path
+from simian_army.resilience.discovery import Discovery
 from simian_army.resilience.experimenting import CANNOT_TEST, Scenario, run_experiment, scenario_of
+from simian_army.resilience.findings import Findings, with_notes
 from simian_army.resilience.fix_trials import try_fixes
 from simian_army.resilience.judging import UNFINISHED, Outcome, combine, failures_in, result_of
 from simian_army.resilience.overlaps import Overlapped, Overlaps
@@ -62,7 +62,6 @@ class Runner(Struct):
     _began: float = 0.0
     _has_given_up: bool = False
     _activity: str = ""
-    _identified: set[Peer] = field(default_factory=set)
 
     @property
     def bench(self) -> Bench:
@@ -79,9 +78,10 @@ class Runner(Struct):
                 self.report.tests, key=lambda test: (test.dependency and self.progress.last_tested(test.title)) or 0
             )
             self.report = replace(self.report, tests=tuple(tests))
+        findings = Findings(self.bench, self.discovery)
         with suppress(Stopped):
             if self.plan.is_empty and self.plan.watches_connections:
-                self._survey()
+                self._survey(findings)
             while self.report.finished < len(self.report.tests):
                 planned, self._began = self._current, self.clock.monotonic()
                 if self.report.overlap and self._began > self._last_start:  # waiting has used up the time
@@ -93,7 +93,7 @@ class Runner(Struct):
                     with suppress(Overlapped):  # the result already names the fault
                         self.run_test(planned)
                 self.report = replace(self.report, finished=self.report.finished + 1)
-                self._add_findings()
+                self._add_findings(findings)
                 if self.report.finished == len(self.report.tests) and not self._has_given_up:
                     self.report = replace(self.report, overlap="")
                 self.progress.update(self.report)
@@ -179,67 +179,24 @@ class Runner(Struct):
     def _current(self) -> ResilienceTest:
         return self.report.tests[self.report.finished]
 
-    def _survey(self) -> None:
+    def _survey(self, findings: Findings) -> None:
         """Start a replica only to see what it connects to."""
         self._announce("looking for dependencies")
         try:
             self._between_faults(self.bench.serve)
         except (Overlapped, *CANNOT_TEST) as error:
             self.cannot_start = str(error)
-        self._add_findings()
+        self._add_findings(findings)
         if self.plan.is_empty:
             self._note(f"No dependency was found to test: {self.cannot_start or 'add --dependency HOST:PORT'}.")
         self.progress.update(self.report)
 
-    def _add_findings(self) -> None:
-        """Add the path and the dependencies that the replicas have revealed to the report."""
-        route, endpoint = self.bench.routes[0], self.plan.endpoint
-        self.report = replace(self.report, inconclusive=self.bench.breakdown)
-        if self.bench.has_served:
-            self.report = replace(self.report, no_request_succeeded=self.bench.lacks_path)
-        for each in (each for each in self.bench.routes if each.location):
-            self._note(f"{each.path} redirects to {each.location}. The tests do not follow it, so they miss that page.")
-        if route.found_in:
-            self.report = replace(self.report, paths=(RequestPath(route.path, route.found_in),))
-            self._note(describe_path(self.report.paths[0]))
-        elif endpoint.possible_paths and self.bench.has_searched and not route.path:
-            self.report = replace(self.report, unused_paths=endpoint.paths)
-            why = "No path worked" if self.bench.lacks_path else "The port does not serve HTTP"
-            self._note(f"{why}, so the tests only open connections to port {endpoint.port}.")
-        self._warn_of_brokers()
-        if self.discovery:
-            if self.plan.watches_connections:
-                self._add_dependencies(self.discovery)
-                is_alone = not (self.plan.dependencies or self.report.outside_addresses)
-                is_certain = self.bench.has_seen_all_peers and self.report.finished == len(self.report.tests)
-                self.report = replace(self.report, has_no_dependencies=is_alone and is_certain)
-            self.report = replace(self.report, annotations=self.discovery.annotations(self.report))
+    def _add_findings(self, findings: Findings) -> None:
+        self.report = findings.add_to(self.report)
+        self.plan = self.bench.plan
 
-    def _add_dependencies(self, discovery: Discovery) -> None:
-        peers = self.bench.peers - self._identified
-        self._identified |= peers
-        found = discovery.identify(sorted(peers))
-        self.plan = replace(self.plan, dependencies=(*self.plan.dependencies, *found.dependencies))
-        self.bench.plan = self.plan
-        self.report = replace(
-            self.report,
-            tests=(*self.report.tests, *(each.test for each in found.dependencies)),
-            outside_addresses=(*self.report.outside_addresses, *map(str, found.outside)),
-            expected=self.plan.expected,
-            time_limit=self.plan.time_limit,
-        )
-        for each in found.dependencies:
-            self._note(f"Found the dependency {each.name} through {each.source}.")
-        if found.outside:
-            self._note(describe_outside(found.outside))
-
-    def _warn_of_brokers(self) -> None:
-        for warning in broker_warnings(self.bench):
-            self._note(warning)
-
-    def _note(self, note: str) -> None:
-        if note not in self.report.notes:
-            self.report = replace(self.report, notes=(*self.report.notes, note))
+    def _note(self, *notes: str) -> None:
+        self.report = with_notes(self.report, *notes)
 
     def _why_skipped(self, planned: ResilienceTest) -> str:
         if self._has_given_up:
@@ -254,7 +211,7 @@ class Runner(Struct):
         return problem or self.cannot_start or late
 
     def _announce(self, activity: str) -> None:
-        self._warn_of_brokers()  # before a dependency fails, which is when jobs are lost
+        self._note(*broker_warnings(self.bench))  # before a dependency fails, which is when jobs are lost
         trial = f"trying {self.bench.trial[-1].summary}: " if self.bench.trial else ""
         self._activity = f"{trial}{activity}".removesuffix(": ")
         self.progress.update(self.report, self._activity)

@@ -1,0 +1,76 @@
+"""Add notes to a report, along with the paths and dependencies that the replicas have revealed."""
+
+from __future__ import annotations
+
+from msgspec import Struct, field
+
+from simian_army.core.discovery import RequestPath
+from simian_army.core.resilience import ResilienceReport
+from simian_army.core.values import replace
+from simian_army.resilience.brokers import broker_warnings
+from simian_army.resilience.discovery import Discovery, Peer, describe_outside, describe_path
+from simian_army.resilience.scenarios.bench import Bench
+
+
+class Findings(Struct):
+    """Reports what the ``bench`` has learned, and adds each dependency that ``discovery`` identifies to its plan."""
+
+    bench: Bench
+    discovery: Discovery | None
+    _identified: set[Peer] = field(default_factory=set)
+
+    def add_to(self, report: ResilienceReport) -> ResilienceReport:
+        """Return the report with everything that has been found so far."""
+        report = replace(report, inconclusive=self.bench.breakdown)
+        report = self._add_paths(report)
+        report = with_notes(report, *broker_warnings(self.bench))
+        if not self.discovery:
+            return report
+        if self.bench.plan.watches_connections:
+            report = self._add_dependencies(report, self.discovery)
+            is_alone = not (self.bench.plan.dependencies or report.outside_addresses)
+            is_certain = self.bench.has_seen_all_peers and report.finished == len(report.tests)
+            report = replace(report, has_no_dependencies=is_alone and is_certain)
+        return replace(report, annotations=self.discovery.annotations(report))
+
+    def _add_paths(self, report: ResilienceReport) -> ResilienceReport:
+        bench = self.bench
+        route = bench.routes[0]
+        endpoint = bench.plan.endpoint
+        if bench.has_served:
+            report = replace(report, no_request_succeeded=bench.lacks_path)
+        notes = [
+            f"{each.path} redirects to {each.location}. The tests do not follow it, so they miss that page."
+            for each in bench.routes
+            if each.location
+        ]
+        if route.found_in:
+            report = replace(report, paths=(RequestPath(route.path, route.found_in),))
+            notes.append(describe_path(report.paths[0]))
+        elif endpoint.possible_paths and bench.has_searched and not route.path:
+            report = replace(report, unused_paths=endpoint.paths)
+            why = "No path worked" if bench.lacks_path else "The port does not serve HTTP"
+            notes.append(f"{why}, so the tests only open connections to port {endpoint.port}.")
+        return with_notes(report, *notes)
+
+    def _add_dependencies(self, report: ResilienceReport, discovery: Discovery) -> ResilienceReport:
+        bench = self.bench
+        peers = bench.peers - self._identified
+        self._identified |= peers
+        found = discovery.identify(sorted(peers))
+        bench.plan = replace(bench.plan, dependencies=(*bench.plan.dependencies, *found.dependencies))
+        notes = [f"Found the dependency {each.name} through {each.source}." for each in found.dependencies]
+        if found.outside:
+            notes.append(describe_outside(found.outside))
+        return replace(
+            with_notes(report, *notes),
+            tests=(*report.tests, *(each.test for each in found.dependencies)),
+            outside_addresses=(*report.outside_addresses, *map(str, found.outside)),
+            expected=bench.plan.expected,
+            time_limit=bench.plan.time_limit,
+        )
+
+
+def with_notes(report: ResilienceReport, *notes: str) -> ResilienceReport:
+    """Return the report with these notes appended, without duplicates."""
+    return replace(report, notes=tuple(dict.fromkeys((*report.notes, *notes))))
