@@ -184,6 +184,7 @@ class Runner(Struct):
         self._announce("looking for dependencies")
         try:
             self._between_faults(self.bench.serve)
+            self.report = replace(self.report, overlap="")
         except (Overlapped, *CANNOT_TEST) as error:
             self.cannot_start = str(error)
         self._add_findings(findings)
