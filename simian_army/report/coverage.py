@@ -25,6 +25,7 @@ NAMED = 10
 """The maximum number of workloads to list by name in one table row or sentence. The rest appear as a count."""
 
 NOT_APPLICABLE = "-"
+UNMEASURED = "passed (unmeasured)"
 
 LEGEND = (
     "A workload counts as tested if it has an up-to-date result (pass or fail). A result becomes outdated after "
@@ -82,7 +83,7 @@ def rows(coverage: Coverage) -> Iterator[list[str]]:
         yield [
             workload.name,
             owners_text(workload),
-            workload.state,
+            overall_text(workload),
             *states,
             *([self_report_text(workload)] * has_column),
         ]
@@ -107,12 +108,17 @@ def self_report_rows(coverage: Coverage) -> list[list[str]]:
     ]
 
 
+def overall_text(workload: WorkloadCoverage) -> str:
+    """Return the text of a workload's overall state."""
+    return UNMEASURED if workload.is_unmeasured else workload.state
+
+
 def cell_text(cell: Cell | None) -> str:
     """Return the text of a cell in the table. None stands for a test that does not apply."""
     if cell is None:
         return NOT_APPLICABLE
     if cell.is_unmeasured:
-        return f"{cell.state} (unmeasured)"
+        return UNMEASURED
     return f"{cell.state} earlier" if cell.is_outdated else cell.state
 
 

@@ -133,6 +133,12 @@ class WorkloadCoverage(Value):
         return min(states, key=STATES.index, default="never run")
 
     @property
+    def is_unmeasured(self) -> bool:
+        """True if the workload has passed only because of latency faults that passed with a caveat."""
+        passes = (cell for test, cell in self.cells.items() if _weight(test, cell) == "passed")
+        return self.state == "passed" and all(cell.is_unmeasured for cell in passes)
+
+    @property
     def is_counted(self) -> bool:
         """True if the workload is expected to be tested: it has opted in, and is not protected."""
         return self.opted_in and not self.is_protected

@@ -7,7 +7,7 @@ from simian_army.core.events import Phase, Run
 from simian_army.core.payloads import ResilienceData
 from simian_army.core.reasons import Code
 from simian_army.core.resilience import ResilienceReport, ResilienceTest
-from simian_army.report.coverage import cell_text
+from simian_army.report.coverage import cell_text, rows
 from simian_army.results import measuring, run_measurements
 from simian_army.results.record import read_record
 from simian_army.results.runs import run_result
@@ -106,9 +106,11 @@ def test_unmeasured_pass_names_its_callers_including_tested_ones(shop, front):
         app.context.ledger.append(tested)
         verdict = hold_to_the_end(shop, app, inject(app))
         cell = coverage_cell(app)
+        overall = {name: state for name, _, state, *_ in rows(read_coverage(app))}
     caveat = "no requests were measured, and it is unknown whether any traffic crossed the proxy"
     assert verdict.reason.lower().startswith(caveat)
     assert (cell_text(cell), cell.detail) == ("passed (unmeasured)", caveat)
+    assert overall["shop/web"] == "passed (unmeasured)"
     assert verdict.pods[0] == f"Callers not measured: shop/Deployment/checkout, {FRONT}."
     assert front.requests == []
 
