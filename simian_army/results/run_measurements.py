@@ -297,15 +297,18 @@ class RunMeasurements(Struct):
             over = run.ended if run.struck is None else run.struck
             passed = 0.0 if over is None else now - over
             problem = run.record.add_sample("during" if is_open else "after", list(run.targets.values()), passed)
+            if problem and is_open:  # first, because reviewing the callers waits for the API server
+                self.revert_faults(run_id, problem, "")
             self._review_callers(run, now)
-            endings = {"": problem} if problem else run.record.broken_traffic()
+            endings = {} if problem else run.record.broken_traffic()
             for target, reason in endings.items() if is_open else ():
                 self.revert_faults(run_id, reason, target)
             is_measured = run.ended is not None and now - run.ended >= measuring.AFTER and run.record.is_settled(passed)
             if is_measured and self.is_judged(run_id) and not run.is_injecting:
                 self._conclude(run)
             else:
-                self.write(*run.record.events(now=bool(endings) and is_open))  # the cause must survive a crash
+                is_reverting = is_open and bool(problem or endings)
+                self.write(*run.record.events(now=is_reverting))  # the cause must survive a crash
         finally:
             run.measuring = False
 
