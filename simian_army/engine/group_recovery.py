@@ -59,7 +59,7 @@ Key: TypeAlias = tuple[str, str]
 
 
 class UnreadHealth(Health):
-    """Stands in for the health of a group that could not be read. ``detail`` has the error."""
+    """A placeholder for the health of a group that could not be read. ``detail`` has the error."""
 
 
 class PendingResult(Struct):

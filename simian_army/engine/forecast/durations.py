@@ -1,4 +1,4 @@
-"""Estimate how long resilience tests take. Their time limit is no guide, because it allows for the worst case."""
+"""Estimate how long resilience tests take. Their time limit allows for the worst case, so it is far too long."""
 
 from __future__ import annotations
 

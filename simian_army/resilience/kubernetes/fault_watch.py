@@ -23,13 +23,13 @@ _MARKED_KINDS = ("Service", "Pod", "Deployment", "NetworkPolicy")
 """The kinds that faults mark, and that a user who runs tests can usually list."""
 
 _POLL_EVERY = 15.0
-"""Seconds between two looks at the marks, each of which takes several lists. Held faults rarely end sooner."""
+"""Seconds between reads of the marks, each of which takes several lists. Held faults rarely end sooner."""
 
 
 class FaultWatch(Struct):
     """Finds faults in the ledger and, with ``reads_marks``, on the objects, since a user's ledger may not have them.
 
-    Marks cannot be verified without their fleet's key. Scheduled tests ignore them, or a tenant could block those.
+    Marks cannot be verified without their fleet's key. Scheduled tests ignore them, so that tenants cannot block tests.
     """
 
     port: KubernetesResiliencePort
