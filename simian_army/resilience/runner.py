@@ -27,13 +27,13 @@ from simian_army.resilience.brokers import broker_warnings
 from simian_army.resilience.check import not_tested
 from simian_army.resilience.discovery import Discovery
 from simian_army.resilience.experimenting import CANNOT_TEST, Scenario, run_experiment, scenario_of
-from simian_army.resilience.findings import Findings, with_notes
 from simian_army.resilience.fix_trials import try_fixes
 from simian_army.resilience.judging import UNFINISHED, Outcome, combine, failures_in, result_of
 from simian_army.resilience.overlaps import Overlapped, Overlaps
 from simian_army.resilience.plan import Plan
 from simian_army.resilience.plots import plots_of
 from simian_army.resilience.replica import Replicas, Stopped
+from simian_army.resilience.reporting import BenchReporter, with_notes
 from simian_army.resilience.scenarios.bench import Bench, first_routes
 
 _WORTH_STARTING = 170
@@ -78,10 +78,10 @@ class Runner(Struct):
                 self.report.tests, key=lambda test: (test.dependency and self.progress.last_tested(test.title)) or 0
             )
             self.report = replace(self.report, tests=tuple(tests))
-        findings = Findings(self.bench, self.discovery)
+        reporter = BenchReporter(self.bench, self.discovery)
         with suppress(Stopped):
             if self.plan.is_empty and self.plan.watches_connections:
-                self._survey(findings)
+                self._survey(reporter)
             while self.report.finished < len(self.report.tests):
                 planned, self._began = self._current, self.clock.monotonic()
                 if self.report.overlap and self._began > self._last_start:  # waiting has used up the time
@@ -93,7 +93,7 @@ class Runner(Struct):
                     with suppress(Overlapped):  # the result already names the fault
                         self.run_test(planned)
                 self.report = replace(self.report, finished=self.report.finished + 1)
-                self._add_findings(findings)
+                self._add_findings(reporter)
                 if self.report.finished == len(self.report.tests) and not self._has_given_up:
                     self.report = replace(self.report, overlap="")
                 self.progress.update(self.report)
@@ -179,7 +179,7 @@ class Runner(Struct):
     def _current(self) -> ResilienceTest:
         return self.report.tests[self.report.finished]
 
-    def _survey(self, findings: Findings) -> None:
+    def _survey(self, reporter: BenchReporter) -> None:
         """Start a replica only to see what it connects to."""
         self._announce("looking for dependencies")
         try:
@@ -187,13 +187,13 @@ class Runner(Struct):
             self.report = replace(self.report, overlap="")
         except (Overlapped, *CANNOT_TEST) as error:
             self.cannot_start = str(error)
-        self._add_findings(findings)
+        self._add_findings(reporter)
         if self.plan.is_empty:
             self._note(f"No dependency was found to test: {self.cannot_start or 'add --dependency HOST:PORT'}.")
         self.progress.update(self.report)
 
-    def _add_findings(self, findings: Findings) -> None:
-        self.report = findings.add_to(self.report)
+    def _add_findings(self, reporter: BenchReporter) -> None:
+        self.report = reporter.add_findings(self.report)
         self.plan = self.bench.plan
 
     def _note(self, *notes: str) -> None:

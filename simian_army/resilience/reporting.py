@@ -12,14 +12,14 @@ from simian_army.resilience.discovery import Discovery, Peer, describe_outside, 
 from simian_army.resilience.scenarios.bench import Bench
 
 
-class Findings(Struct):
+class BenchReporter(Struct):
     """Reports what the ``bench`` has learned, and adds each dependency that ``discovery`` identifies to its plan."""
 
     bench: Bench
     discovery: Discovery | None
     _identified: set[Peer] = field(default_factory=set)
 
-    def add_to(self, report: ResilienceReport) -> ResilienceReport:
+    def add_findings(self, report: ResilienceReport) -> ResilienceReport:
         """Return the report with everything that has been found so far."""
         report = replace(report, inconclusive=self.bench.breakdown)
         report = self._add_paths(report)
