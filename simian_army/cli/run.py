@@ -109,7 +109,7 @@ class AgentProcess(Struct):
             on_stop_signals(end)
             if self.stop.is_set():  # a stop signal arrived while the configuration was being reloaded
                 return
-            _describe(app)
+            describe_agent(app)
 
             def change(changed: LoadedConfig) -> None:
                 self.loaded, agent.why_stopping = changed, "the agent reloaded its configuration"
@@ -176,7 +176,8 @@ def _answering(app: App) -> Iterator[None]:
         yield
 
 
-def _describe(app: App) -> None:
+def describe_agent(app: App) -> None:
+    """Log what the agent will do, and warn about schedules that will not work as written."""
     live = "faults will be injected" if app.entries else "live mode, but no monkeys are configured"
     mode = "dry run (nothing will be changed)" if app.engine.context.dry_run else live
     note(f"fleet {app.context.loaded.settings.fleet}, {count(len(app.entries), 'monkey')}: {mode}")

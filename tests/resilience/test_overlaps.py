@@ -91,3 +91,11 @@ def test_overlapped_fix_is_tried_again():
     weakness = world.run("shutdown")[0].weaknesses[0]
     assert weakness.patch
     assert "did not pass" not in weakness.advice
+
+
+def test_finished_search_for_dependencies_does_not_blame_the_fault():
+    world = SlowStore("looking for dependencies", 10)
+    world.plan = replace(world.plan, dependencies=[], watches_connections=True)
+    world.run("dependency")
+    assert FAULT in {report.overlap for report in world.reports}
+    assert world.reports[-1].overlap == ""

@@ -10,6 +10,7 @@ import pytest
 
 from simian_army.core.events import AuditEvent, EventFactory, HeldFault, Phase, fault_json
 from simian_army.core.model import Evidence, Json, Target
+from simian_army.core.reasons import NO_REASON, Reason
 from simian_army.engine.hold import FaultHolder
 from simian_army.results.measurements import (
     Answer,
@@ -286,3 +287,22 @@ def test_a_run_that_is_concluded_while_recovery_reads_the_ledger_is_not_taken_ov
     monkeypatch.setattr(setup.ledger, "without_outcome", read)
     fault_holder.group_recovery.catch_up()
     assert fault_holder.group_recovery.pending() == 0
+
+
+def test_revert_does_not_wait_for_a_callers_opt_in_check() -> None:
+    steps = []
+
+    def check_opt_in() -> Reason:
+        steps.append("check")
+        return NO_REASON
+
+    setup = Measured()
+    fault_holder, held = setup.begin()
+    measurements = fault_holder.measurements
+    measurements.revert_faults = lambda *_: steps.append("revert")
+    template = Answer("caller", Sample(0.0, None, None))
+    caller = RequestSource(template, lambda: Response(fine=True), 1, objection=check_opt_in)
+    measurements._runs[held.run.id].record.streams["caller"] = RequestStream(caller, setup.clock, lambda send: send())
+    setup.probe.fine = False
+    measurements.measure(held.run.id)
+    assert steps == ["revert", "check"]

@@ -6,12 +6,14 @@ import json
 from datetime import timedelta
 
 import pytest
+from structlog.testing import capture_logs
 
 from simian_army.app.agent import build_agent
 from simian_army.app.monkeys import next_runs
 from simian_army.cli.common.result import read_last_run
 from simian_army.cli.halt import halt
 from simian_army.cli.plan import plan
+from simian_army.cli.run import describe_agent
 from simian_army.cli.why import why
 from simian_army.core.events import Phase
 from simian_army.core.guards import denials
@@ -187,3 +189,12 @@ def test_a_schedule_inside_a_blackout_gets_advice_that_helps(shop, capsys):
     assert "`between`" in change
     why(["shop/web"], config=shop.config, as_json=True)
     assert change in capsys.readouterr().out
+
+
+def test_agent_logs_a_schedule_that_never_injects(shop):
+    at_midnight = monkey("pods", "pod-evict", schedule="{every: 1d}")
+    configure(shop, NODES, at_midnight, safety='blackouts: [{daily: "17:00-09:00"}]')
+    with shop.app() as app, capture_logs() as logs:
+        describe_agent(app)
+    (line,) = (each for each in logs if each["event"] == "schedule")
+    assert (line["log_level"], line["setting"]) == ("warning", "monkeys[1].schedule")
