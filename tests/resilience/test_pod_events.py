@@ -9,7 +9,7 @@ from simian_army.resilience.kubernetes.events import unverified_hook
 from simian_army.resilience.kubernetes.pod import EVENTS_EVERY, RunningPod
 from simian_army.resilience.replica import NotTested
 from tests.resilience.objects import obj
-from tests.resilience.test_pod_status import DELETED, SLEEPS, ended, stamp
+from tests.resilience.statuses import DELETED, SLEEPS, ended, stamp
 
 PROBED = {"livenessProbe": {"periodSeconds": 10}}
 RESTARTED = {"restartCount": 1, "lastState": ended(0, reason="Completed")}

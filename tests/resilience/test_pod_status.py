@@ -1,24 +1,12 @@
 """How a test pod's status and Events become typed observations."""
 
-from datetime import UTC, datetime
-
 import pytest
 
 from simian_army.resilience.kubernetes import pod_status
 from simian_army.resilience.kubernetes.lifecycle import lifecycle_of
 from simian_army.resilience.replica import HookFailure
 from simian_army.resilience.timeline import Restart
-
-DELETED = 1_800_000_000
-SLEEPS = {"lifecycle": {"preStop": {"exec": {"command": ["sleep", "5"]}}}}
-
-
-def stamp(after):
-    return datetime.fromtimestamp(DELETED + after, UTC).isoformat()
-
-
-def ended(code, after=0, reason="Error"):
-    return {"terminated": {"exitCode": code, "reason": reason, "finishedAt": stamp(after)}}
+from tests.resilience.statuses import DELETED, SLEEPS, ended, stamp
 
 
 def pod(app, migrate=None):

@@ -340,7 +340,7 @@ def test_countdown_shows_the_deadline_as_an_upper_limit(shop):
     assert (wait.what, wait.at_most) == (TESTING, True)
 
 
-@pytest.mark.parametrize(("more", "minutes"), [("", 35), ("resilience: {timeout: 20m}", 20)])
+@pytest.mark.parametrize(("more", "minutes"), [("", 52), ("resilience: {timeout: 20m}", 20)])
 def test_time_limit_grows_with_the_plan_unless_it_is_configured(shop, more, minutes):
     spec = {"clusterIP": "10.96.0.77", "ports": [{"port": 6379}]}
     shop.create({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "db", "namespace": "shop"}, "spec": spec})

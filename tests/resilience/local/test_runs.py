@@ -178,7 +178,7 @@ def test_requests_that_fail_through_the_healthy_proxy_are_not_tested(laptop):
     assert "may require the original name" in document["tests"][0]["evidence"]
 
 
-@pytest.mark.real  # it takes three minutes
+@pytest.mark.real  # it takes five minutes
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(("command", "weaknesses"), [(FLAWED, {"no-timeout"}), (FIXED, set())], ids=["flawed", "fixed"])
 def test_the_example_waits_forever_for_its_dependency(laptop, command, weaknesses):
