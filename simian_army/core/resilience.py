@@ -288,7 +288,7 @@ class ResilienceReport(Value, omit_defaults=True):
     - ``annotations``: the annotations with which a scheduled test would cover what this run has found.
     - ``has_no_dependencies``: the run has searched the manifest and a pod's connections, and found no dependency.
     - ``no_request_succeeded``: the port serves HTTP, but no request to it has succeeded.
-    - ``inconclusive``: how a route that worked at first stopped working without a failure of ours; otherwise empty.
+    - ``inconclusive``: how a route that worked at first stopped working without a simulated failure; otherwise empty.
     - ``successors``: for each route that the owner has declared gone, the route that replaces it.
     - ``selected``: the tests that ``--only`` names, and the titles of the named dependencies that it excludes.
     - ``overlap``: describes one of our faults that has kept the tests from finishing; otherwise empty.

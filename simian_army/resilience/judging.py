@@ -33,7 +33,7 @@ _TESTS = {START: STARTUP, STOP: SHUTDOWN}
 
 
 class Outcome(Value):
-    """What is known about one experiment. ``problem`` says why it has not reached its end, and is empty if it has."""
+    """The verdicts on one experiment. ``problem`` says why it has not reached its end, and is empty if it has."""
 
     experiment: Experiment
     verdicts: Verdicts

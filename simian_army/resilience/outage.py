@@ -16,7 +16,7 @@ from simian_army.resilience.usage import Usage
 
 
 class Trait(Flag):
-    """What a failure exposes a replica to. Failures have traits and checks need them, so neither names the other."""
+    """A failure's effect on a replica. Failures have traits and checks need them, so neither names the other."""
 
     ERRORS = auto()
     """Every call fails immediately, for the length of the outage."""
@@ -28,7 +28,7 @@ class Trait(Flag):
     """No call is answered, while requests pile up."""
 
     DEAD_CONNECTIONS = auto()
-    """The open connections stop working for good, while new ones work."""
+    """The open connections stop working permanently, while new ones work."""
 
     START = auto()
     """The replica starts during the failure."""

@@ -118,6 +118,12 @@ def test_burst_reports_the_pool(size, pool):
     assert (test.result, test.facts.pool, most_concurrent(world)) == ("passed", pool, 20)
 
 
+def test_request_left_from_a_slow_route_counts_as_outstanding():
+    world = World(App(timeout=60, slow=7), paths=("/products", "/slow"), outstanding=10, burst=5)
+    world.fail("pile_up")
+    assert world.replicas[-1].timeline.since(0).most_waiting == 10
+
+
 def test_burst_waits_for_its_turn():
     world = World(App(), **QUICK)
     world.lock.acquire()

@@ -19,7 +19,8 @@ def observe(trial: Trial) -> Outage:
     """Let the quick routes' requests pile up, and watch the probes and the routes that do not use the dependency."""
     quick = trial.quick_routes
     others = [route for route in trial.routes if route not in trial.usage.used_routes]
-    room = max(1, (trial.settings.outstanding - len(others)) // len(quick))
+    reserved = len(trial.routes) - len(quick)  # a slow route may still have a request in flight too
+    room = max(1, (trial.settings.outstanding - reserved) // len(quick))
     step = trial.traffic([*quick, *others])
     piling = {route.index for route in quick}
     step = step._replace(limits=[room if index in piling else own for index, own in enumerate(step.limits)])

@@ -1,4 +1,4 @@
-"""The dependency's host is unreachable: open connections go dead, and new ones get no answer."""
+"""The dependency's host is unreachable: open connections go dead, and new ones get no response."""
 
 from __future__ import annotations
 

@@ -73,7 +73,7 @@ class Bench(Struct):
     - ``announce``: a callback that tells the user what is being done.
     - ``needed``: the changes without which the service does not start. ``trial``: the fixes that are being tried.
     - ``speaks_http``: whether the port answers HTTP, once that is known.
-    - ``breakdown``: how the service stopped working without any failure of ours, if it did.
+    - ``breakdown``: how the service stopped working without a simulated failure, if it did.
     - ``has_searched``: True once a replica without a path has been examined for one.
     """
 
@@ -215,7 +215,7 @@ class Bench(Struct):
         return replica
 
     def expect_serving(self, replica: Replica) -> None:
-        """Wait until the current replica serves every route again, after errors that no failure of ours explains.
+        """Wait until the current replica serves every route again, after errors that no simulated failure explains.
 
         Raises:
             NotTested: the errors continue.
@@ -250,7 +250,9 @@ class Bench(Struct):
             is_broken = isinstance(error, NotServing) or bool(replica.restarts())
             if is_broken and self.has_served and not self.trial:
                 if not dependency or dependency in self._served:
-                    self.breakdown = f"the service worked at first, and then stopped without any test failure: {error}"
+                    self.breakdown = (
+                        f"the service worked at first, and then stopped without a simulated failure: {error}"
+                    )
                 else:  # the proxy may be the cause, as it is if a certificate does not match
                     with suppress(NotTested):
                         self.serve()

@@ -231,7 +231,7 @@ class Trial(Struct):
     def _watch_recovery(self, failure: Period) -> Period:
         routes = self.usage.routes
         step = self.traffic(routes, patience=CONNECT_LIMIT)._replace(mode=FORWARD, abandons=True)
-        # After a short outage, a probe that has broken for good needs the rest of its window to show that.
+        # After a short outage, a probe that has broken permanently needs the rest of its window to show that.
         began = hold(self.replica, step, max(SETTLE, self.probe_window - failure.seconds)).began
 
         def is_known(period: Period) -> bool:
