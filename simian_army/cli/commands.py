@@ -11,6 +11,7 @@ import typer
 from typer.core import CompletionItem, TyperCommand, TyperGroup  # type: ignore[attr-defined]
 
 from simian_army.cli.common.config_option import add_configs, collect_configs, with_option_for_each_file
+from simian_army.cli.common.option_groups import write_sections
 from simian_army.core import older_names
 from simian_army.core.text import suggest
 
@@ -105,6 +106,10 @@ class Command(TyperCommand):
         for parameter in self.params:
             if parameter.param_type_name == "argument":
                 parameter.metavar = parameter.metavar or (parameter.name or "").upper()
+
+    def format_options(self, ctx: Any, formatter: Any) -> None:
+        """List the arguments, and the options by group."""
+        write_sections(ctx, formatter)
 
     def collect_usage_pieces(self, ctx: Any) -> list[str]:
         """Return the parts of the usage line that follow the command name.
@@ -229,7 +234,7 @@ def simian(
 
     \b
       simian test shop/web --context my-context
-      simian test --port 8000 -- gunicorn app:app
+      simian test --request /products -- npm start
 
     Then let the agent test every service on a schedule, and let the monkeys inject faults into Kubernetes, AWS and
     toxiproxy. Guards check each fault first, and `simian halt` stops everything.

@@ -5,8 +5,8 @@ import shlex
 
 import pytest
 
+from simian_army.actions.tests.workload import parse_successors
 from simian_army.app.context import read_config
-from simian_army.cli.common.still_open import parse_successors
 from simian_army.core.errors import ConfigError, UsageError
 from simian_army.core.plugins import pick
 from simian_army.core.values import replace

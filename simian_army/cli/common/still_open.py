@@ -1,17 +1,14 @@
-"""Explain why a weakness stays open after an easier test, and read ``--successor``."""
+"""Explain why a weakness stays open after an easier test."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 
 from simian_army.actions.retests import Invocation, Retest, find_left_open, plan_retests
 from simian_army.app.context import Context
 from simian_army.cli.common import output
-from simian_army.core.errors import UsageError
 from simian_army.core.experiments import Experiment
 from simian_army.core.resilience import ResilienceReport, ResilienceTest
-from simian_army.core.text import quoted
 from simian_army.core.values import Value
 from simian_army.results.exemptions import accept_command
 
@@ -49,27 +46,6 @@ def print_still_open(weakness: StillOpen) -> None:
         output.say(note, hang=0)
     output.say("To accept it instead, with your reason:")
     output.command(weakness.exempt_command, indent=2)
-
-
-def parse_successors(values: Sequence[str], requested: Sequence[str]) -> dict[str, str]:
-    """Return the new path for each old one. If a path itself contains ``=/``, the new one must be ``requested``.
-
-    Raises:
-        UsageError: a value is malformed or ambiguous, or a path has two successors.
-    """
-    successors: dict[str, str] = {}
-    for value in values:
-        pairs = [(value[: match.start()], value[match.end() :]) for match in re.finditer("=(?=/)", value)]
-        if not pairs:
-            raise UsageError(f"--successor {quoted(value)} is not valid; use OLD=NEW, such as /cart=/basket")
-        if len(pairs) > 1:
-            pairs = [(old, new) for old, new in pairs if new in requested]
-        if len(pairs) != 1:
-            raise UsageError(f"--successor {quoted(value)} is ambiguous; also name the new path with --request")
-        old, new = pairs[0]
-        if successors.setdefault(old, new) != new:
-            raise UsageError(f"--successor names two successors for {quoted(old)}; choose one")
-    return successors
 
 
 def _notes(test: ResilienceTest, unsettled: Sequence[Experiment], invocation: Invocation) -> Iterator[str]:

@@ -1,0 +1,88 @@
+"""Plan the tests of ``simian test -- COMMAND``."""
+
+from __future__ import annotations
+
+import os
+import signal
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager
+from shutil import which
+
+from simian_army.actions.tests.options import TestOptions, check_params
+from simian_army.actions.tests.settings import read_exemptions, read_settings
+from simian_army.core.errors import UsageError
+from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.text import quoted, whole_number
+from simian_army.resilience.local.addresses import LOOPBACK, Address, Command
+from simian_army.resilience.local.planning import Choices, plan_tests
+from simian_army.resilience.local.probes import Probe
+from simian_army.resilience.local.replica import Host, Processes
+from simian_army.resilience.local.service import KIND, Service
+from simian_army.resilience.plan import Need
+from simian_army.resilience.subject import Subject
+
+
+@contextmanager
+def prepare_process(options: TestOptions, host: Host) -> Iterator[Subject]:
+    """Yield the command as the subject of a test.
+
+    Raises:
+        UsageError: an option is invalid, or the port is in use.
+    """
+    service = _service(options)
+    settings = read_settings(options)
+    exempt = read_exemptions(options, settings, KIND, service.name, host.clock.now().date())
+    choices = Choices(options.tests or (STARTUP, SHUTDOWN, DEPENDENCY), _needs(options, service), settings, exempt)
+    if service.is_port_in_use():
+        raise UsageError(
+            f"port {service.port} is already in use; stop the process that listens there, or change --port"
+        )
+    with plan_tests(service, choices) as planned:
+        yield Subject(planned.plan, planned.report, lambda progress: closing(Processes(planned, host, progress)))
+
+
+def _service(options: TestOptions) -> Service:
+    """Return the service to test.
+
+    Raises:
+        UsageError: an option is invalid, or the program does not exist.
+    """
+    if not 0 < (port := whole_number(options.port) or 0) < 65536:
+        given = (
+            f"--port {quoted(options.port)} is not a number from 1 to 65535" if options.port else "--port is missing"
+        )
+        raise UsageError(f"{given}; specify the port on which the command listens, such as --port 8000")
+    paths, probes = tuple(dict.fromkeys(options.request)), (options.liveness, options.readiness)
+    check_params(requests=list(paths), headers=options.parse_headers())
+    check_params(requests=list(filter(None, probes)))
+    if not which(options.command[0]):
+        raise UsageError(f"the command {quoted(options.command[0])} was not found, or is not executable")
+    liveness, readiness = (Probe(path) if path else None for path in probes)
+    command = Command(options.command, dict(os.environ))
+    return Service(command, port, paths, options.parse_headers(), liveness, readiness, _signal(options.stop_signal))
+
+
+def _needs(options: TestOptions, service: Service) -> Mapping[Address, Need]:
+    """Return each dependency with what the user has declared. A host alone refers to an earlier dependency."""
+    needs: dict[Address, Need] = {}
+    for need, text in ((need, text) for need, texts in options.dependencies.items() for text in texts or ()):
+        check_params(dependencies=[text])
+        host, _, port = text.partition(":")
+        addresses = [Address(host, int(port))] if port else [each for each in needs if need and each.host == host]
+        if not addresses:
+            raise UsageError(f"the dependency {quoted(text)} needs a port, as in localhost:6379")
+        for address in addresses:
+            if address.canonical == (LOOPBACK, service.port):
+                raise UsageError(f"the dependency {address} is the command's own port; check --port")
+            known = next((each for each in needs if each.canonical == address.canonical), address)
+            if needs.get(known, "") not in ("", need):
+                raise UsageError(f"the dependency {known} cannot be both optional and required; choose one")
+            needs[known] = need
+    return needs
+
+
+def _signal(name: str) -> signal.Signals:
+    found = signal.Signals.__members__.get(f"SIG{name.upper().removeprefix('SIG')}")
+    if found is None or found in (signal.SIGKILL, signal.SIGSTOP):
+        raise UsageError(f"--stop-signal {quoted(name)} is not a signal that a process can handle, such as SIGQUIT")
+    return found

@@ -1,0 +1,193 @@
+"""Declare the options of ``simian test``, grouped by where they apply.
+
+Each attribute fills the field of ``TestOptions`` that has its name. A group's docstring is its heading in ``--help``.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated
+
+import typer
+
+from simian_army.cli.common.fail_on import FailTestOnOption
+from simian_army.cli.common.options import (
+    DEFAULT_CONFIG,
+    AsJson,
+    ConfigFile,
+    DryRun,
+    Namespace,
+    ReportFiles,
+)
+from simian_army.cli.common.personal import KubeContext
+
+
+class Place(StrEnum):
+    """What a test runs on, as an error message names it."""
+
+    PROCESS = "a command after `--`"
+    COMPOSE = "a Compose service"
+    CLUSTER = "a workload"
+
+
+class Only(StrEnum):
+    """The values of ``--only``."""
+
+    STARTUP = "startup"
+    SHUTDOWN = "shutdown"
+    DEPENDENCY = "dependency"
+    DEPENDENCIES = "dependencies"
+
+
+class Selection:
+    """What to test, everywhere."""
+
+    request: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--request",
+            metavar="PATH",
+            help="URL path to test; can be repeated. Defaults to the annotations simian-army/request and "
+            "simian-army/requests, or else to / or a probe's path.",
+        ),
+    ] = None
+    port: Annotated[
+        str,
+        typer.Option(
+            "--port", metavar="PORT", help="Name or number of the port to test. Defaults to the Service's HTTP port."
+        ),
+    ] = ""
+    header: Annotated[
+        list[str] | None, typer.Option("--header", metavar="'NAME: VALUE'", help="Add this header to each request.")
+    ] = None
+    dependency: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--dependency", metavar="HOST:PORT", help="Also test how the service copes when this dependency fails."
+        ),
+    ] = None
+    optional: Annotated[
+        list[str] | None,
+        typer.Option("--optional", metavar="HOST", help="Test this dependency, which the service should work without."),
+    ] = None
+    required: Annotated[
+        list[str] | None,
+        typer.Option("--required", metavar="HOST", help="Test this dependency, which the service is meant to need."),
+    ] = None
+    only: Annotated[
+        list[Only] | None,
+        typer.Option("--only", metavar="TEST", help="Run only this test: startup, shutdown or dependency."),
+    ] = None
+    outage: Annotated[
+        str | None,
+        typer.Option(
+            "--outage",
+            metavar="DURATION",
+            help="How long a dependency refuses connections, such as 180 (seconds) or 3m. Defaults to at least 45 s, "
+            "or to resilience.outage.",
+        ),
+    ] = None
+
+
+class Results:
+    """Settings and results, everywhere."""
+
+    config: ConfigFile = DEFAULT_CONFIG
+    dry_run: DryRun = False
+    fail_on: FailTestOnOption = None
+    report: ReportFiles = None
+    as_json: AsJson = False
+
+
+class Local:
+    """For a command or a Compose service."""
+
+    liveness: Annotated[str, typer.Option("--liveness", metavar="PATH", help="URL path of the liveness probe.")] = ""
+    readiness: Annotated[str, typer.Option("--readiness", metavar="PATH", help="URL path of the readiness probe.")] = ""
+    exempt: Annotated[
+        list[str] | None, typer.Option("--exempt", metavar="'ID=REASON, until DATE'", help="Accept this weakness.")
+    ] = None
+
+
+class Process:
+    """For a command."""
+
+    stop_signal: Annotated[
+        str, typer.Option("--stop-signal", metavar="NAME", help="The signal that shuts it down.")
+    ] = "SIGTERM"
+
+
+class Containers:
+    """For a Compose service or a workload."""
+
+    image: Annotated[
+        str, typer.Option("--image", metavar="IMAGE", help="Without a configuration: the sidecar's Python image.")
+    ] = ""
+
+
+class Cluster:
+    """For a workload in a cluster."""
+
+    kube_context: KubeContext = None
+    namespace: Namespace = None
+    successor: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--successor",
+            metavar="OLD=NEW",
+            help="Test the path NEW, which inherits the open weaknesses of the removed path OLD; can be repeated.",
+        ),
+    ] = None
+    secret_header: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--secret-header",
+            metavar="NAME=SECRET/KEY",
+            help="Add a header whose value is in a Secret in the workload's namespace. Only the test pod reads it.",
+        ),
+    ] = None
+    drain: Annotated[
+        float | None,
+        typer.Option(
+            "--drain",
+            metavar="SECONDS",
+            help="How long a pod must keep serving after its deletion. Defaults to 2, or to resilience.drain.",
+        ),
+    ] = None
+    external_host: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--external-host",
+            metavar="HOST",
+            help="Without a configuration: allow dependency tests of this host outside the cluster; can be repeated.",
+        ),
+    ] = None
+    allow_env: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--allow-env",
+            metavar="NAME",
+            help="Without a configuration: let the annotation simian-army/test-env set this variable; can be repeated.",
+        ),
+    ] = None
+    halt_namespace: Annotated[
+        str,
+        typer.Option(
+            "--halt-namespace",
+            metavar="NAME",
+            help="Without a configuration: obey a fleet's halt ConfigMap in this namespace, as well as in simian-army.",
+        ),
+    ] = ""
+    no_publish: Annotated[
+        bool, typer.Option("--no-publish", help="Do not write a summary of the results to the workload's annotations.")
+    ] = False
+
+
+GROUPS: dict[type, tuple[Place, ...]] = {
+    Selection: tuple(Place),
+    Results: tuple(Place),
+    Local: (Place.PROCESS, Place.COMPOSE),
+    Process: (Place.PROCESS,),
+    Containers: (Place.COMPOSE, Place.CLUSTER),
+    Cluster: (Place.CLUSTER,),
+}

@@ -1,0 +1,92 @@
+"""Show a run of ``simian test`` as it happens, then print and save its results."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TypeAlias
+
+from msgspec import to_builtins
+
+from simian_army.actions.fleet_halt import describe_fleet_guards
+from simian_army.actions.publish import publish_summary
+from simian_army.actions.report import write_for_file
+from simian_army.actions.resilience import WorkloadTest
+from simian_army.actions.tests.local_run import run_locally
+from simian_army.actions.tests.options import TestOptions
+from simian_army.actions.tests.workload import fault_params, invocation_of, personal_options
+from simian_army.app.context import open_context
+from simian_army.cli.common import output
+from simian_army.cli.common.options import (
+    DEFAULT_CONFIG,
+)
+from simian_army.cli.common.personal import config_for_test
+from simian_army.cli.common.requested_run import save_reports
+from simian_army.cli.common.resilience_output import ProgressPrinter, as_document, ineligible_json, print_ineligible
+from simian_army.cli.common.result import print_result
+from simian_army.cli.common.still_open import find_still_open, print_still_open
+from simian_army.core.clock import SystemClock
+from simian_army.core.errors import UsageError
+from simian_army.core.resilience import ResilienceReport
+from simian_army.core.threads import stop_on_signals
+from simian_army.results.denials import not_eligible
+from simian_army.results.model import Result
+from simian_army.results.record import RunRecord, read_record
+from simian_army.results.runs import run_result
+
+Outcome: TypeAlias = tuple[Result, Sequence[ResilienceReport]]
+
+
+def show_local_run(options: TestOptions) -> Outcome:
+    """Test a process or a Compose service."""
+    clock = SystemClock()
+    printer = ProgressPrinter(clock.now().date(), is_silent=options.as_json)
+    with output.working("starting ..."):
+        run = run_locally(options, clock, printer.show_report, output.note)
+    record = RunRecord(run.report.id, planned_tests=[run.tests])
+    document = as_document(run.tests.name, record, run.result, printer.today)
+    if options.as_json:
+        output.dump(document)
+    else:
+        printer.finish_report(run.tests, is_dry_run=options.dry_run)
+        print_result(run.result)
+    for file in options.report:
+        try:
+            output.save(file, write_for_file(run.report, file, document))
+        except UsageError as error:  # the exit code still has to report the result
+            output.note(str(error))
+    return run.result, [run.tests]
+
+
+def show_cluster_run(options: TestOptions) -> Outcome:
+    """Test a workload, and publish the summary."""
+    name = options.workload
+    params = fault_params(options)
+    invocation = invocation_of(options)
+    loaded = config_for_test(options.config or DEFAULT_CONFIG, options.kube_context, name, personal_options(options))
+    if guards := " ".join(describe_fleet_guards(loaded)):
+        output.note(guards)
+    with open_context(loaded) as context, stop_on_signals() as stop:
+        printer = ProgressPrinter(context.clock.now().date(), is_silent=options.as_json)
+        workload_test = WorkloadTest(context, name, params, options.dry_run, printer.show, stop)
+        with output.working("reading the workload ..."):
+            events = workload_test.run()
+        record = read_record(events, all_injected=True)
+        found = run_result(record)
+        ineligible = workload_test.explain_ineligible() if not_eligible(record) else None
+        denied = {"denied": ineligible_json(*ineligible)} if ineligible else {}
+        document = as_document(name, record, found, printer.today) | denied
+        still_open = [each for report in record.test_reports for each in find_still_open(context, report, invocation)]
+        document["still_open"] = to_builtins(still_open)
+        if options.as_json:
+            output.dump(document)
+        elif ineligible:
+            print_ineligible(name, *ineligible)
+        else:
+            printer.finish(record, found)
+            for weakness in still_open:
+                print_still_open(weakness)
+        if invocation.publishes and (publication := publish_summary(context, events)):
+            output.note(publication.message)
+        if events:
+            save_reports(context, events, options.report, document)
+    return found, record.test_reports

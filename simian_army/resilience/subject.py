@@ -1,0 +1,64 @@
+"""Run the tests of a service outside a cluster. No ledger records them, so they never count as coverage."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+
+from msgspec import Struct
+
+from simian_army.core.clock import Clock
+from simian_army.core.resilience import Progress, ResilienceReport
+from simian_army.core.values import Value
+from simian_army.resilience.plan import Plan
+from simian_army.resilience.replica import Replicas
+from simian_army.resilience.runner import Runner
+
+
+class Subject(Value):
+    """A process or a Compose service, with its planned tests. ``report`` has no results yet.
+
+    - ``open_replicas``: returns an independent source of replicas, whose last replica is removed on exit.
+    - ``parallel_problem``: why only one replica can run at a time; empty if several can.
+    """
+
+    plan: Plan
+    report: ResilienceReport
+    open_replicas: Callable[[Progress], AbstractContextManager[Replicas]]
+    parallel_problem: str = ""
+
+
+def run_tests(
+    subject: Subject, clock: Clock, show: Callable[[ResilienceReport, str], None], stop: threading.Event
+) -> ResilienceReport:
+    """Run the tests until they have finished, ``stop`` is set or their time is up. No replica is left running.
+
+    ``show`` receives the results so far, and the current activity.
+    """
+    progress = _Progress(clock, show, stop, clock.monotonic() + subject.plan.time_limit)
+    with subject.open_replicas(progress) as replicas:
+        runner = Runner(subject.plan, replicas, progress, clock, subject.report)
+        runner.run()
+    return runner.report
+
+
+class _Progress(Struct):
+    clock: Clock
+    show: Callable[[ResilienceReport, str], None]
+    stop: threading.Event
+    deadline: float
+
+    def update(self, report: ResilienceReport, activity: str = "") -> None:
+        self.show(report, activity)
+
+    def last_tested(self, title: str) -> float:
+        del title
+        return 0.0
+
+    def pool_lock(self, server: str) -> threading.Lock:
+        del server  # no other test runs in this process
+        return threading.Lock()
+
+    def wait(self, seconds: float) -> bool:
+        return self.clock.wait(self.stop, seconds) or self.clock.monotonic() > self.deadline
