@@ -46,7 +46,7 @@ def runs_locally(entry: Entry) -> bool:
 
 def run_locally(service: Service) -> Run:
     """Test a service with its routes, its dependencies and the paths of its probes."""
-    with ThreadPoolExecutor(1, initializer=_leave_network) as thread:
+    with ThreadPoolExecutor(1, initializer=leave_network) as thread:
         return thread.submit(_test, service).result()
 
 
@@ -132,19 +132,20 @@ def _serving(server: Server, folder: Path) -> Iterator[str]:
     command = ["/usr/bin/env", f"PATH={PATH}", f"TMPDIR={folder}", *_program(service).command]
     part = Part(command, folder / f"{server}.log")
     try:
-        until(f"{server} to listen", lambda: _is_listening(service.port))
+        until(f"{server} to listen", lambda: is_listening(service.port))
         yield f"127.0.0.1:{service.port}"
     finally:
         part.kill()
 
 
-def _is_listening(port: int) -> bool:
+def is_listening(port: int) -> bool:
+    """Return whether a port on loopback accepts connections."""
     with suppress(OSError), socket.create_connection(("127.0.0.1", port), 1):
         return True
     return False
 
 
-def _leave_network() -> None:
+def leave_network() -> None:
     """Move the calling thread, and what it starts, into a new network namespace."""
     if ctypes.CDLL(None).unshare(CLONE_NEWNET):
         raise OSError("cannot create a network namespace; run this as root")
