@@ -208,6 +208,19 @@ class Pool(Value):
     may_be_larger: bool
 
 
+class Measurement(Value):
+    """A quantity on one route, with a ``healthy`` and with a ``failing`` dependency. It is a fact, never a weakness.
+
+    ``key`` names the quantity for programs, and ``text`` is the whole measurement as a sentence.
+    """
+
+    key: str
+    path: str
+    healthy: float
+    failing: float
+    text: str
+
+
 class DependencyFacts(Value):
     """A workload's behaviour when one dependency fails. Whatever was not measured is None.
 
@@ -218,6 +231,7 @@ class DependencyFacts(Value):
     - ``columns``: the failures that the table has for this dependency.
     - ``pool``: the connections that were open when the dependency failed after a burst.
     - ``outage_seconds``: how long connections were refused.
+    - ``protocol``: the dependency's protocol, if the proxy has recognised it and can send its error replies.
     """
 
     name: str
@@ -229,6 +243,8 @@ class DependencyFacts(Value):
     columns: tuple[Column, ...] = ORIGINAL_COLUMNS
     pool: Pool | None = None
     outage_seconds: float | None = None
+    protocol: str = ""
+    measurements: tuple[Measurement, ...] = ()
 
 
 class ResilienceTest(Value, omit_defaults=True):

@@ -153,11 +153,12 @@ def _weakness(name: str, verdict: Verdict, plan: Plan, outcomes: Sequence[Outcom
 
 
 def _facts(outages: Sequence[Outage]) -> DependencyFacts | None:
-    """Return the dependency's rows of the table, with a column for each kind of failure."""
+    """Return the dependency's rows of the table, with a column for each kind of failure that applies."""
     if not outages:
         return None
     usage = outages[-1].usage
-    columns = tuple(dict.fromkeys(each.column for each in all_failures().values() if each.column))
+    failures = [each for each in all_failures().values() if each.applies_to(usage)]
+    columns = tuple(dict.fromkeys(each.column for each in failures if each.column))
     cells: dict[str, dict[str, Cell | None]] = {
         route.path: dict.fromkeys(column.key for column in columns) for route in usage.routes
     }
@@ -172,4 +173,5 @@ def _facts(outages: Sequence[Outage]) -> DependencyFacts | None:
             facts = failure.add_facts(facts, outage)
     used = usage.affected_routes
     rows = (RouteFacts.of(route.path, cells[route.path], uses=route in used) for route in usage.routes if route.path)
-    return replace(facts, routes=tuple(rows))
+    measurements = tuple(each for outage in outages for each in outage.measurements)
+    return replace(facts, routes=tuple(rows), protocol=usage.protocol, measurements=measurements)

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from enum import Flag, auto
 
 from simian_army.core.experiments import Experiment
-from simian_army.core.resilience import AtStart, Cell, Pool
+from simian_army.core.resilience import AtStart, Cell, Measurement, Pool
 from simian_army.core.values import Value
 from simian_army.resilience.fixes import TcpProbe
 from simian_army.resilience.replica import Lifecycle
@@ -79,7 +79,7 @@ class Outage(Value):
     - ``experiment``: as it was carried out, which may be with fewer routes or a longer outage than was planned.
     - ``traits``, ``verb``: those of the failure.
     - ``lifecycle``: the timing of the replica's probes.
-    - ``cells``: what each route did, for the dependency table.
+    - ``cells``, ``measurements``: what each route did, for the dependency table and the lines below it.
     - ``pool``: the connections that a burst had opened before the failure.
     - ``is_probe_removed``: True if the replica ran without its liveness probes, which would hide other weaknesses.
     - ``probe_restart``: the restart that ended a first attempt with those probes.
@@ -96,6 +96,7 @@ class Outage(Value):
     recovery: Period | None = None
     lifecycle: Lifecycle = Lifecycle()
     cells: Mapping[Route, Cell | None] = {}
+    measurements: tuple[Measurement, ...] = ()
     pool: Pool | None = None
     start: ColdStart | None = None
     is_probe_removed: bool = False

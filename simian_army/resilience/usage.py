@@ -20,6 +20,7 @@ class Usage(Value):
     - ``lacks_path``: True if the port serves HTTP, but only connections were opened.
     - ``suffering``, ``coping``: the routes that failed, and those that worked, while connections were refused.
     - ``attempts``: how many connection attempts were refused then, apart from those that fail anyway.
+    - ``protocol``: the dependency's protocol, if the proxy has recognised it.
     """
 
     dependency: Dependency
@@ -32,6 +33,7 @@ class Usage(Value):
     suffering: frozenset[int] = frozenset()
     coping: frozenset[int] = frozenset()
     attempts: int = 0
+    protocol: str = ""
 
     @property
     def name(self) -> str:

@@ -66,6 +66,7 @@ def remarks(dependencies: Sequence[DependencyFacts]) -> Iterator[str]:
     """Yield the sentences that follow the table."""
     for each in dependencies:
         yield from filter(None, (describe_attempts(each), _describe_pool(each)))
+        yield from (measurement.text for measurement in each.measurements)
 
 
 def facts_json(facts: DependencyFacts) -> dict[str, Any]:

@@ -26,7 +26,7 @@ _TOPICS = {
 }
 """The topics that a reader expects a pass to cover, each with the checks that cover it."""
 
-_NEVER_COVERED = ("error replies", "background threads", "simultaneous failures")
+_NEVER_COVERED = ("background threads", "simultaneous failures")
 
 
 def untested_named(report: ResilienceReport) -> Iterator[str]:
@@ -60,7 +60,8 @@ def not_covered(report: ResilienceReport) -> Iterator[str]:
     yield from _unchecked([check for test in passed for check in test.checks])
     for facts in (test.facts for test in passed if test.facts):
         yield from _unmeasured(facts)
-    if any(test.dependency for test in passed):
+    if dependencies := [test.facts for test in passed if test.dependency]:
+        yield "other error replies" if all(each and each.protocol for each in dependencies) else "error replies"
         yield from _NEVER_COVERED
 
 

@@ -47,6 +47,10 @@ class App:
     readiness_reconnects: bool = True
     liveness_uses_store: bool = False
 
+    store_speaks_http: bool = False
+    retries: tuple = ()  # the pause before each one
+    on_503: str = ""  # or "exits" or "gives up"
+
 
 class Process:
     """One run of the application. ``exit`` is a future with its exit code."""
@@ -157,7 +161,7 @@ class Process:
             self.loop.time() - self.last_call > self.app.validates_after,
             self.loop.time(),
         )
-        if not self.is_broken and await self._ping(1 if needs_validation else self.app.timeout):
+        if not self.is_broken and await self._ping_with_retries(1 if needs_validation else self.app.timeout):
             self.failures = 0
             return True
         self.failures, self.is_broken = self.failures + 1, self.is_broken or not self.app.reconnects
@@ -165,6 +169,13 @@ class Process:
         if self.failures >= self.app.exits_after_failures:
             self.end(1)
         return False
+
+    async def _ping_with_retries(self, limit):
+        for pause in self.app.retries:
+            if await self._ping(limit):
+                return True
+            await asyncio.sleep(pause)
+        return await self._ping(limit)
 
     async def _ping(self, timeout):  # noqa: ASYNC109 - the subject of the tests
         limit = None if timeout == NEVER else timeout
@@ -201,11 +212,11 @@ class Process:
     async def _query(self, connection, limit):
         reader, writer = connection
         self.writers.add(writer)
-        writer.write(b"ping")
+        writer.write(b"GET / HTTP/1.1\r\n\r\n" if self.app.store_speaks_http else b"ping")
         is_usable = False
         try:
             async with asyncio.timeout(limit):
-                is_usable = bool(await reader.read(100))
+                is_usable = self._accepts(await reader.read(1000))
         except TimeoutError:
             is_usable = not self.app.drops_timed_out
             raise
@@ -217,3 +228,11 @@ class Process:
             else:
                 writer.close()
         return is_usable
+
+    def _accepts(self, reply):
+        if not reply.startswith(b"HTTP/1.1 503"):
+            return bool(reply)
+        self.is_broken = self.app.on_503 == "gives up"
+        if self.app.on_503 == "exits":
+            self.end(1)
+        return False

@@ -267,7 +267,7 @@ class World:
             while data := await reader.read(100):
                 if delay := self.store_delay():
                     await asyncio.sleep(delay)
-                writer.write(data)
+                writer.write(b"HTTP/1.1 204 No Content\r\n\r\n" if self.app.store_speaks_http else data)
 
     def _remove_replica(self):
         if self.replicas:

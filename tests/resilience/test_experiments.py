@@ -34,7 +34,7 @@ def most_concurrent(world):
 
 @pytest.mark.parametrize("failure", all_failures())
 def test_any_experiment_runs_alone(failure):
-    test = World(App(), **QUICK).fail(failure)
+    test = World(App(store_speaks_http=True), **QUICK).fail(failure)
     (result,) = test.experiments
     assert (test.result, result.experiment.event, bool(result.ruled_out)) == ("passed", failure, True)
 

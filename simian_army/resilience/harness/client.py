@@ -37,6 +37,7 @@ class Attempt:
         self._position = position
         self._proxy = proxy
         self._calls_before = proxy.calls
+        self._http_calls_before = proxy.traffic.http_calls
         self._opened_before = proxy.opened
 
     def result(self, error: str) -> Request:
@@ -53,6 +54,7 @@ class Attempt:
             closes=self.response.closes,
             unframed=self.response.unframed,
             location=self.response.public_location,
+            http_calls=self._proxy.traffic.http_calls - self._http_calls_before,
         )
 
 

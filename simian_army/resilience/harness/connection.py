@@ -5,16 +5,16 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import fcntl
+import re
 import select
 import socket
 import struct
 import termios
 from collections import deque
-from collections.abc import Callable
 
 from simian_army.resilience.harness import clock
 from simian_army.resilience.harness.dead_host import drop_packets
-from simian_army.resilience.harness.messages import BUSY_WINDOW
+from simian_army.resilience.harness.messages import BUSY_WINDOW, HTTP
 
 _CHUNK = 65_536
 _MAX_HELD = 65_536
@@ -22,21 +22,50 @@ _MAX_HELD = 65_536
 
 _HANG_UP = getattr(select, "POLLRDHUP", select.POLLHUP)  # only Linux has the former
 
+# CONNECT and the status 101 hand the connection over to another protocol.
+_REQUEST_LINE = re.compile(rb"(?!CONNECT )([A-Z]+) \S+ HTTP/1\.[01]\r?\n")
+_STATUS_LINE = re.compile(rb"HTTP/1\.[01] (?!101)")
+
+_ERROR_PAGE = b"<html><body><h1>503 Service Unavailable</h1></body></html>\n"
+"""Load balancers send HTML even to a client that expects JSON."""
+
+_ERROR_HEAD = (
+    b"HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/html\r\nContent-Length: %d\r\nConnection: close\r\n\r\n"
+) % len(_ERROR_PAGE)
+
+_LINGER = 5.0
+"""How long to wait for more of a rejected request, as nginx does. Unread data would turn the close into a reset."""
+
+
+class Traffic:
+    """The application's writes and HTTP requests on all connections to a dependency, and the protocols of those."""
+
+    def __init__(self) -> None:
+        self.writes = 0
+        self.http_calls = 0
+        self.protocols: set[str] = set()
+
+    @property
+    def protocol(self) -> str:
+        """The protocol of every connection that has had a reply; empty if it is unknown, or they differ."""
+        return next(iter(self.protocols)) if len(self.protocols) == 1 else ""
+
 
 class Connection:
-    """A connection that the proxy has accepted. ``count_call`` is called whenever the application writes to it."""
+    """A connection that the proxy has accepted. Whatever it carries is counted in ``traffic``."""
 
-    def __init__(
-        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, count_call: Callable[[], None]
-    ) -> None:
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, traffic: Traffic) -> None:
         self.replies = DelayLine(writer)
         self._reader = reader
         self._writer = writer
         self._socket = writer.get_extra_info("socket")
-        self._count_call = count_call
+        self._traffic = traffic
         self._last_data = clock.now()
         self._awaits_reply = False
+        self._has_replied = False
+        self._http_method = b""
         self._unread = 0
+        self._rejection: asyncio.Task[None] | None = None
 
     async def relay(self, replies: asyncio.StreamReader, dependency: asyncio.StreamWriter) -> None:
         """Copy data in both directions until both have ended. If cancelled, close only the dependency's side."""
@@ -73,6 +102,11 @@ class Connection:
         if not self._writer.is_closing():
             self._writer.transport.abort()
 
+    def reject(self) -> None:
+        """Answer an HTTP request with 503 and close the connection, as a load balancer without backends does."""
+        self.replies.discard()
+        self._rejection = asyncio.create_task(self._reject())
+
     def count_unread(self) -> None:
         """Count a call if more data has arrived on a broken connection, without reading that data."""
         if self._writer.is_closing():
@@ -81,7 +115,7 @@ class Connection:
             (unread,) = struct.unpack("i", fcntl.ioctl(self._socket, termios.FIONREAD, bytes(4)))
             if unread > self._unread:
                 self._unread = unread
-                self._count_call()
+                self._traffic.writes += 1
 
     def has_ended(self) -> bool:
         """Return whether the application has closed its side, even if data is still unread."""
@@ -91,11 +125,36 @@ class Connection:
         poller.register(self._socket, _HANG_UP)
         return bool(poller.poll(0))
 
+    def _note_call(self, data: bytes) -> None:
+        self._traffic.writes += 1
+        self._last_data = clock.now()
+        self._awaits_reply = True
+        if request_line := _REQUEST_LINE.match(data):
+            self._http_method = request_line[1]
+            self._traffic.http_calls += 1
+
+    def _note_reply(self, data: bytes) -> None:
+        if not self._has_replied:
+            is_http = self._http_method and _STATUS_LINE.match(data)
+            self._traffic.protocols.add(HTTP if is_http else "")
+        self._has_replied = True
+        self._last_data = clock.now()
+
+    async def _reject(self) -> None:
+        with contextlib.closing(self._writer), contextlib.suppress(OSError, clock.Timeout):
+            is_unused = not (self._awaits_reply or self._has_replied)
+            if is_unused and (data := await self._reader.read(_CHUNK)):
+                self._note_call(data)
+            # Any other connection is idle or in the middle of a response, where a 503 would be out of place.
+            if self._awaits_reply:
+                self._writer.write(_ERROR_HEAD if self._http_method == b"HEAD" else _ERROR_HEAD + _ERROR_PAGE)
+            self._writer.write_eof()
+            while await asyncio.wait_for(self._reader.read(_CHUNK), _LINGER):
+                pass
+
     async def _copy_calls(self, dependency: asyncio.StreamWriter) -> None:
         while data := await self._reader.read(_CHUNK):
-            self._count_call()
-            self._last_data = clock.now()
-            self._awaits_reply = True
+            self._note_call(data)
             dependency.write(data)
             await dependency.drain()
         dependency.write_eof()
@@ -103,7 +162,7 @@ class Connection:
     async def _copy_replies(self, replies: asyncio.StreamReader) -> None:
         is_backlog = False
         while data := await replies.read(_CHUNK):
-            self._last_data = clock.now()
+            self._note_reply(data)
             # The rest of a large reply has already waited in the kernel, and must not be delayed a second time.
             is_backlog = is_backlog and not self._awaits_reply
             self._awaits_reply = False

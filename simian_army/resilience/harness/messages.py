@@ -28,7 +28,11 @@ BUSY_WINDOW = 2.0
 """How long a connection counts as busy after it carried data. This bridges the pauses between a migration's queries."""
 
 FORWARD, REFUSE, HANG, FAIL_OVER, UNREACHABLE = "forward", "refuse", "hang", "fail over", "unreachable"
+REJECT = "reject"
 """The proxy's modes. ``proxy.BEHAVIOURS`` defines them."""
+
+HTTP = "HTTP/1"
+"""A protocol that the proxy recognises, unless it is encrypted."""
 
 CONNECT = -1
 """The route of a connection that is only opened and closed."""
@@ -118,6 +122,7 @@ class Request(NamedTuple):
     - ``unframed``: the size of a body that had neither a length nor chunks, and ended with the connection; otherwise
       -1. Such a body looks complete even if it was cut.
     - ``location``: a redirect's target, without the query, fragment and user information, which may hold secrets.
+    - ``http_calls``: how many HTTP requests the application sent to its dependency while this one was in flight.
     """
 
     start: float
@@ -131,6 +136,7 @@ class Request(NamedTuple):
     closes: bool = False
     unframed: int = -1
     location: str = ""
+    http_calls: int = 0
 
     @property
     def seconds(self) -> float:
@@ -185,6 +191,7 @@ class Tick(NamedTuple):
     - ``missing_headers``: the names of the headers for which no Secret has a usable value.
     - ``is_busy``: True if a connection to a dependency awaits a reply, or carried data within ``BUSY_WINDOW``.
     - ``proxied_ports``: the dependency's real ports to which the application has connected through the proxy.
+    - ``protocol``: what the dependency has spoken on every connection so far; empty if that is unknown or mixed.
     """
 
     number: int = 0
@@ -204,6 +211,7 @@ class Tick(NamedTuple):
     burst: Burst = Burst()
     is_busy: bool = False
     proxied_ports: Sequence[int] = ()
+    protocol: str = ""
 
 
 def encode(message: Spec | Step) -> str:

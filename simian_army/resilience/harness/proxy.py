@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from simian_army.resilience.harness import clock
-from simian_army.resilience.harness.connection import Connection
+from simian_army.resilience.harness.connection import Connection, Traffic
 from simian_army.resilience.harness.dead_host import can_silence_connection, can_silence_listener, drop_packets
 from simian_army.resilience.harness.messages import (
     CONNECT_TIMEOUT,
@@ -18,6 +18,7 @@ from simian_army.resilience.harness.messages import (
     FORWARD,
     HANG,
     REFUSE,
+    REJECT,
     UNREACHABLE,
     Forward,
 )
@@ -49,6 +50,7 @@ class Behaviour(NamedTuple):
 BEHAVIOURS = {
     FORWARD: Behaviour(),
     REFUSE: Behaviour(old=Connection.reset, new=Connection.reset, listener=_CLOSED),
+    REJECT: Behaviour(old=Connection.reject, new=Connection.reject),
     HANG: Behaviour(old=Connection.freeze, new=Connection.freeze),
     FAIL_OVER: Behaviour(old=Connection.silence, self_tests=[can_silence_connection]),
     UNREACHABLE: Behaviour(
@@ -73,7 +75,7 @@ def unsupported_modes(forwards: Sequence[Forward]) -> list[str]:
 class Proxy:
     """Forwards or breaks the application's connections to one dependency.
 
-    - ``calls``, ``opened``, ``unreachable``, ``proxied_ports``: see ``Tick``.
+    - ``opened``, ``unreachable``, ``proxied_ports``: see ``Tick``.
     - ``working``, ``peak``: the connections that are being relayed, and their highest number.
     - ``own_ports``, ``failed_attempts``: the local ports of the proxy's attempts to connect, and how many have failed.
     """
@@ -81,13 +83,19 @@ class Proxy:
     def __init__(self, forwards: Sequence[Forward]) -> None:
         self.forwards = forwards
         self.mode = REFUSE
-        self.calls = self.opened = self.unreachable = self.failed_attempts = self.peak = 0
+        self.traffic = Traffic()
+        self.opened = self.unreachable = self.failed_attempts = self.peak = 0
         self.working: dict[Connection, asyncio.Task[None]] = {}
         self.broken: list[Connection] = []
         self.own_ports: set[int] = set()
         self.proxied_ports: set[int] = set()
         self._delay = 0.0
         self._servers: list[asyncio.Server] = []
+
+    @property
+    def calls(self) -> int:
+        """How often the application has connected or written to the dependency."""
+        return self.opened + self.traffic.writes
 
     async def switch(self, mode: str) -> None:
         """Change how connections are handled. Those that the previous mode broke are reset."""
@@ -145,15 +153,11 @@ class Proxy:
             for listener in server.sockets:
                 drop_packets(listener, enabled=BEHAVIOURS[self.mode].listener == _SILENT)
 
-    def _count_call(self) -> None:
-        self.calls += 1
-
     async def _accept(self, forward: Forward, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         # A plain callback would run before the transport starts reading, when Python 3.9 ignores pause_reading().
         self.opened += 1
         self.proxied_ports.add(forward.to_port)
-        self._count_call()
-        connection = Connection(reader, writer, self._count_call)
+        connection = Connection(reader, writer, self.traffic)
         if break_connection := BEHAVIOURS[self.mode].new:
             break_connection(connection)
             self.broken.append(connection)

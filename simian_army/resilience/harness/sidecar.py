@@ -189,4 +189,5 @@ class Sidecar:
             burst=self.burst.progress,
             is_busy=self.has_busy_peer or proxy.is_busy(),
             proxied_ports=sorted(proxy.proxied_ports),
+            protocol=proxy.traffic.protocol,
         )

@@ -16,7 +16,7 @@ from simian_army.resilience.fixes import Fix, NoLivenessProbes
 from simian_army.resilience.harness.messages import REFUSE
 from simian_army.resilience.outage import Outage, Relapse, Trait
 from simian_army.resilience.plan import Dependency
-from simian_army.resilience.replica import NotApplicable, Replica
+from simian_army.resilience.replica import NotApplicable, NotTested, Replica
 from simian_army.resilience.scenarios.bench import Bench, traffic
 from simian_army.resilience.scenarios.failure import Failure, Trial, Unhealthy
 from simian_army.resilience.scenarios.periods import SETTLE, hold
@@ -48,10 +48,11 @@ class DependencyScenario(Struct):
         """Find out how the service uses the dependency.
 
         Raises:
-            NotTested: no replica serves requests through the proxy.
+            NotTested: no replica serves requests through the proxy, or none of the failures applies.
         """
         replica = bench.serve(dependency.name)
         usage = survey(bench, replica, dependency)
+        failures = _applicable(failures, usage)
         if any(each.mode == REFUSE and Trait.ERRORS in each.traits for each in failures.values()):
             bench.offer(replica)
         else:  # no experiment will show which routes can do without the dependency
@@ -163,6 +164,13 @@ class DependencyScenario(Struct):
         change = f"{outage.name} had ceased to {outage.verb}" if outage.recovery else outage.onset
         relapse = Relapse(tuple(each.experiment for each in self.survived), change, period)
         return trial.observed(Period(period.ended, period.ended), relapse=relapse)
+
+
+def _applicable(failures: Mapping[str, Failure], usage: Usage) -> Mapping[str, Failure]:
+    if applicable := {name: each for name, each in failures.items() if each.applies_to(usage)}:
+        return applicable
+    needs = ", ".join(f"{each.name} needs plain {each.protocol}" for each in failures.values())
+    raise NotTested(f"{needs}, which {usage.name} was not seen to speak")
 
 
 def _describe(failure: Failure, experiment: Experiment) -> str:

@@ -50,6 +50,7 @@ class Failure(Value):
     - ``caption``, ``plot``: the caption of its plots, with ``{}`` for the dependency, and their stage if not the name.
     - ``observe``: begins and watches the failure. If the dependency is down then, a recovery follows.
     - ``column``: where its cells appear in the dependency table. ``add_facts`` adds any other facts.
+    - ``protocol``: the protocol that a dependency must speak to fail in this way; empty for any.
     """
 
     name: str
@@ -63,6 +64,7 @@ class Failure(Value):
     column: Column | None = None
     add_facts: Callable[[DependencyFacts, Outage], DependencyFacts] | None = None
     plot: str = ""
+    protocol: str = ""
 
     @property
     def stage(self) -> str:
@@ -78,6 +80,10 @@ class Failure(Value):
     def is_per_route(self) -> bool:
         """True if each route gets its own experiment, so that no request queues behind another."""
         return Trait.SILENCE in self.traits
+
+    def applies_to(self, usage: Usage) -> bool:
+        """Return whether a dependency can fail in this way. If not, it gets neither an experiment nor a column."""
+        return self.protocol in ("", usage.protocol)
 
     def conditions(self, settings: ResilienceSettings, declared: Need) -> Conditions:
         """Return the conditions that affect this failure."""

@@ -44,6 +44,7 @@ def survey(bench: Bench, replica: Replica, dependency: Dependency) -> Usage:
         idle_refusals=max(0, after.network.refusals - before.network.refusals) / seconds,
         startup=startup,
         lacks_path=bench.lacks_path,
+        protocol=replica.tick.protocol,
     )
 
 

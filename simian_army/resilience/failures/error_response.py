@@ -1,0 +1,90 @@
+"""An HTTP dependency is down behind a load balancer, which answers every request with 503."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from statistics import fmean
+
+from simian_army.core.resilience import Column, Measurement
+from simian_army.resilience.harness.messages import FORWARD, HTTP, REJECT, Request
+from simian_army.resilience.outage import Outage, Trait
+from simian_army.resilience.scenarios.failure import Failure, Trial
+from simian_army.resilience.scenarios.periods import hold
+from simian_army.resilience.timeline import SLOW
+from simian_army.resilience.traffic import ENOUGH, Route, finished
+
+_LONGEST_SAMPLE = 15.0
+"""The seconds to spend on counting one route's calls. Three retries with the usual back-off take half of that."""
+
+
+def observe(trial: Trial) -> Outage:
+    """Return 503 for the length of the outage, and count each route's calls before and during it."""
+    replica = trial.replica
+    used = [route for route in trial.routes if route in trial.usage.used_routes]
+    healthy = {route: _count_calls(trial, route, FORWARD, replica.tick.time) for route in used}
+    period = trial.watch(trial.begin(trial.traffic(trial.routes)), trial.outage_seconds)
+    failing = {route: _count_calls(trial, route, REJECT, period.began) for route in used}
+    if replica.timeline.exits and not period.restart:  # while the calls were being counted
+        period = replica.period_since(period.began)
+    nearly_all = math.inf if period.restart else 0.9 * period.seconds
+    return trial.observed(
+        period,
+        cells={route: period.cell(route, max(nearly_all, route.latency + SLOW)) for route in trial.routes},
+        measurements=tuple(filter(None, (_compare(trial, route, healthy[route], failing[route]) for route in used))),
+    )
+
+
+def _count_calls(trial: Trial, route: Route, mode: str, since: float) -> float | None:
+    """Return a route's mean calls per request since a time, or None if they cannot be told from other routes' calls.
+
+    If too few of its requests ran alone, request only this route for a while, with the proxy in ``mode``.
+    """
+    replica = trial.replica
+    callers = {each.index for each in trial.usage.affected_routes}
+
+    def sample() -> list[Request]:
+        lone = _without_overlaps([each for each in replica.requests() if each.route in callers])
+        return route.own([each for each in lone if each.start >= since])
+
+    def is_enough() -> bool:
+        return len(finished(sample())) >= ENOUGH
+
+    if not (is_enough() or replica.timeline.exits):
+        hold(replica, trial.traffic([route])._replace(mode=mode), _LONGEST_SAMPLE, lambda _: is_enough())
+    requests = finished(sample()) or sample()  # a request that retries without a limit never finishes
+    if replica.timeline.exits or not requests:
+        return None
+    return round(fmean(each.http_calls for each in requests), 1)
+
+
+def _without_overlaps(requests: Sequence[Request]) -> Iterator[Request]:
+    """Yield the requests during which no other one was in flight. They must be sorted by their start."""
+    busy_until = 0.0
+    next_starts = [*(each.start for each in requests[1:]), math.inf]
+    for request, next_start in zip(requests, next_starts, strict=False):
+        if busy_until < request.start and request.end < next_start:
+            yield request
+        busy_until = max(busy_until, request.end)
+
+
+def _compare(trial: Trial, route: Route, healthy: float | None, failing: float | None) -> Measurement | None:
+    if healthy is None or failing is None:
+        return None
+    calls = "1 call" if failing == 1 else f"{failing:g} calls"
+    text = f"While {trial.usage.name} returned 503, {route.path} made {calls} per request (normally {healthy:g})."
+    return Measurement("calls_per_request", route.path, healthy, failing, text)
+
+
+FAILURE = Failure(
+    name="error_response",
+    order=15,
+    mode=REJECT,
+    protocol=HTTP,
+    traits=Trait.ERRORS,
+    verb="return HTTP 503",
+    activity="returns HTTP 503",
+    caption="While {} returns HTTP 503",
+    observe=observe,
+    column=Column("returns_503", "IF IT RETURNS 503"),
+)
