@@ -9,6 +9,7 @@ from typing import Any, Literal, Protocol, TypeAlias
 
 from simian_army.core.discovery import RequestPath, Source
 from simian_army.core.experiments import Experiment, ExperimentResult
+from simian_army.core.nouns import POD, Nouns
 from simian_army.core.request_plots import Plot
 from simian_army.core.values import Value
 
@@ -260,6 +261,7 @@ class ResilienceTest(Value, omit_defaults=True):
     - ``source``: where the dependency was found. Earlier versions stored none.
     - ``is_service``: ``dependency`` is known to name a Service, as ``NAME`` or ``NAME.NAMESPACE``, and not a domain.
     - ``experiments``: the experiments that have finished. Earlier versions stored none.
+    - ``label``: the dependency as people name it, such as ``Redis at cache:6379``; empty if its software is unknown.
     """
 
     name: str
@@ -274,11 +276,17 @@ class ResilienceTest(Value, omit_defaults=True):
     source: Source | None = None
     is_service: bool = False
     experiments: tuple[ExperimentResult, ...] = ()
+    label: str = ""
 
     @property
     def title(self) -> str:
-        """The test's display name, such as ``startup``, or ``dependency redis`` for a test of the host ``redis``."""
+        """The test's stable name, such as ``startup``, or ``dependency redis`` for a test of the host ``redis``."""
         return f"{self.name} {self.dependency}".rstrip()
+
+    @property
+    def heading(self) -> str:
+        """The test's name in text for people."""
+        return self.label or self.title
 
     @property
     def result(self) -> Literal["passed", "failed", "not tested"]:
@@ -308,6 +316,7 @@ class ResilienceReport(Value, omit_defaults=True):
     - ``successors``: for each route that the owner has declared gone, the route that replaces it.
     - ``selected``: the tests that ``--only`` names, and the titles of the named dependencies that it excludes.
     - ``overlap``: describes one of our faults that has kept the tests from finishing; otherwise empty.
+    - ``nouns``: the terms for the kind of replica that was tested.
     """
 
     workload: str
@@ -329,6 +338,7 @@ class ResilienceReport(Value, omit_defaults=True):
     successors: Mapping[str, str] = {}
     selected: tuple[str, ...] = ()
     overlap: str = ""
+    nouns: Nouns = POD
 
     @property
     def name(self) -> str:

@@ -45,8 +45,8 @@ def describe_path(found: RequestPath) -> str:
     """Return which path the tests have chosen, and what it cannot prove."""
     if found.source.kind == "probe":
         return (
-            f"The tests request {found.path}, the path of {found.source}. It cannot show that a pod is ready in time, "
-            "has timeouts or recovers; for that, add --request with a path that does real work."
+            f"The tests request {found.path}, the path of {found.source}. It cannot show that the service is ready in "
+            "time, has timeouts or recovers; for that, add --request with a path that does real work."
         )
     return (
         f"The tests request {found.path}, because no path was given. It proves nothing about other routes; "

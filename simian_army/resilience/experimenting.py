@@ -7,6 +7,7 @@ from typing import Protocol
 
 from simian_army.core.errors import PlatformError, Refused
 from simian_army.core.experiments import START, STOP, Experiment
+from simian_army.core.nouns import Nouns
 from simian_army.core.resilience import STARTUP, ResilienceTest
 from simian_army.core.values import replace
 from simian_army.resilience.check import Verdict, not_applicable, not_tested
@@ -71,11 +72,11 @@ def run_experiment(scenario: Scenario, experiment: Experiment, known: Collection
             outcome = Outcome(replace(experiment, routes=experiment.routes or bench.paths), verdicts, observed)
             yield outcome.interrupted(UNFINISHED)
         if any(each.needs_repeat for each in outcome.verdicts.values()):
-            bench.announce("repeating the experiment on a fresh pod, to confirm a finding")
+            bench.announce(f"repeating the experiment on a fresh {bench.nouns.replica}, to confirm a finding")
             bench.discard()
             *_, observed = scenario.observe(experiment, {*known, *failures_in(outcome.verdicts)})
             again = judge(experiment.event, observed, bench.plan.unobservable)
-            verdicts = {name: _confirmed(each, again[name]) for name, each in outcome.verdicts.items()}
+            verdicts = {name: _confirmed(each, again[name], bench.nouns) for name, each in outcome.verdicts.items()}
             outcome = replace(outcome, verdicts=verdicts)
     except NotApplicable as reason:
         outcome = Outcome.unobserved(experiment, not_applicable(str(reason)))
@@ -84,7 +85,7 @@ def run_experiment(scenario: Scenario, experiment: Experiment, known: Collection
     yield outcome
 
 
-def _confirmed(first: Verdict, again: Verdict) -> Verdict:
+def _confirmed(first: Verdict, again: Verdict, nouns: Nouns) -> Verdict:
     if first.needs_repeat and again.needs_repeat:
         return replace(first, result="failed", needs_repeat=False)
     for each in (first, again):
@@ -92,5 +93,5 @@ def _confirmed(first: Verdict, again: Verdict) -> Verdict:
             return each
     for each in (first, again):
         if each.needs_repeat:
-            return not_tested(f"{each.evidence}, but only on one of two pods; run the test again")
+            return not_tested(f"{each.evidence}, but only on one of two {nouns.replicas}; run the test again")
     return first

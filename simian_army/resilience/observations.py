@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from simian_army.core.nouns import POD, Nouns
 from simian_army.core.values import Value
 from simian_army.resilience.harness.messages import CLOSED, CONNECT, LAST_CALL, REFUSED, TRUNCATED, Request
 from simian_army.resilience.replica import HookFailure, Termination
@@ -42,6 +43,7 @@ class Startup(Value):
     first_attempt: Period | None = None
     before: Sequence[Request] = ()
     can_be_restarted: bool = True
+    nouns: Nouns = POD
 
 
 class Shutdown(Value):
@@ -72,6 +74,7 @@ class Shutdown(Value):
     slowed: Shutdown | None = None
     slowed_by: str = ""
     has_hook: bool = False
+    nouns: Nouns = POD
 
     @property
     def within_drain(self) -> list[Request]:
@@ -182,7 +185,7 @@ class Shutdown(Value):
     def describe_kill(self) -> str:
         """Return which containers were killed, and when."""
         names = self.termination.killed
-        subject = f"container {names[0]} was" if len(names) == 1 else f"containers {', '.join(names)} were"
+        subject = f"{self.nouns.container(names[0])} was" if len(names) == 1 else f"containers {', '.join(names)} were"
         return f"{subject} killed when the {self.termination.grace} s grace period expired"
 
     def describe_drop(self) -> str:
@@ -191,7 +194,7 @@ class Shutdown(Value):
         # The very first request may have been in the accept queue, which a closing listener resets.
         is_refused = any(each.error == REFUSED for each in lost[:ENOUGH])
         what = "refuses connections" if is_refused else f"fails requests ({usual_error(lost[:ENOUGH])})"
-        return f"{what} {max(0.0, lost[0].start - self.deleted):.2f} s after deletion"
+        return f"{what} {max(0.0, lost[0].start - self.deleted):.2f} s after {self.nouns.stop}"
 
     @property
     def _is_hook_sound(self) -> bool:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from enum import Flag, auto
 
 from simian_army.core.experiments import Experiment
+from simian_army.core.nouns import Nouns
 from simian_army.core.resilience import AtStart, Cell, Measurement, Pool
 from simian_army.core.values import Value
 from simian_army.resilience.fixes import TcpProbe
@@ -107,8 +108,13 @@ class Outage(Value):
 
     @property
     def name(self) -> str:
-        """The dependency's name."""
-        return self.usage.name
+        """The dependency's name in messages."""
+        return self.usage.label
+
+    @property
+    def nouns(self) -> Nouns:
+        """The terms for the replica."""
+        return self.usage.nouns
 
     @property
     def last_period(self) -> Period:
@@ -132,11 +138,14 @@ class Outage(Value):
             return ""
         if self.usage.is_bypassed:
             return (
-                f"the pod also connects to {self.name} by IP address, as Redis Sentinel and Kafka clients do, "
-                "so the outage did not reach it"
+                f"the {self.nouns.replica} also connects to {self.name} by IP address, as Redis Sentinel and Kafka "
+                "clients do, so the outage did not reach it"
             )
         if not (self.usage.attempts or self.period.opened or self.last_period.opened):
-            return f"the pod never tried to reconnect to {self.name}; set --request to a path that uses it"
+            return (
+                f"the {self.nouns.replica} never tried to reconnect to {self.name}; set --request to a path that uses "
+                "it"
+            )
         return ""
 
     def tcp_liveness_probe(self) -> TcpProbe | None:

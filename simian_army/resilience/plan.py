@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Literal, TypeAlias
 
 from simian_army.core.discovery import RequestPath, Source
+from simian_army.core.nouns import POD, Nouns
 from simian_army.core.resilience import (
     DEPENDENCY,
     OUTAGE,
@@ -17,6 +18,8 @@ from simian_army.core.resilience import (
 )
 from simian_army.core.text import counted
 from simian_army.core.values import Value
+from simian_army.resilience.languages import Language
+from simian_army.resilience.software import Software, identify
 
 NOT_RUN = "the test has not run"
 MAX_ROUTES = MAX_DEPENDENCIES = 10
@@ -77,6 +80,7 @@ class Dependency(Value):
     - ``addresses``: its known IP addresses. A connection to one of them bypasses the proxy.
     - ``backends``: the IP addresses of its Service's endpoints; empty if they are unknown.
     - ``server``: identifies the real server, and is the same for all workloads and namespaces that use it.
+    - ``scheme``: the scheme of the URL in which it was found, if any.
     """
 
     name: str
@@ -87,12 +91,33 @@ class Dependency(Value):
     addresses: tuple[str, ...] = ()
     backends: tuple[str, ...] = ()
     server: str = ""
+    scheme: str = ""
+
+    @property
+    def software(self) -> Software | None:
+        """The kind of server, if the scheme or the port shows it."""
+        return identify(self.scheme, self.ports)
+
+    @property
+    def label(self) -> str:
+        """Its name in messages, such as ``PostgreSQL at localhost:5432``. Options and stored results use ``name``."""
+        if not self.software:
+            return self.name
+        lacks_port = len(self.ports) == 1 and ":" not in self.name
+        address = f"{self.name}:{self.ports[0]}" if lacks_port else self.name
+        return f"{self.software.name} at {address}"
 
     @property
     def test(self) -> ResilienceTest:
         """Its test, which has no result yet."""
-        evidence, is_service = self.problem or NOT_RUN, bool(self.addresses)  # only a Service has known addresses
-        return ResilienceTest(DEPENDENCY, self.name, evidence, source=self.source, is_service=is_service)
+        return ResilienceTest(
+            DEPENDENCY,
+            self.name,
+            self.problem or NOT_RUN,
+            source=self.source,
+            is_service=bool(self.addresses),  # only a Service has known addresses
+            label=self.label if self.software else "",
+        )
 
 
 class Remedies(Value):
@@ -113,6 +138,7 @@ class Plan(Value):
     - ``watches_connections``: True if the servers to which a replica connects are added to the dependencies.
     - ``delayable``: if the shutdown test runs without dependency tests, the dependencies whose replies it may delay.
     - ``failures``: the names of the only failures to try; empty for all.
+    - ``nouns``: the terms that messages use for a replica. ``language``: the service's programming language.
     """
 
     endpoint: Endpoint
@@ -126,6 +152,8 @@ class Plan(Value):
     watches_connections: bool = False
     delayable: Sequence[Dependency] = ()
     failures: Sequence[str] = ()
+    nouns: Nouns = POD
+    language: Language = ""
 
     @property
     def tests(self) -> tuple[ResilienceTest, ...]:
@@ -174,7 +202,10 @@ class Plan(Value):
         elif not self.endpoint.paths or self.endpoint.protocol == "other":
             yield f"The tests request no URL path; they only open connections to port {self.endpoint.port}."
         if self.watches_connections:
-            yield "More dependencies may be found in the test pod's connections, and are then tested too."
+            yield (
+                f"More dependencies may be found in the {self.nouns.test_replica}'s connections, and are then tested "
+                "too."
+            )
         if not self.testable:
             return
         yield (

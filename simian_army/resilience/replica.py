@@ -14,6 +14,7 @@ import msgspec
 
 from simian_army.core.clock import Clock
 from simian_army.core.errors import SimianError
+from simian_army.core.nouns import POD, Nouns
 from simian_army.core.resilience import Progress, VerifiedPatch
 from simian_army.core.values import Value, replace
 from simian_army.resilience.fixes import Fix
@@ -104,7 +105,10 @@ class Replica(ABC):
     - ``timeline``: everything that it has done so far.
     - ``started``, ``ready``: when the application first started and first became ready, or 0 until then.
     - ``unready``: the containers whose readiness probe is failing now.
+    - ``nouns``: the terms for this kind of replica.
     """
+
+    nouns: Nouns = POD
 
     def __init__(self, clock: Clock, progress: Progress) -> None:
         self.clock, self.progress = clock, progress
@@ -180,7 +184,7 @@ class Replica(ABC):
             self.timeline.restart = self.last_restart()
         restart = self.timeline.restart
         if restart and restart.cause == "unknown":
-            raise NotTested(f"container {restart.container} was stopped for an unknown reason")
+            raise NotTested(f"{self.nouns.container(restart.container)} was stopped for an unknown reason")
         return replace(period, restart=restart)
 
     def wait_until(self, condition: Callable[[], object], seconds: float, every: float = 0.0) -> bool:
@@ -213,7 +217,7 @@ class Replica(ABC):
         self._step += 1
         self._write_step(step._replace(number=self._step))
         if not self.wait_until(lambda: self.tick.step == self._step, STEP_TIMEOUT):
-            raise NotTested(f"the sidecar did not acknowledge the next test step within {STEP_TIMEOUT:g} s")
+            raise NotTested(f"the {self.nouns.proxy} did not acknowledge the next test step within {STEP_TIMEOUT:g} s")
         return self.tick.step_began
 
     def _new_ticks(self, lines: Iterable[bytes]) -> list[Tick]:

@@ -115,9 +115,15 @@ class Runner(Struct):
             return
         scenario, outcomes = self._run_experiments(planned, scenario)
         if not self.bench.has_served:
-            self.cannot_start = f"the test pod failed to serve requests; see the result of the {planned.name} test"
+            self.cannot_start = (
+                f"the {self.plan.nouns.test_replica} failed to serve requests; see the result of the {planned.name} "
+                "test"
+            )
         if added := self.bench.needed[len(needed) :]:
-            note = f"The pod starts slowly, so the remaining tests ran with {added[0].summary} that allows more time."
+            note = (
+                f"The {self.plan.nouns.replica} starts slowly, so the remaining tests ran with {added[0].summary} "
+                "that allows more time."
+            )
             self._note(note)
         if self.plan.has_manifest and failures_in(combine(outcomes)) and not self.bench.breakdown:
             self._between_faults(partial(self._try_fixes, self._current, scenario, outcomes))

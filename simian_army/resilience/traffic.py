@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 
 from simian_army.core.discovery import Source
+from simian_army.core.nouns import Nouns
 from simian_army.core.values import Value
 from simian_army.resilience.harness import messages
 from simian_army.resilience.harness.messages import CONNECT, WAITING, Request
@@ -15,11 +16,6 @@ BASELINE = 3.0
 
 ENOUGH = 3
 """The minimum number of observations (requests, failures or container exits) from which to draw a conclusion."""
-
-NO_PATH = (
-    "the port serves HTTP, but no URL path was given; "
-    "set one with --request /PATH or the simian-army/request annotation"
-)
 
 _ERRORS = {
     messages.REFUSED: "connection refused",
@@ -92,6 +88,11 @@ class Route(Value):
         streak = self.streak(requests)
         seconds = streak[-1].end - streak[0].start if streak else 0.0
         return seconds >= (BASELINE if len(streak) >= ENOUGH else 2 * BASELINE)
+
+
+def describe_missing_path(nouns: Nouns) -> str:
+    """Return why connections alone prove little about an HTTP server, and how to name a route."""
+    return f"the port serves HTTP, but no URL path was given; set one with {nouns.path_setting}"
 
 
 def finished(requests: Iterable[Request]) -> list[Request]:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from simian_army.core.nouns import POD, Nouns
 from simian_army.core.values import Value, replace
 from simian_army.resilience.plan import Dependency
 from simian_army.resilience.timeline import STALLED, Period
-from simian_army.resilience.traffic import NO_PATH, Route, finished
+from simian_army.resilience.traffic import Route, describe_missing_path, finished
 
 
 class Usage(Value):
@@ -34,11 +35,17 @@ class Usage(Value):
     coping: frozenset[int] = frozenset()
     attempts: int = 0
     protocol: str = ""
+    nouns: Nouns = POD
 
     @property
     def name(self) -> str:
         """The dependency's name."""
         return self.dependency.name
+
+    @property
+    def label(self) -> str:
+        """The dependency's name in messages."""
+        return self.dependency.label
 
     @property
     def affected_routes(self) -> list[Route]:
@@ -57,13 +64,15 @@ class Usage(Value):
             return ""
         if (route := self.routes[0]).is_probe:
             return (
-                f"{route.path} is a probe's path, which cannot show how requests fare without {self.name}; "
+                f"{route.path} is a probe's path, which cannot show how requests fare without {self.label}; "
                 "add --request with a path that uses it"
             )
         if route.path:
             paths = ", ".join(route.path for route in self.routes)
-            return f"requests to {paths} do not use {self.name}; add --request with a path that does"
-        return NO_PATH if self.lacks_path else "timeouts and recovery can be tested only with HTTP requests"
+            return f"requests to {paths} do not use {self.label}; add --request with a path that does"
+        if self.lacks_path:
+            return describe_missing_path(self.nouns)
+        return "timeouts and recovery can be tested only with HTTP requests"
 
     @property
     def is_dispensable(self) -> bool:
@@ -85,8 +94,8 @@ class Usage(Value):
     def why_dispensable(self) -> str:
         """The reason for ``is_dispensable``, as a clause."""
         if self.dependency.need:
-            return f"{self.name} is declared optional"
-        return f"a running pod serves {', '.join(route.path for route in self.used_routes)} without it"
+            return f"{self.label} is declared optional"
+        return f"a running {self.nouns.replica} serves {', '.join(route.path for route in self.used_routes)} without it"
 
     def after_refusal(self, period: Period) -> Usage:
         """Return the usage with what a period of refused connections has shown."""

@@ -13,11 +13,6 @@ from simian_army.core.values import replace
 from simian_army.results.model import Result, result
 from simian_army.results.untested import not_covered, untested_named, untested_unnamed
 
-_NO_REQUEST_SUCCEEDED = (
-    "no request to the service succeeded; name a route that works with --request /PATH or the simian-army/request "
-    "annotation"
-)
-
 
 def report_result(report: ResilienceReport) -> Result:
     """Return the overall result of one workload's tests.
@@ -30,7 +25,8 @@ def report_result(report: ResilienceReport) -> Result:
     elif report.inconclusive:
         outcome = result("inconclusive", report.inconclusive, "inconclusive")
     elif report.no_request_succeeded:
-        outcome = result("not tested", _NO_REQUEST_SUCCEEDED)
+        remedy = f"name a route that works with {report.nouns.path_setting}"
+        outcome = result("not tested", f"no request to the service succeeded; {remedy}")
     elif any(test.result == "passed" for test in report.tests):
         outcome = result("passed", " ".join(_describe_pass(report, missing)))
     else:
@@ -71,7 +67,8 @@ def _describe_pass(report: ResilienceReport, missing: Sequence[str]) -> Iterator
         yield f"Not tested: {', '.join(missing)}."
     passed = [test for test in report.tests if test.result == "passed"]
     rest = "" if any(test.dependency for test in passed) else "; no dependency was tested"
-    yield f"{counted(len(passed), 'test')} passed on a test pod: {', '.join(test.title for test in passed)}{rest}."
+    names = ", ".join(test.heading for test in passed)
+    yield f"{counted(len(passed), 'test')} passed {report.nouns.place}: {names}{rest}."
     if outages := [round(test.facts.outage_seconds) for test in passed if test.facts and test.facts.outage_seconds]:
         length = " to ".join(map(str, sorted({min(outages), max(outages)})))
         yield f"{'The' if len(outages) == 1 else 'Each'} outage lasted {length} s."

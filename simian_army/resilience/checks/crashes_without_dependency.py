@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from simian_army.core.nouns import Nouns
 from simian_army.core.resilience import DEPENDENCY
 from simian_army.core.values import replace
 from simian_army.resilience.check import Check, Verdict, failed, not_tested, passed
@@ -11,11 +12,11 @@ from simian_army.resilience.timeline import Period
 
 def verdict(outage: Outage) -> Verdict:
     """Look for an exit during or after the failure."""
-    if exited := _describe_exit(outage.period):
+    if exited := _describe_exit(outage.period, outage.nouns):
         return failed(f"{exited} after {outage.onset}")
-    if outage.recovery and (exited := _describe_exit(outage.recovery)):
+    if outage.recovery and (exited := _describe_exit(outage.recovery, outage.nouns)):
         return failed(f"{exited} after {outage.name} had ceased to {outage.verb}")
-    if (relapse := outage.relapse) and (exited := _describe_exit(relapse.period)):
+    if (relapse := outage.relapse) and (exited := _describe_exit(relapse.period, outage.nouns)):
         evidence = f"{exited} after {relapse.change}"
         return replace(failed(evidence), after=relapse.earlier)
     if reason := outage.not_exercised:
@@ -23,10 +24,10 @@ def verdict(outage: Outage) -> Verdict:
     return passed(f"kept running through an outage of {int(outage.period.seconds)} s", is_shown=True)
 
 
-def _describe_exit(period: Period) -> str:
+def _describe_exit(period: Period, nouns: Nouns) -> str:
     if not (restart := period.restart) or restart.cause != "exit":
         return ""
-    return f"container {restart.container} exited (code {restart.exit_code}) {period.seconds:.0f} s"
+    return f"{nouns.container(restart.container)} exited (code {restart.exit_code}) {period.seconds:.0f} s"
 
 
 CHECK = Check(

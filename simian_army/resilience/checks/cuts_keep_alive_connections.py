@@ -12,24 +12,27 @@ from simian_army.resilience.observations import Shutdown
 
 def verdict(shutdown: Shutdown) -> Verdict:
     """Look for a connection that the server kept promising to keep open, although it was shutting down."""
+    nouns = shutdown.nouns
     requests = shutdown.persistent
     if not any(route.path and not route.is_endless for route in shutdown.routes):
         return not_applicable("no HTTP request with a finite response was sent")
     if not any(route.keeps_alive for route in shutdown.routes):
         return cannot_occur("keeps no connection open between requests")
     if not requests:
-        return not_applicable("no persistent connection was open at the deletion")
+        return not_applicable("no persistent connection was open when the shutdown began")
     promises = [
         each for each in requests if each.start > shutdown.stopped_listening and not (each.error or each.closes)
     ]
     for last, cut in pairwise(requests):
         if cut.error and cut.position == last.position + 1 and last in promises:
             if shutdown.termination.killed and shutdown.is_capped:
-                return not_tested("a persistent connection was still in use when the test stopped waiting for the pod")
+                return not_tested(
+                    f"a persistent connection was still in use when the test stopped waiting for the {nouns.replica}"
+                )
             return failed(
                 f"after it stopped listening, the server answered {counted(len(promises), 'more request')} on a "
                 f"keep-alive connection without `Connection: close`, and cut the next one "
-                f"{cut.end - shutdown.deleted:.1f} s after deletion"
+                f"{cut.end - shutdown.deleted:.1f} s after {nouns.stop}"
             )
     if requests[-1].error:
         return cannot_occur("closed a busy keep-alive connection together with its listener, which HTTP allows")

@@ -19,7 +19,9 @@ def verdict(shutdown: Shutdown) -> Verdict:
     delay = f", while the replies of {shutdown.slowed_by} were delayed" if shutdown.slowed_by else ""
     if cut := shutdown.cut_in_flight:
         if shutdown.termination.killed and shutdown.is_capped:
-            return not_tested("requests were still in flight when the test stopped waiting for the pod")
+            return not_tested(
+                f"requests were still in flight when the test stopped waiting for the {shutdown.nouns.replica}"
+            )
         routes = [route for route in shutdown.routes if route.own(cut)]
         return failed(f"{_describe_loss(shutdown, routes)}{delay}", routes, needs_repeat=has_error_status(cut))
     if answered := shutdown.finished_in_flight:
@@ -38,7 +40,7 @@ def verdict(shutdown: Shutdown) -> Verdict:
 def _describe_loss(shutdown: Shutdown, routes: Sequence[Route]) -> str:
     cut = shutdown.cut_in_flight
     requests = f"{counted(len(cut), 'request')} to {', '.join(route.path for route in routes)}"
-    when = f"{max(each.end for each in cut) - shutdown.deleted:.1f} s after deletion"
+    when = f"{max(each.end for each in cut) - shutdown.deleted:.1f} s after {shutdown.nouns.stop}"
     if all(each.has_failed and not each.error for each in cut):
         return f"answered {requests} in flight with {usual_error(cut)}, {when}"
     return f"{'was killed' if shutdown.termination.killed else 'exited'} {when}, with {requests} in flight"

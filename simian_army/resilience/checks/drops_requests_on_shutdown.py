@@ -6,11 +6,12 @@ from simian_army.core.resilience import SHUTDOWN
 from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
 from simian_army.resilience.fixes import LOAD_BALANCERS, PreStopSleep, sleep_for
 from simian_army.resilience.observations import Shutdown
-from simian_army.resilience.traffic import ENOUGH, NO_PATH, has_error_status
+from simian_army.resilience.traffic import ENOUGH, describe_missing_path, has_error_status
 
 
 def verdict(shutdown: Shutdown) -> Verdict:
     """Check that new connections were served for the whole drain."""
+    nouns = shutdown.nouns
     hook = shutdown.termination.failed_hook
     if shutdown.dropped:
         if shutdown.hook_at_fault:
@@ -18,7 +19,7 @@ def verdict(shutdown: Shutdown) -> Verdict:
         note = "; its preStop hook ended with the server that it had stopped" if hook else ""
         return failed(f"{shutdown.describe_drop()}{note}", needs_repeat=has_error_status(shutdown.dropped[:1]))
     if shutdown.lacks_path:
-        return not_tested(NO_PATH)
+        return not_tested(describe_missing_path(nouns))
     if shutdown.is_too_late:
         delay = shutdown.termination.began - shutdown.deleted
         return not_tested(f"the kubelet took {delay:.1f} s to begin stopping the pod; run the test again")
@@ -26,7 +27,7 @@ def verdict(shutdown: Shutdown) -> Verdict:
     lost = [each for each in requests if each.has_failed and each not in shutdown.cut_in_flight]
     served = sum(not each.has_failed for each in requests)
     evidence = (
-        f"served {served} of {len(requests)} {shutdown.routes[0].noun} in the {shutdown.drain:g} s after deletion"
+        f"served {served} of {len(requests)} {shutdown.routes[0].noun} in the {shutdown.drain:g} s after {nouns.stop}"
     )
     if len(lost) < ENOUGH and shutdown.served_until_the_end:
         return passed(evidence, is_shown=True)

@@ -10,13 +10,16 @@ from simian_army.resilience.observations import Shutdown
 
 def verdict(shutdown: Shutdown) -> Verdict:
     """Report a killed container that exits cleanly when it has more time."""
+    nouns = shutdown.nouns
     end = shutdown.termination
     if shutdown.needs_more_time:
         hook = f", including {shutdown.sleep:g} s in its preStop hook" if shutdown.sleep else ""
         return failed(f"{shutdown.describe_kill()}; it needs about {shutdown.longer_took:.0f} s to exit{hook}")
     if end.ended and not end.killed:
-        return passed(f"exited {max(0.0, end.ended - shutdown.deleted):.0f} s after deletion, within its grace period")
-    return not_applicable("no pod exited that needed more than the grace period")
+        return passed(
+            f"exited {max(0.0, end.ended - shutdown.deleted):.0f} s after {nouns.stop}, within its grace period"
+        )
+    return not_applicable(f"no {nouns.replica} exited that needed more than the grace period")
 
 
 CHECK = Check(

@@ -10,19 +10,22 @@ from simian_army.resilience.replica import Termination
 
 def verdict(shutdown: Shutdown) -> Verdict:
     """Report a killed container, unless more time or a closed client connection lets it exit."""
+    nouns = shutdown.nouns
     end, longer = shutdown.termination, shutdown.longer
     if not end.ended:
-        return not_tested("the pod's exit was not observed")
+        return not_tested(f"the {nouns.replica}'s exit was not observed")
     if not end.killed:
         return _judge_exit(end)
     if shutdown.is_capped:
         return not_tested(f"was still running after {end.grace} s; the test did not wait for the full grace period")
     if longer and longer.ended and not longer.killed:
         if shutdown.needs_more_time:
-            return not_applicable("the container exits, but needs more time than its grace period")
+            return not_applicable("the process exits, but needs more time than its grace period")
         if shutdown.was_kept_busy:
             return passed("exits only once its clients have closed their keep-alive connections", is_shown=True)
-        return not_tested(f"{shutdown.describe_kill()}, but a second pod exited in time; run the test again")
+        return not_tested(
+            f"{shutdown.describe_kill()}, but a second {nouns.replica} exited in time; run the test again"
+        )
     if not (longer and longer.killed) and (shutdown.was_kept_busy or shutdown.sleep > end.grace / 2):
         return not_tested(f"{shutdown.describe_kill()}, possibly because of its preStop hook or the test's requests")
     return failed(shutdown.describe_kill())

@@ -12,10 +12,11 @@ from simian_army.resilience.traffic import Route, usual_error
 
 def verdict(outage: Outage) -> Verdict:
     """Check that requests and the readiness probe move to new connections after the old ones have gone dead."""
+    nouns = outage.nouns
     period = outage.period
     routes = outage.usage.used_routes
     if period.restart:
-        return not_applicable("a restart replaced the pod's connections")
+        return not_applicable(f"a restart replaced the {nouns.replica}'s connections")
     failover = "a silent failover"
     if outage.pool:
         failover += f" with {counted(outage.pool.connections, 'connection')} open"
@@ -23,13 +24,17 @@ def verdict(outage: Outage) -> Verdict:
         slowest = max(period.recovered_after(route) or 0.0 for route in routes)
         return passed(f"recovered {slowest:.1f} s after {failover}", is_shown=True)
     if period.unreachable:
-        return not_tested(f"the sidecar could not reach {outage.name}, so the failover was not tested")
+        return not_tested(f"the {nouns.proxy} could not reach {outage.name}, so the failover was not tested")
     later = f"{period.seconds:.0f} s after {failover}"
     if stuck := {route: evidence for route in routes if (evidence := _describe_failures(route, period))}:
-        return failed(f"{next(iter(stuck.values()))}, up to {later}, while a new pod works", stuck, needs_repeat=True)
+        return failed(
+            f"{next(iter(stuck.values()))}, up to {later}, while a new {nouns.replica} works", stuck, needs_repeat=True
+        )
     if not period.ends_ready:
-        return failed(f"the readiness probe still fails {later}, while a new pod is ready", needs_repeat=True)
-    return not_tested(f"the pod had only partly recovered {later}")
+        return failed(
+            f"the readiness probe still fails {later}, while a new {nouns.replica} is ready", needs_repeat=True
+        )
+    return not_tested(f"the {nouns.replica} had only partly recovered {later}")
 
 
 def _describe_failures(route: Route, period: Period) -> str:

@@ -13,7 +13,8 @@ def verdict(startup: Startup) -> Verdict:
     ready = f"ready after {max(0.0, startup.ready - startup.started):.1f} s"
     if startup.killed:
         return failed(
-            f"a failing probe restarts container {startup.killed} while it is starting; with more time it is {ready}"
+            f"a failing probe restarts {startup.nouns.container(startup.killed)} while it is starting; with more time "
+            f"it is {ready}"
         )
     if not startup.can_be_restarted:
         return cannot_occur(f"has no liveness or startup probe, and was {ready}")

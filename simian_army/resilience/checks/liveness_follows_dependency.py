@@ -9,15 +9,18 @@ from simian_army.resilience.outage import Outage, Trait
 
 def verdict(outage: Outage) -> Verdict:
     """Report a restart by the probe that waiting requests do not explain."""
+    nouns = outage.nouns
     if restart := outage.probe_restart:
         if not restart.without_requests:
             return passed("was not restarted while no request was waiting")
         return failed(
-            f"the liveness probe restarted container {restart.container} {restart.period.seconds:.0f} s after "
+            f"the liveness probe restarted {nouns.container(restart.container)} {restart.period.seconds:.0f} s after "
             f"{outage.onset}"
         )
     if outage.relapse and (late := outage.relapse.period.restart) and late.cause == "probe":
-        return not_tested(f"the liveness probe restarted container {late.container}, but only in one of two pods")
+        return not_tested(
+            f"the liveness probe restarted {nouns.container(late.container)}, but only in one of two {nouns.replicas}"
+        )
     if reason := outage.not_exercised:
         return without_probe(outage) or not_tested(reason)
     return without_probe(outage) or passed(f"was not restarted during an outage of {int(outage.period.seconds)} s")

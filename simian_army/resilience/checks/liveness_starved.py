@@ -30,8 +30,8 @@ def _explain(restart: ProbeRestart, outage: Outage) -> Verdict:
             "request a quicker path, or lower resilience.rate in a configuration file"
         )
     return failed(
-        f"with {counted(restart.period.most_waiting, 'request')} waiting, the liveness probe restarted container "
-        f"{restart.container} {restart.period.seconds:.0f} s after {outage.onset}"
+        f"with {counted(restart.period.most_waiting, 'request')} waiting, the liveness probe restarted "
+        f"{outage.nouns.container(restart.container)} {restart.period.seconds:.0f} s after {outage.onset}"
     )
 
 

@@ -10,13 +10,16 @@ from simian_army.resilience.timeline import Period
 
 def verdict(outage: Outage) -> Verdict:
     """Check that a new pod needs no more than a running one, and catches up when the dependency returns."""
+    nouns = outage.nouns
     usage = outage.usage
     if (problem := _problem(outage)) and usage.is_dispensable:
-        return failed(f"a new pod {problem} while {outage.name} is down, although {usage.why_dispensable}")
+        return failed(f"a new {nouns.replica} {problem} while {outage.name} is down, although {usage.why_dispensable}")
     if outage.recovery and not outage.recovery.serves(usage.routes):
         return _explain(outage, outage.recovery)
     if problem and usage.is_need_unknown:
-        return not_applicable(f"a new pod {problem} without {outage.name}, but it is unknown whether it needs it")
+        return not_applicable(
+            f"a new {nouns.replica} {problem} without {outage.name}, but it is unknown whether it needs it"
+        )
     if problem:
         return passed(f"{problem} at startup without {outage.name}, which is required, so that is acceptable")
     return passed(f"starts without {outage.name}")
@@ -32,23 +35,27 @@ def _problem(outage: Outage) -> str:
 
 def _explain(outage: Outage, recovery: Period) -> Verdict:
     """Return the verdict on a new pod that did not serve after the dependency had returned."""
+    nouns = outage.nouns
     if recovery.restart and outage.usage.is_dispensable:
         return failed(
-            f"a pod that started while {outage.name} was down is restarted when it returns", needs_repeat=True
+            f"a {nouns.replica} that started while {outage.name} was down is restarted when it returns",
+            needs_repeat=True,
         )
     if recovery.restart:  # no worse than exiting at startup, which is acceptable without a required dependency
-        return not_applicable("the new pod was restarted")
+        return not_applicable(f"the new {nouns.replica} was restarted")
     if recovery.unreachable:
-        return not_tested(f"the sidecar could not reach {outage.name}, so the new pod's recovery was not tested")
+        return not_tested(
+            f"the {nouns.proxy} could not reach {outage.name}, so the new {nouns.replica}'s recovery was not tested"
+        )
     stuck = [route for route in outage.usage.routes if recovery.recovered_after(route) is None]
     is_flapping = all(any(map(route.works, recovery.late_requests(route))) for route in stuck)
     if recovery.ends_ready and (is_flapping or recovery.throttled):
         return not_tested(
-            f"the new pod had only partly recovered {recovery.seconds:.0f} s after {outage.name} returned"
+            f"the new {nouns.replica} had only partly recovered {recovery.seconds:.0f} s after {outage.name} returned"
         )
     return failed(
-        f"a pod that started while {outage.name} was down still does not serve {recovery.seconds:.0f} s after it "
-        "returned",
+        f"a {nouns.replica} that started while {outage.name} was down still does not serve {recovery.seconds:.0f} s "
+        "after it returned",
         stuck,
         needs_repeat=True,
     )

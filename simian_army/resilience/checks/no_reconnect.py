@@ -11,38 +11,44 @@ from simian_army.resilience.traffic import usual_error
 
 def verdict(outage: Outage) -> Verdict:
     """Check that the replica is ready, and that the routes that use the dependency work, once that has returned."""
+    nouns = outage.nouns
     usage = outage.usage
     if not (recovery := outage.recovery) or recovery.restart:
-        return not_applicable("a restart replaced the pod's connections")
+        return not_applicable(f"a restart replaced the {nouns.replica}'s connections")
     if not recovery.serves(usage.routes):
         return _explain(outage, recovery)
     if (relapse := outage.relapse) and not relapse.period.restart:
-        return not_tested(f"the pod recovered after {relapse.change}, but then stopped serving")
+        return not_tested(f"the {nouns.replica} recovered after {relapse.change}, but then stopped serving")
     if usage.no_route:
         return not_tested(usage.no_route)
     if not recovery.opened:
         return not_tested(
-            f"requests work, but the pod did not reconnect to {outage.name} within {recovery.seconds:.0f} s"
+            f"requests work, but the {nouns.replica} did not reconnect to {outage.name} within {recovery.seconds:.0f} s"
         )
     slowest = max(recovery.recovered_after(route) or 0.0 for route in usage.affected_routes)
     return passed(f"recovered {slowest:.1f} s after an outage of {int(outage.period.seconds)} s", is_shown=True)
 
 
 def _explain(outage: Outage, recovery: Period) -> Verdict:
+    nouns = outage.nouns
     if recovery.unreachable:
-        return not_tested(f"the sidecar could not reach {outage.name}, so reconnection was not tested")
+        return not_tested(f"the {nouns.proxy} could not reach {outage.name}, so reconnection was not tested")
     later = f"{recovery.seconds:.0f} s after {outage.name} ceased to {outage.verb}"
     if outage.is_cut_short:
-        return not_tested(f"the pod had not recovered {later}, and the test did not wait any longer")
+        return not_tested(f"the {nouns.replica} had not recovered {later}, and the test did not wait any longer")
     late = {route: recovery.late_requests(route) for route in outage.usage.routes if route.path}
     # A success among the late requests means that a pool is still replacing its connections.
     if stuck := [route for route, requests in late.items() if requests and not any(map(route.works, requests))]:
         paths = ", ".join(route.path for route in stuck)
-        evidence = f"requests to {paths} still fail {later} ({usual_error(late[stuck[0]])}), while a new pod works"
+        evidence = (
+            f"requests to {paths} still fail {later} ({usual_error(late[stuck[0]])}), while a new {nouns.replica} works"
+        )
         return failed(evidence, stuck, needs_repeat=True)
     if not recovery.ends_ready:
-        return failed(f"the readiness probe still fails {later}, while a new pod is ready", needs_repeat=True)
-    return not_tested(f"{later}, the pod had only partly recovered, or was rate-limiting")
+        return failed(
+            f"the readiness probe still fails {later}, while a new {nouns.replica} is ready", needs_repeat=True
+        )
+    return not_tested(f"{later}, the {nouns.replica} had only partly recovered, or was rate-limiting")
 
 
 CHECK = Check(

@@ -25,15 +25,18 @@ def verdict(outage: Outage) -> Verdict:
 
 
 def _explain(outage: Outage, unready: str) -> Verdict:
+    nouns = outage.nouns
     usage = outage.usage
     if usage.is_need_unknown:
-        return not_applicable(f"the pod turned {unready}, but it is unknown whether it could serve without it")
+        return not_applicable(
+            f"the {nouns.replica} turned {unready}, but it is unknown whether it could serve without it"
+        )
     if not usage.is_dispensable:
         return passed(f"turned unready without {outage.name}, which it needs", is_shown=True, weight=1)
     if outage.unready_without_requests:
-        return failed(f"the readiness probe makes the pod {unready}, although {usage.why_dispensable}")
+        return failed(f"the readiness probe makes the {nouns.replica} {unready}, although {usage.why_dispensable}")
     if outage.unready_without_requests is None:
-        return not_applicable(f"the pod turned {unready}, possibly because of the waiting requests")
+        return not_applicable(f"the {nouns.replica} turned {unready}, possibly because of the waiting requests")
     return passed(f"turned {unready}, but only while requests occupied its workers", is_shown=True, weight=1)
 
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 from simian_army.core.resilience import STARTUP
 from simian_army.resilience.check import Check, Verdict, failed, not_tested, passed
 from simian_army.resilience.observations import Startup
-from simian_army.resilience.traffic import ENOUGH, NO_PATH, failed_share, has_error_status, usual_error
+from simian_army.resilience.traffic import ENOUGH, describe_missing_path, failed_share, has_error_status, usual_error
 
 
 def verdict(startup: Startup) -> Verdict:
     """Look for a route whose first requests after readiness nearly all failed."""
+    nouns = startup.nouns
     for route in startup.routes:
         requests = route.own(startup.requests)
         failures = [each for each in requests if (each.error if route.is_probe else each.has_failed)]
@@ -17,7 +18,7 @@ def verdict(startup: Startup) -> Verdict:
         if len(failures) >= ENOUGH and requests[0].has_failed and len(failures) >= 0.8 * len(early):
             seconds = failures[-1].end - startup.ready
             return failed(
-                f"{len(failures)} {route.noun} failed in the {seconds:.1f} s after the pod became ready "
+                f"{len(failures)} {route.noun} failed in the {seconds:.1f} s after the {nouns.replica} became ready "
                 f"({usual_error(failures)})",
                 [route],
                 needs_repeat=has_error_status(failures),
@@ -30,7 +31,7 @@ def verdict(startup: Startup) -> Verdict:
             f"{evidence}, but {route.path} is a probe's path, which may respond before the other routes do; "
             "add --request with one of those"
         )
-    return not_tested(NO_PATH) if startup.lacks_path else passed(evidence, is_shown=True)
+    return not_tested(describe_missing_path(nouns)) if startup.lacks_path else passed(evidence, is_shown=True)
 
 
 CHECK = Check(

@@ -34,11 +34,11 @@ def observe(trial: Trial) -> Outage:
     outage = trial.observed(period, recovery=recovery, start=ColdStart(outcome, works, replica.ready))
     is_stuck = recovery is not None and not recovery.serves(usage.routes)
     if is_stuck or (usage.is_dispensable and not (outcome == "serves" and works)):
-        trial.bench.announce(f"checking that a new pod starts with {usage.name}")
+        trial.bench.announce(f"checking that a new {usage.nouns.replica} starts with {usage.label}")
         try:
             trial.bench.serve(usage.name)
         except NotTested as error:
-            raise NotTested(f"a new pod did not start with {usage.name} either: {error}") from error
+            raise NotTested(f"a new {usage.nouns.replica} did not start with {usage.label} either: {error}") from error
     return outage
 
 
@@ -107,7 +107,7 @@ FAILURE = Failure(
     mode=REFUSE,
     traits=Trait.START,
     verb="refuse connections",
-    activity="is down while a new pod starts",
+    activity="is down while the service starts",
     caption="While it starts without {}",
     observe=observe,
     add_facts=add_facts,

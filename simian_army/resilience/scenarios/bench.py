@@ -8,6 +8,7 @@ from contextlib import contextmanager, suppress
 
 from msgspec import Struct, field
 
+from simian_army.core.nouns import Nouns
 from simian_army.core.resilience import DEPENDENCY
 from simian_army.core.values import replace
 from simian_army.resilience.discovery import Peer
@@ -36,8 +37,8 @@ class KilledWhileStarting(NotTested):
     time. ``attempt`` lasts from the start until the restart.
     """
 
-    def __init__(self, container: str, attempt: Period) -> None:
-        super().__init__(f"a failing probe causes container {container} to restart before it is ready")
+    def __init__(self, container: str, attempt: Period, nouns: Nouns) -> None:
+        super().__init__(f"a failing probe causes {nouns.container(container)} to restart before it is ready")
         self.container, self.attempt = container, attempt
 
 
@@ -92,6 +93,11 @@ class Bench(Struct):
     _served: set[str] = field(default_factory=set)
     _peers: set[Peer] = field(default_factory=set)
     _proxied_ports: set[int] = field(default_factory=set)
+
+    @property
+    def nouns(self) -> Nouns:
+        """The terms that messages use for a replica."""
+        return self.plan.nouns
 
     @property
     def paths(self) -> tuple[str, ...]:
@@ -167,7 +173,7 @@ class Bench(Struct):
         """Wait until no other test is filling a pool to this dependency, and keep the others waiting meanwhile."""
         lock = replica.progress.pool_lock(dependency.server or dependency.name)
         if not lock.acquire(blocking=False):
-            self.announce(f"waiting for another test to finish its burst to {dependency.name}")
+            self.announce(f"waiting for another test to finish its burst to {dependency.label}")
             replica.wait_until(lambda: lock.acquire(blocking=False), math.inf)  # the run's time limit applies
         try:
             yield
@@ -183,7 +189,9 @@ class Bench(Struct):
         self._setup = Setup(step, dependency, fixes, is_disposable=bool(dependency) and not will_stop)
         replica = self._latest = self.replicas.start(self._setup)
         if not replica.wait_until(lambda: replica.tick.number, PENDING_LIMIT):
-            raise NotTested(f"the test pod did not start within {PENDING_LIMIT:g} s: {replica.waiting_reason()}")
+            raise NotTested(
+                f"the {self.nouns.test_replica} did not start within {PENDING_LIMIT:g} s: {replica.waiting_reason()}"
+            )
         if missing := replica.tick.missing_headers:
             raise NotTested(
                 f"the header {missing[0]} has no value; check that its Secret and key exist in the workload's "
@@ -203,8 +211,8 @@ class Bench(Struct):
         with self._noting_breakdown(replica):
             if not self.wait_for_start(replica, lambda: self._expect_running(replica) and replica.ready, START_LIMIT):
                 raise NotServing(
-                    f"the test pod did not become ready within {START_LIMIT:g} s: {replica.waiting_reason()}; "
-                    f"{self.plan.remedies.cannot_start}"
+                    f"the {self.nouns.test_replica} did not become ready within {START_LIMIT:g} s: "
+                    f"{replica.waiting_reason()}; {self.plan.remedies.cannot_start}"
                 )
             since = replica.begin(traffic(self.routes, self.plan.settings.rate)) if dependency else replica.ready
             self._wait_for_baseline(replica, since)
@@ -233,7 +241,9 @@ class Bench(Struct):
             return not replica.ready and replica.tick.is_busy
 
         if not replica.wait_until(condition, seconds) and is_migrating():
-            self.announce("waiting for the test pod to finish starting, because it may be migrating a database")
+            self.announce(
+                f"waiting for the {self.nouns.test_replica} to finish starting, because it may be migrating a database"
+            )
             replica.wait_until(lambda: condition() or not is_migrating(), math.inf)  # the run's time limit applies
             return replica.wait_until(condition, CANDIDATE_LIMIT)
         return bool(condition())
@@ -304,7 +314,7 @@ class Bench(Struct):
         if endpoint.protocol == "unknown" or endpoint.paths:
             replica.begin(traffic(self.routes, self.plan.settings.rate)._replace(detects_http=True))
             if not replica.wait_until(lambda: replica.tick.speaks_http >= 0, 30):
-                raise NotTested("the sidecar could not find out whether the port serves HTTP")
+                raise NotTested(f"the {self.nouns.proxy} could not find out whether the port serves HTTP")
             self.speaks_http = bool(replica.tick.speaks_http)
         if self.lacks_path:
             candidates = (
@@ -338,14 +348,15 @@ class Bench(Struct):
             answered = (each for each in replica.requests(replica.ready) if not each.has_failed)
             if replica.ready and any(answered) and not self.lacks_path:
                 raise NotTested(
-                    f"the baseline check failed: container {container} failed a probe and was restarted before the "
-                    "test began"
+                    f"the baseline check failed: {self.nouns.container(container)} failed a probe and was restarted "
+                    "before the test began"
                 )
-            raise KilledWhileStarting(container, Period(replica.started, replica.tick.time, replica.requests()))
+            attempt = Period(replica.started, replica.tick.time, replica.requests())
+            raise KilledWhileStarting(container, attempt, self.nouns)
         if replica.restarts() >= ENOUGH:
             last = replica.last_restart()
             raise NotTested(
-                f"container {last.container} keeps exiting with code {last.exit_code} in the test pod; "
+                f"{self.nouns.container(last.container)} keeps exiting with code {last.exit_code}; "
                 f"{self.plan.remedies.cannot_start}"
             )
         return True

@@ -110,13 +110,13 @@ class DependencyScenario(Struct):
     def _expect_applicable(self, failure: Failure, experiment: Experiment) -> None:
         usage = self.usage
         if failure.mode in self.unsupported:
-            raise NotApplicable("this node's kernel does not let the sidecar imitate a dead host")
+            raise NotApplicable(f"the kernel does not let the {usage.nouns.proxy} imitate a dead host")
         if failure.fills_pool and usage.no_route:
             raise NotApplicable(usage.no_route)
         # Without a route that uses the dependency, one experiment still shows how the probes react.
         useful = {route.path for route in usage.used_routes or usage.routes[:1]}
         if experiment.routes and useful.isdisjoint(experiment.routes):
-            raise NotApplicable(f"requests to {experiment.routes[0]} do not use {usage.name}")
+            raise NotApplicable(f"requests to {experiment.routes[0]} do not use {usage.label}")
 
     def _attempt(
         self, experiment: Experiment, known: Collection[str], first: Outage | None = None

@@ -261,7 +261,9 @@ class Trial(Struct):
         slowest = max(route.latency for route in self.usage.routes)
         period = hold(self.replica, step, 2 * slowest + SETTLE + max(CONNECT_LIMIT, self.probe_window), is_flowing)
         if period.restart or not is_flowing(period):
-            raise Unhealthy(f"the pod stopped serving before {self.usage.name} began to {self.failure.verb}")
+            raise Unhealthy(
+                f"the {self.bench.nouns.replica} stopped serving before {self.usage.label} began to {self.failure.verb}"
+            )
 
     def _fill_pool(self, routes: Sequence[Route]) -> None:
         replica = self.replica
@@ -272,8 +274,8 @@ class Trial(Struct):
         burst = replica.tick.burst
         if period.restart:
             raise NotTested(
-                f"container {period.restart.container} was restarted during a burst of {burst.sent} requests; "
-                "request a quicker path, or lower resilience.burst in a configuration file"
+                f"{self.bench.nouns.container(period.restart.container)} was restarted during a burst of {burst.sent} "
+                "requests; request a quicker path, or lower resilience.burst in a configuration file"
             )
         if not period.ends_ready or any(each.has_failed for each in finished(period.requests)):
             self._warm_up(routes)

@@ -39,5 +39,5 @@ def watch(replica: Replica, began: float, seconds: float, is_known: Condition | 
     # Without a condition, only an exit can end the wait early, so rare polls are enough.
     is_on_time = replica.wait_until(is_over, began + seconds - replica.now(), 0.0 if is_known else POLL_RARELY)
     if not (is_on_time or replica.wait_until(is_over, _LOG_DELAY)):
-        raise NotTested(f"the test pod's log is delayed by more than {_LOG_DELAY} s; run the test again")
+        raise NotTested(f"the {replica.nouns.proxy}'s log is delayed by more than {_LOG_DELAY} s; run the test again")
     return replica.period_since(began)

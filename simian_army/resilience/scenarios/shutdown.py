@@ -41,7 +41,7 @@ def shut_down(bench: Bench, drain: float) -> Iterator[Shutdown]:
     yield first
     if first.termination.killed and not first.is_capped:
         longer = LongerGracePeriod(max(first.termination.grace, math.ceil(first.sleep)) + MORE_GRACE)
-        bench.announce(f"stopping a test pod with {longer.summary}")
+        bench.announce(f"stopping a {bench.nouns.test_replica} with {longer.summary}")
         replica = bench.serve("", longer)
         second = _observe(bench, replica, _traffic(bench.routes), drain, grace=longer.seconds)
         yield replace(first, longer=second.termination, longer_took=second.termination.ended - second.deleted)
@@ -59,7 +59,7 @@ def _observe_all_routes(bench: Bench, replica: Replica, drain: float) -> Shutdow
 def _observe_slowed(bench: Bench, drain: float) -> Shutdown | None:
     """Stop a replica under the first route that a dependency can slow down; return None if there is none."""
     for dependency in (each for each in (*bench.plan.dependencies, *bench.plan.delayable) if not each.problem):
-        bench.announce(f"delaying the replies of {dependency.name}, to have requests in flight")
+        bench.announce(f"delaying the replies of {dependency.label}, to have requests in flight")
         try:
             replica = bench.serve(dependency.name, will_stop=True)
         except NotTested:
@@ -68,7 +68,7 @@ def _observe_slowed(bench: Bench, drain: float) -> Shutdown | None:
             continue
         if slowed := slow_down(replica, [route for route in bench.routes if route.can_be_cut]):
             route, step = slowed
-            return replace(_observe(bench, replica, step, drain), routes=[route], slowed_by=dependency.name)
+            return replace(_observe(bench, replica, step, drain), routes=[route], slowed_by=dependency.label)
     return None
 
 
@@ -98,6 +98,7 @@ def _observe(bench: Bench, replica: Replica, step: Step, drain: float, *, grace:
         lacks_path=bench.lacks_path,
         readiness_paths=(*bench.plan.endpoint.readiness_paths, *(route.path for route in routes if route.is_probe)),
         before=[each for each in finished(replica.requests()) if each.end < deleted],
+        nouns=bench.nouns,
     )
 
 
@@ -123,4 +124,4 @@ def _begin_last_requests(bench: Bench, replica: Replica, step: Step, drain: floa
             replica.pause(early)
             if (now := replica.now()) < began + lead + LAST_CALL / 4:
                 return now
-    raise NotTested(f"the test pod's log is delayed by more than {LEADS[-1]:g} s; run the test again")
+    raise NotTested(f"the {bench.nouns.proxy}'s log is delayed by more than {LEADS[-1]:g} s; run the test again")

@@ -21,7 +21,7 @@ def start_up(bench: Bench) -> Iterator[Startup]:
         if bench.plan.has_manifest and not bench.replicas.patch([more_time]):
             raise
         # An application that never starts is restarted too. Only one that starts when given time has a weakness.
-        bench.announce(f"starting a test pod with {more_time.summary}")
+        bench.announce(f"starting a {bench.nouns.test_replica} with {more_time.summary}")
         replica = bench.serve("", more_time)
         bench.needed += (more_time,)
     bench.offer(replica)
@@ -40,4 +40,5 @@ def start_up(bench: Bench) -> Iterator[Startup]:
         attempt,
         before,
         can_be_restarted=lifecycle.has_startup_probe or bool(lifecycle.liveness_window),
+        nouns=bench.nouns,
     )

@@ -27,7 +27,7 @@ def survey(bench: Bench, replica: Replica, dependency: Dependency) -> Usage:
     if not replica.wait_until(lambda: replica.tick.opened, CONNECT_LIMIT):
         raise NotTested(_why_not_connected(bench, replica, dependency))
     if replica.tick.unreachable:
-        raise NotTested(f"the sidecar cannot reach {dependency.name}; {bench.plan.remedies.unreachable}")
+        raise NotTested(f"the {bench.nouns.proxy} cannot reach {dependency.label}; {bench.plan.remedies.unreachable}")
     slowest = max(route.latency for route in bench.routes)
     hold(replica, Step(), slowest + SETTLE, lambda _: not replica.tick.waiting)
     before = replica.tick
@@ -45,6 +45,7 @@ def survey(bench: Bench, replica: Replica, dependency: Dependency) -> Usage:
         startup=startup,
         lacks_path=bench.lacks_path,
         protocol=replica.tick.protocol,
+        nouns=bench.nouns,
     )
 
 
@@ -71,13 +72,13 @@ def _may_be(dependency: Dependency, address: str, port: int) -> bool:
 
 
 def _why_not_connected(bench: Bench, replica: Replica, dependency: Dependency) -> str:
-    name = dependency.name
     for address in (address for address, _ in replica.tick.network.contacted if address in dependency.addresses):
         return (
-            f"the pod connects to {name} directly at {address}, so the sidecar cannot proxy it; configure the host "
-            f"name {name}, without a trailing dot, instead of an IP address or a _SERVICE_HOST variable"
+            f"the {bench.nouns.replica} connects to {dependency.label} directly at {address}, which bypasses the "
+            f"{bench.nouns.proxy}; configure the host name {dependency.name}, without a trailing dot, instead of an "
+            "IP address or a _SERVICE_HOST variable"
         )
     return (
-        f"the pod never connected to {name} through the sidecar; set --request to a path that uses this "
-        f"dependency, and {bench.plan.remedies.not_connected}"
+        f"the {bench.nouns.replica} never connected to {dependency.label} through the {bench.nouns.proxy}; set "
+        f"--request to a path that uses this dependency, and {bench.plan.remedies.not_connected}"
     )
