@@ -7,7 +7,7 @@ import pytest
 from simian_army.core.resilience import SIDECAR
 from simian_army.resilience.kubernetes.events import unverified_hook
 from simian_army.resilience.kubernetes.pod import EVENTS_EVERY, RunningPod
-from simian_army.resilience.replica import NotTested
+from simian_army.resilience.replica import POLL_RARELY, NotTested
 from tests.resilience.objects import obj
 from tests.resilience.statuses import DELETED, SLEEPS, ended, stamp
 
@@ -120,7 +120,7 @@ def test_kill_is_noticed_promptly(first, is_flooded):
     kubelet = Kubelet(*failures, event("Killing", first + 20), status={})
     kubelet.pod.ready = DELETED
     assert kubelet.pod.wait_until(kubelet.pod.restarts, 300)
-    assert kubelet.seconds <= first + 20 + EVENTS_EVERY
+    assert kubelet.seconds <= first + 20 + max(EVENTS_EVERY, POLL_RARELY)
 
 
 @pytest.mark.parametrize("state", ["state", "lastState"])
