@@ -12,6 +12,7 @@ from typing import Annotated, Any
 import typer
 
 from simian_army.actions.tests.options import TestOptions
+from simian_army.actions.tests.spellings import normalise
 from simian_army.cli.common import output
 from simian_army.cli.common.fail_on import Strictness
 from simian_army.cli.common.option_groups import with_option_groups
@@ -51,7 +52,7 @@ def test(context: typer.Context, workload: Subject = None, arguments: Arguments 
 
     Exit code 1 means that a weakness was found, 3 that nothing could be tested, and 4 that the result is inconclusive.
     """  # noqa: D301 - the backspace character keeps the examples from being rewrapped
-    options = _parse(context, [] if workload is None else [workload, *(arguments or ())], typed)
+    options = normalise(_parse(context, [] if workload is None else [workload, *(arguments or ())], typed))
     strictness = Strictness(typed["fail_on"])
     show_run = show_cluster_run if options.workload else show_local_run
     try:

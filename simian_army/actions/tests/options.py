@@ -18,8 +18,8 @@ from simian_army.core.values import Value, replace
 from simian_army.resilience.plan import Need
 from simian_army.scheduler.windows import parse_duration
 
-_NOT_REPEATED = frozenset({"workload", "command", "report", "as_json", "dry_run", "fail_on"})
-_OPTION_NAMES = {"kube_context": "--context"}
+_NOT_OPTIONS = frozenset({"workload", "command", "schemes"})
+_OPTION_NAMES = {"kube_context": "--context", "as_json": "--json"}
 
 _SECRET_NAME = r"(?:password|passwd|pwd|secret|token|api[_-]?key|secret[_-]?key)"  # noqa: S105 - names, not values
 _SECRET_OPTION = re.compile(rf"--?[\w.-]{{0,100}}{_SECRET_NAME}", re.IGNORECASE)
@@ -43,9 +43,12 @@ class TestOptions(Value, kw_only=True):
     dependency: Sequence[str] = ()
     optional: Sequence[str] = ()
     required: Sequence[str] = ()
+    schemes: Mapping[str, str] = {}
+    """The scheme of each dependency that was given as a URL, by its address."""
     only: Sequence[str] = ()
     outage: str | None = None
 
+    env_file: Sequence[Path] = ()
     liveness: str = ""
     readiness: str = ""
     stop_signal: str = "SIGTERM"
@@ -84,16 +87,19 @@ class TestOptions(Value, kw_only=True):
             raise UsageError("a --header has no colon; expected 'Name: value'")
         return {name.strip(): value.strip() for name, _, value in (line.partition(":") for line in self.header)}
 
-    def command_line(self) -> str:
+    def command_line(self, *, with_outputs: bool = False) -> str:
         """Return the command that runs these tests, with placeholders for header values and recognisable passwords.
 
         The arguments of the user's command may contain other credentials, so show it only to the user who typed it.
+        ``with_outputs`` also repeats ``--dry-run`` and the options for reports and exit codes.
         """
         shown = replace(self, header=tuple(f"{line.partition(':')[0]}: VALUE" for line in self.header))
+        if not with_outputs:
+            shown = replace(shown, report=(), as_json=False, dry_run=False, fail_on=None)
         words = ["simian", "test", *filter(None, [self.workload]), *_option_words(shown)]
         if self.command:
             words += ["--", *self.command]
-        return shlex.join(_without_passwords(words))
+        return shlex.join(without_passwords(words))
 
 
 def parse_outage(text: str | None) -> float | None:
@@ -120,19 +126,20 @@ def check_params(**params: Any) -> None:
         raise UsageError(problem.text)
 
 
-def _option_words(options: TestOptions) -> Iterator[str]:
-    defaults = structs.asdict(TestOptions())
-    for name, value in structs.asdict(options).items():
-        if name in _NOT_REPEATED or value == defaults[name]:
-            continue
-        option = _OPTION_NAMES.get(name, f"--{name.replace('_', '-')}")
-        for each in value if isinstance(value, list | tuple) else [value]:
-            yield from [option] if each is True else [option, str(each)]
-
-
-def _without_passwords(words: Sequence[str]) -> Iterator[str]:
+def without_passwords(words: Sequence[str]) -> Iterator[str]:
+    """Yield a command's words, with a placeholder for each recognisable password."""
     for previous, word in zip(("", *words), words, strict=False):
         if _SECRET_OPTION.fullmatch(previous) and not word.startswith("-"):
             yield "PASSWORD"
         else:
             yield _SECRET_VALUE.sub(r"\1PASSWORD", _URL_PASSWORD.sub(r"\1PASSWORD", word))
+
+
+def _option_words(options: TestOptions) -> Iterator[str]:
+    defaults = structs.asdict(TestOptions())
+    for name, value in structs.asdict(options).items():
+        if name in _NOT_OPTIONS or value == defaults[name]:
+            continue
+        option = _OPTION_NAMES.get(name, f"--{name.replace('_', '-')}")
+        for each in value if isinstance(value, list | tuple) else [value]:
+            yield from [option] if each is True else [option, str(each)]

@@ -6,6 +6,7 @@ import os
 import signal
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
+from pathlib import Path
 from shutil import which
 
 from simian_army.actions.tests.options import TestOptions, check_params
@@ -14,6 +15,7 @@ from simian_army.core.errors import UsageError
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP
 from simian_army.core.text import quoted, whole_number
 from simian_army.resilience.local.addresses import LOOPBACK, Address, Command
+from simian_army.resilience.local.env_files import read_env_files
 from simian_army.resilience.local.planning import Choices, plan_tests
 from simian_army.resilience.local.probes import Probe
 from simian_army.resilience.local.replica import Host, Processes
@@ -58,7 +60,8 @@ def _service(options: TestOptions) -> Service:
     if not which(options.command[0]):
         raise UsageError(f"the command {quoted(options.command[0])} was not found, or is not executable")
     liveness, readiness = (Probe(path) if path else None for path in probes)
-    command = Command(options.command, dict(os.environ))
+    loaded = read_env_files(Path(), options.env_file, options.command, os.environ)
+    command = Command(options.command, dict(os.environ), loaded)
     return Service(command, port, paths, options.parse_headers(), liveness, readiness, _signal(options.stop_signal))
 
 

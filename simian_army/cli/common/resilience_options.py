@@ -6,6 +6,7 @@ Each attribute fills the field of ``TestOptions`` that has its name. A group's d
 from __future__ import annotations
 
 from enum import StrEnum
+from pathlib import Path
 from typing import Annotated
 
 import typer
@@ -63,7 +64,9 @@ class Selection:
     dependency: Annotated[
         list[str] | None,
         typer.Option(
-            "--dependency", metavar="HOST:PORT", help="Also test how the service copes when this dependency fails."
+            "--dependency",
+            metavar="HOST:PORT",
+            help="Also test how the service copes when this dependency fails. A URL or a local port works too.",
         ),
     ] = None
     optional: Annotated[
@@ -102,6 +105,14 @@ class Results:
 class Local:
     """For a command or a Compose service."""
 
+    env_file: Annotated[
+        list[Path] | None,
+        typer.Option(
+            "--env-file",
+            metavar="FILE",
+            help="A file of variables that the service or Compose loads. It wins over .env; can be repeated.",
+        ),
+    ] = None
     liveness: Annotated[str, typer.Option("--liveness", metavar="PATH", help="URL path of the liveness probe.")] = ""
     readiness: Annotated[str, typer.Option("--readiness", metavar="PATH", help="URL path of the readiness probe.")] = ""
     exempt: Annotated[

@@ -1,4 +1,4 @@
-"""Find the addresses in a command's environment and arguments, and point one of them at the proxy.
+"""Find the addresses in a command's environment, arguments and ``.env`` files, and point one of them at the proxy.
 
 Values may contain credentials, so only the names of settings and the addresses themselves are ever reported.
 """
@@ -9,17 +9,22 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from simian_army.core.values import Value
+from simian_army.core.errors import ConfigError
+from simian_army.core.values import Value, replace
+from simian_army.resilience.local.env_files import FileVariables
 
 LOOPBACK = "127.0.0.1"
 
 _LOOPBACK_NAMES = frozenset({"localhost", LOOPBACK, "[::1]", "::1"})
-_DEFAULT_PORTS = {
+DEFAULT_PORTS = {
     "amqp": 5672,
+    "amqps": 5671,
     "http": 80,
     "https": 443,
+    "mariadb": 3306,
     "mongodb": 27017,
     "mysql": 3306,
+    "mysql2": 3306,
     "nats": 4222,
     "postgres": 5432,
     "postgresql": 5432,
@@ -28,9 +33,14 @@ _DEFAULT_PORTS = {
 }
 _HOST = r"\[::1\]|[\w.-]{1,253}"
 _WITH_PORT = re.compile(rf"(?<![\w.-])({_HOST}):([0-9]{{1,5}})(?![\w.])")
-_WITHOUT_PORT = re.compile(rf"(?<![\w+])([a-z]{{1,20}})(?:\+\w{{1,20}})?://(?:[^\s/@]{{0,500}}@)?({_HOST})(?![\w.:@-])")
+_WITHOUT_PORT = re.compile(
+    rf"(?<![\w+])([a-z][a-z0-9]{{0,20}})(?:\+\w{{1,20}})?://(?:[^\s/@]{{0,500}}@)?({_HOST})(?![\w.:@-])"
+)
 _HOST_KEYWORD = re.compile(rf"(?<![\w-])(?:host|hostaddr|server)=({_HOST})(?![\w.:-])", re.IGNORECASE)
 _PORT_KEYWORD = re.compile(r"(?<![\w-])port=([0-9]{1,5})\b", re.IGNORECASE)
+_SCHEME = re.compile(r"(?<![\w+])([a-z][a-z0-9]{0,20})(?:\+\w{1,20})?://")
+_MYSQL = re.compile(r"mysql|mariadb", re.IGNORECASE)
+_TLS = re.compile(r"\b(?:https|rediss|amqps)://|ssl-?mode=(?:require|verify)|\b(?:ssl|tls)=true", re.IGNORECASE)
 _PLAIN_HOST = re.compile(rf"{_HOST}|::1")
 _PLAIN_PORT = re.compile(r"[0-9]{1,5}")
 _NAMED_ARGUMENT = re.compile(r"((?:--|-D)?\w[\w.-]{0,100})=")
@@ -56,38 +66,60 @@ class Address(NamedTuple):
 
 
 class Command(Value):
-    """A program with its arguments, and its environment."""
+    """A program with its arguments, its environment, and the variables that it may load from files."""
 
     words: Sequence[str]
     environment: Mapping[str, str]
+    loaded: FileVariables = FileVariables()
 
 
 class Redirect(Value):
-    """A command that connects to the proxy at ``proxy`` instead of ``dependency``. ``places`` names what changed."""
+    """A command that connects to the proxy at ``proxy`` instead of ``dependency``.
+
+    - ``places``: names what changed.
+    - ``scheme``: that of the dependency's URL, if it has one.
+    - ``loses_tls_name``: True if the client uses TLS, and no longer connects by the name on the certificate.
+    """
 
     dependency: Address
     proxy: Address
     command: Command
     places: Sequence[str]
+    scheme: str = ""
+    loses_tls_name: bool = False
 
 
 def redirect(command: Command, dependency: Address, proxy: Address) -> Redirect:
-    """Replace every mention of a dependency's address. If there is none, the result has no ``places``."""
-    found = [each for each in _mentions(command) if each.address.canonical == dependency.canonical]
-    edits = {edit for each in found for edit in each.edits}
-    words, environment = list(command.words), dict(command.environment)
+    """Replace every mention of a dependency's address. If there is none, the result has no ``places``.
+
+    Raises:
+        ConfigError: only files have the address, and the service might load another value from them.
+    """
+    found = _safe_mentions(command, dependency)
+    words = list(command.words)
+    before = {**command.loaded.values, **command.environment}
+    after = dict(before)
+    edits = {edit: _proxy_for(each, proxy, before) for each in found for edit in each.edits}
     for edit in sorted(edits, key=lambda edit: -edit.start):  # from the end, so that the positions stay valid
         if isinstance(key := edit.setting.key, int):
-            words[key] = edit.apply(words[key], proxy)
+            words[key] = edit.apply(words[key], edits[edit])
         else:
-            environment[key] = edit.apply(environment[key], proxy)
-    places = dict.fromkeys(edit.setting.name for each in found for edit in each.edits)
-    return Redirect(dependency, proxy, Command(words, environment), list(places))
+            after[key] = edit.apply(after[key], edits[edit])
+    changed = {name: value for name, value in after.items() if value != before[name]}
+    return Redirect(
+        dependency,
+        next(iter(edits.values()), proxy),
+        replace(command, words=words, environment={**command.environment, **changed}),
+        places=list(dict.fromkeys(_place(edit.setting, command) for edit in edits)),
+        scheme=next((each.scheme for each in found if each.scheme), ""),
+        loses_tls_name=dependency.canonical.host != LOOPBACK and any(_TLS.search(edit.setting.value) for edit in edits),
+    )
 
 
 def addresses_in(command: Command) -> Mapping[Address, str]:
     """Return the addresses that are safe to print and may be dependencies, each with the name of its setting."""
-    return {each.address: each.edits[0].setting.name for each in _mentions(command) if each.is_certain}
+    mentions = _mentions(command, command.loaded.values)
+    return {each.address: _place(each.edits[0].setting, command) for each in mentions if each.is_certain}
 
 
 class _Setting(NamedTuple):
@@ -119,11 +151,57 @@ class _Mention(NamedTuple):
     edits: Sequence[_Edit]
     is_certain: bool = True
 
+    @property
+    def scheme(self) -> str:
+        edit = self.edits[0]
+        schemes: list[str] = _SCHEME.findall(edit.setting.value[: edit.start])
+        return schemes[-1] if schemes else ""
 
-def _mentions(command: Command) -> Iterator[_Mention]:
+
+def _safe_mentions(command: Command, dependency: Address) -> list[_Mention]:
+    """Return the mentions of a dependency that can be replaced without switching the service to another one."""
+    loaded = command.loaded
+
+    def find(variables: Mapping[str, str]) -> list[_Mention]:
+        return [each for each in _mentions(command, variables) if each.address.canonical == dependency.canonical]
+
+    in_any_file = (each for values in loaded.files.values() for each in find({**loaded.values, **values}))
+    names = (edit.setting.name for each in in_any_file for edit in each.edits)
+    doubt = next((loaded.doubts[name] for name in names if name in loaded.doubts), None)
+    if doubt is None:
+        return find(loaded.values)
+    if exported := find({}):
+        return exported
+    raise ConfigError([doubt])
+
+
+def _proxy_for(mention: _Mention, proxy: Address, variables: Mapping[str, str]) -> Address:
+    """Keep the name of this machine, so that a certificate still matches."""
+    host = mention.address.host
+    means_unix_socket = host.lower() == "localhost" and _is_mysql(mention, variables)
+    return proxy if mention.address.canonical.host != LOOPBACK or means_unix_socket else Address(host, proxy.port)
+
+
+def _is_mysql(mention: _Mention, variables: Mapping[str, str]) -> bool:
+    """Go by the scheme, or else by the port, the setting's name, or a neighbour such as ``DB_CONNECTION=mysql``."""
+    if mention.scheme:
+        return bool(_MYSQL.match(mention.scheme))
+    setting = mention.edits[0].setting
+    prefix = f"{setting.name.partition('_')[0]}_"
+    hints = (setting.name, setting.value, *(value for name, value in variables.items() if name.startswith(prefix)))
+    return mention.address.port == DEFAULT_PORTS["mysql"] or any(map(_MYSQL.search, hints))
+
+
+def _place(setting: _Setting, command: Command) -> str:
+    file = command.loaded.file_of(setting.name)
+    return f"{setting.name} (from {file})" if file else setting.name
+
+
+def _mentions(command: Command, from_files: Mapping[str, str]) -> Iterator[_Mention]:
+    variables = {**from_files, **command.environment}
     # Our own variables hold the options of this command, not settings of the service.
-    names = (name for name in command.environment if not name.startswith("SIMIAN_"))
-    settings = [*(_Setting(name, name, command.environment[name]) for name in names), *_arguments(command.words)]
+    names = (name for name in variables if not name.startswith("SIMIAN_"))
+    settings = [*(_Setting(name, name, variables[name]) for name in names), *_arguments(command.words)]
     for setting in settings:
         yield from _in_value(setting)
         yield from _in_keywords(setting)
@@ -150,7 +228,7 @@ def _in_value(setting: _Setting) -> Iterator[_Mention]:
         is_certain = (is_address or (is_whole and found[1] in _LOOPBACK_NAMES)) and found.start() > credentials_end
         yield _Mention(address, [_Edit(setting, *found.span(), "{host}:{port}")], is_certain)
     for found in _WITHOUT_PORT.finditer(value):
-        if port := _DEFAULT_PORTS.get(found[1]):
+        if port := DEFAULT_PORTS.get(found[1]):
             # Any environment is full of links to websites.
             is_certain = not found[1].startswith("http") and found.start(2) > credentials_end
             yield _Mention(Address(found[2], port), [_Edit(setting, *found.span(2), "{host}:{port}")], is_certain)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import socket
-import sys
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from datetime import timedelta
@@ -14,6 +12,7 @@ from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, Resilienc
 from simian_army.core.text import join_first
 from simian_army.core.values import Value, replace
 from simian_army.resilience.local.addresses import LOOPBACK, Address, Redirect, addresses_in, redirect
+from simian_army.resilience.local.proxy_ports import reserve_proxy_address
 from simian_army.resilience.local.service import KIND, SCOPE, Service
 from simian_army.resilience.plan import Dependency, Endpoint, Need, Plan, Remedies, candidate_paths
 
@@ -24,17 +23,17 @@ NOT_HERE = "not tested here"
 
 REMEDIES = Remedies(
     cannot_start="check the command, --port and --readiness",
-    not_connected="check that no other setting, such as a .env file, overrides the replaced address",
+    not_connected="check that nothing overrides the replaced address, such as load_dotenv(override=True)",
     unreachable="check that the dependency is running",
     fails_when_proxied=(
-        f"check that the dependency is running, and that the service can reach it as {LOOPBACK}: a TLS certificate or "
-        "a virtual host may require the original name"
+        "check that the dependency is running. If it is a remote host whose certificate or virtual host needs its "
+        "name, test with --compose or in a cluster"
     ),
 )
 
 _NOT_FOUND = (
-    "this address is not in the command's environment or arguments, so it cannot be replaced with the proxy's; pass it "
-    "to the service in a variable or an argument, including the port"
+    "this address is not in the command's environment, arguments, .env or .env.local, so it cannot be replaced with "
+    "the proxy's; pass it to the service in a variable or an argument, including the port, or add --env-file FILE"
 )
 _MOST_MENTIONED = 5
 
@@ -68,7 +67,7 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
     needs = choices.dependencies if is_tested or SHUTDOWN in choices.names else {}
     with ExitStack() as ports:
         redirects = {
-            str(each): redirect(service.command, each, ports.enter_context(_proxy_address())) for each in needs
+            str(each): redirect(service.command, each, ports.enter_context(reserve_proxy_address())) for each in needs
         }
         dependencies = [
             Dependency(name, needs[each.dependency], (each.dependency.port,), "" if each.places else _NOT_FOUND)
@@ -106,18 +105,6 @@ def _endpoint(service: Service) -> Endpoint:
     return Endpoint(service.port, service.paths, "http" if probes else "unknown", candidates=candidates)
 
 
-@contextmanager
-def _proxy_address() -> Iterator[Address]:
-    """Yield a free port. On Linux it stays bound, so that no other program takes it while the proxy is refusing."""
-    with socket.socket() as reserved:
-        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        reserved.bind((LOOPBACK, 0))
-        address = Address(LOOPBACK, reserved.getsockname()[1])
-        if not sys.platform.startswith("linux"):  # BSD would not let the proxy bind the port too
-            reserved.close()
-        yield address
-
-
 def _unobservable(service: Service) -> Iterator[tuple[str, str]]:
     yield "drops-requests-on-shutdown", f"{NOT_HERE}, because a preStop sleep can prevent it; test the Deployment"
     yield "prestop-hook-fails", f"{NOT_HERE}, because hooks run only in a cluster"
@@ -134,6 +121,11 @@ def _unobservable(service: Service) -> Iterator[tuple[str, str]]:
 def _replacements(redirects: Collection[Redirect]) -> Iterator[str]:
     for each in (each for each in redirects if each.places):
         yield f"For its test, {each.dependency} is replaced with the proxy {each.proxy} in {', '.join(each.places)}."
+        if each.loses_tls_name:
+            yield (
+                f"The TLS certificate of {each.dependency} will not match the proxy's address. If the service verifies "
+                "it, test with --compose or in a cluster, where the name stays the same."
+            )
     if any(each.places for each in redirects):
         yield f"The number of refused connections is {NOT_HERE}."
 

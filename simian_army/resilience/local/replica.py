@@ -21,12 +21,13 @@ from simian_army.core.resilience import Progress
 from simian_army.core.threads import in_background
 from simian_army.core.values import Value
 from simian_army.resilience.fixes import Fix, NoLivenessProbes, StartupProbe
-from simian_army.resilience.harness.messages import FORWARD, TICK, Forward, Spec, Step, encode
+from simian_army.resilience.harness.messages import FORWARD, TICK, Spec, Step, encode
 from simian_army.resilience.harness.sidecar import Sidecar
 from simian_army.resilience.local.addresses import LOOPBACK
 from simian_army.resilience.local.planning import LocalPlan
 from simian_army.resilience.local.probes import Prober
 from simian_army.resilience.local.process import Exit, Process
+from simian_army.resilience.local.proxy_ports import forwards_of
 from simian_army.resilience.replica import POLL_EVERY, Lifecycle, NotTested, Replica, Setup, Termination
 from simian_army.resilience.timeline import Restart
 
@@ -63,7 +64,7 @@ class RunningProcess(Replica):
         self._restart: Restart | None = None
         self._is_stopping = self._has_seen_failure = self._is_slow = False
         self._write_step(setup.step)
-        forwards = [Forward(*self._redirect.proxy, *self._redirect.dependency)] if self._redirect else []
+        forwards = forwards_of(self._redirect) if self._redirect else []
         heads = [self._service.head(path) for path in planned.plan.endpoint.possible_paths]
         spec = Spec(self._service.port, heads, timeout=planned.plan.settings.request_timeout, forwards=forwards)
         self._sidecar = Sidecar(LOOPBACK, spec, lambda: self._step_json, self._lines.append)

@@ -10,12 +10,12 @@ CACHE, PROXY = Address("localhost", 6379), Address("127.0.0.1", 40000)
 @pytest.mark.parametrize(
     ("before", "after"),
     [
-        ({"URL": "redis://:secret@localhost:6379/0"}, {"URL": "redis://:secret@127.0.0.1:40000/0"}),
-        ({"URL": "redis://ann:1234@localhost/0"}, {"URL": "redis://ann:1234@127.0.0.1:40000/0"}),
-        ({"NODES": "127.0.0.1:6379,db:6379,[::1]:6379"}, {"NODES": "127.0.0.1:40000,db:6379,127.0.0.1:40000"}),
-        ({"PGHOST": "localhost", "PGPORT": "6379"}, {"PGHOST": "127.0.0.1", "PGPORT": "40000"}),
+        ({"URL": "redis://:secret@localhost:6379/0"}, {"URL": "redis://:secret@localhost:40000/0"}),
+        ({"URL": "redis://ann:1234@localhost/0"}, {"URL": "redis://ann:1234@localhost:40000/0"}),
+        ({"NODES": "127.0.0.1:6379,db:6379,[::1]:6379"}, {"NODES": "127.0.0.1:40000,db:6379,[::1]:40000"}),
+        ({"PGHOST": "localhost", "PGPORT": "6379"}, {"PGHOST": "localhost", "PGPORT": "40000"}),
         ({"REDIS_PORT": "6379", "HOST": "localhost"}, {"REDIS_PORT": "40000", "HOST": "localhost"}),
-        ({"DSN": "port=6379 user=ann host=localhost"}, {"DSN": "port=40000 user=ann host=127.0.0.1"}),
+        ({"DSN": "port=6379 user=ann host=localhost"}, {"DSN": "port=40000 user=ann host=localhost"}),
     ],
 )
 def test_variables_are_replaced(before, after):
@@ -25,10 +25,10 @@ def test_variables_are_replaced(before, after):
 @pytest.mark.parametrize(
     ("before", "after", "places"),
     [
-        (["--cache=localhost:6379"], ["--cache=127.0.0.1:40000"], ["--cache"]),
-        (["-psecret", "localhost:6379"], ["-psecret", "127.0.0.1:40000"], ["argument 2"]),
-        (["--host", "localhost", "--port=6379"], ["--host", "127.0.0.1", "--port=40000"], ["--host", "--port"]),
-        (["host=localhost port=6379"], ["host=127.0.0.1 port=40000"], ["argument 1"]),
+        (["--cache=localhost:6379"], ["--cache=localhost:40000"], ["--cache"]),
+        (["-psecret", "localhost:6379"], ["-psecret", "localhost:40000"], ["argument 2"]),
+        (["--host", "localhost", "--port=6379"], ["--host", "localhost", "--port=40000"], ["--host", "--port"]),
+        (["host=localhost port=6379"], ["host=localhost port=40000"], ["argument 1"]),
     ],
 )
 def test_arguments_are_replaced(before, after, places):
@@ -51,6 +51,27 @@ def test_arguments_are_replaced(before, after, places):
 def test_anything_else_is_left_alone(environment):
     found = redirect(Command(["serve"], environment), CACHE, PROXY)
     assert (found.command.environment, found.places) == (environment, [])
+
+
+@pytest.mark.parametrize(
+    "environment",
+    [
+        {"URL": "mysql2://localhost:6379/shop"},
+        {"MYSQL_HOST": "localhost", "MYSQL_PORT": "6379"},
+        {"DB_CONNECTION": "mysql", "DB_HOST": "localhost", "DB_PORT": "6379"},
+    ],
+)
+def test_mysql_gets_an_ip_address(environment):
+    changed = str(redirect(Command(["serve"], environment), CACHE, PROXY).command.environment)
+    assert ("127.0.0.1" in changed, "localhost" in changed) == (True, False)
+
+
+@pytest.mark.parametrize(
+    ("host", "proxied", "loses_name"), [("localhost", "localhost", False), ("api.example", "127.0.0.1", True)]
+)
+def test_only_a_remote_tls_host_loses_its_name(host, proxied, loses_name):
+    found = redirect(Command(["serve", f"https://{host}/v1"], {}), Address(host, 443), PROXY)
+    assert (found.command.words[1], found.loses_tls_name) == (f"https://{proxied}:40000/v1", loses_name)
 
 
 def test_listed_addresses_include_no_credentials():

@@ -1,0 +1,197 @@
+"""Read the variables that a service may load from ``.env`` files, and decide whether their values are certain.
+
+A changed variable is passed in the environment, where it overrides every file. If the service would have loaded another
+value, that could switch it to another database. Loaders differ in which files they read and in how they interpolate, so
+a value is certain only if those differences cannot affect it.
+"""
+
+from __future__ import annotations
+
+import io
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
+from pathlib import Path
+from shlex import quote
+from typing import NamedTuple
+
+from dotenv.parser import parse_stream
+from dotenv.variables import Variable, parse_variables
+
+from simian_army.core.errors import ConfigError, Mistake
+from simian_army.core.text import decode
+from simian_army.core.values import Value
+
+DEFAULT_FILES = (".env", ".env.local")
+MAX_BYTES = 128 * 1024
+"""The limit for a file and for an interpolated value. Linux passes no longer variable to a process."""
+
+_NEVER_LOADED = re.compile(r"example|sample|template|dist|tpl|bak|backup|orig|old|swp|vault|keys|enc|gpg|~")
+_BARE_REFERENCE = re.compile(r"\$([A-Za-z_]\w*)")
+_SHELL_SYNTAX = re.compile(r"\$[\w({$]|`")
+_SINGLE_QUOTED = re.compile(r"[^=]*=\s*'")
+
+
+class FileVariables(Value):
+    """The variables in the files that are not exported.
+
+    - ``files``: the interpolated values in each file, by its name. Later files take precedence.
+    - ``doubts``: why the service might load another value, by variable.
+    """
+
+    files: Mapping[str, Mapping[str, str]] = {}
+    doubts: Mapping[str, Mistake] = {}
+
+    @property
+    def values(self) -> dict[str, str]:
+        """The value of each variable."""
+        return {name: value for values in self.files.values() for name, value in values.items()}
+
+    def file_of(self, name: str) -> str:
+        """Return the file that a variable's value comes from; empty if none defines it."""
+        return next((file for file in reversed(list(self.files)) if name in self.files[file]), "")
+
+
+def read_env_files(
+    folder: Path, chosen: Sequence[Path], words: Sequence[str], exported: Mapping[str, str]
+) -> FileVariables:
+    """Read the default files in ``folder``, those that the command's ``words`` name, and the ``chosen`` ones.
+
+    Files such as ``.env.development`` provide no values, but can contradict them. Only a chosen file settles that.
+
+    Raises:
+        ConfigError: a chosen file cannot be read.
+    """
+    likely = list(dict.fromkeys((*DEFAULT_FILES, *_named_in(words))))
+    siblings = sorted(path.name for path in folder.glob(".env.*") if not _NEVER_LOADED.search(path.name))
+    candidates, unreadable = _read_existing(folder, (*likely, *siblings))
+    settled = {line.name: [line] for file in chosen for line in _read(folder, str(file))}
+    definitions = candidates | settled
+    order = list(dict.fromkeys((*likely, *map(str, chosen))))
+    lines = [line for each in definitions.values() for line in each if line.file in order]
+    variables = dict(exported)
+    files = defaultdict[str, dict[str, str]](dict)
+    doubts: dict[str, Mistake] = {}
+    for line in sorted(lines, key=lambda line: (order.index(line.file), line.number)):
+        value = _interpolate(line, variables)
+        if other := next((each for each in definitions[line.name] if each.text != line.text), None):
+            doubts.setdefault(line.name, _disagreement(line, other))
+        elif value is None or not _is_unambiguous(line, definitions, exported, doubts):
+            problem = "its value depends on how the service interpolates variables"
+            doubts[line.name] = line.mistake(problem, f"export {line.name} with the value that the service should use")
+        elif unreadable and line.name not in settled:
+            doubts[line.name] = unreadable[0]
+        if line.name not in exported:
+            variables[line.name] = value or ""
+            files[line.file][line.name] = line.text if value is None else value
+    return FileVariables(files, {name: doubt for name, doubt in doubts.items() if name not in exported})
+
+
+class _Line(NamedTuple):
+    """A variable's definition. ``text`` is its value before interpolation."""
+
+    file: str
+    number: int
+    name: str
+    text: str
+    is_single_quoted: bool
+
+    def mistake(self, message: str, suggestion: str) -> Mistake:
+        return Mistake(self.file, self.number, self.name, message, suggestion)
+
+
+def _named_in(words: Sequence[str]) -> Iterator[str]:
+    """Yield the files in options such as that of ``node --env-file=dev.env``."""
+    for word, following in pairwise((*words, "")):
+        option, _, value = word.partition("=")
+        if option in ("--env-file", "--env-file-if-exists"):
+            yield str(Path(value or following))
+
+
+def _read_existing(folder: Path, files: Sequence[str]) -> tuple[dict[str, list[_Line]], list[Mistake]]:
+    """Return the definitions of each variable, and the problems of the files that cannot be read."""
+    candidates = defaultdict[str, list[_Line]](list)
+    unreadable: list[Mistake] = []
+    for file in dict.fromkeys(files):
+        try:
+            # A virtual environment is often called .env too.
+            for line in _read(folder, file) if (folder / file).is_file() else ():
+                candidates[line.name].append(line)
+        except ConfigError as error:
+            unreadable += error.mistakes
+    return candidates, unreadable
+
+
+def _read(folder: Path, file: str) -> list[_Line]:
+    lines = {}
+    for name, text, (original, first), _error in parse_stream(io.StringIO(_read_text(folder, file), newline=None)):
+        if name and text is not None:  # loaders skip any other line
+            number = first + original.removesuffix(original.lstrip()).count("\n")
+            lines[name] = _Line(file, number, name, text, bool(_SINGLE_QUOTED.match(original)))
+    return list(lines.values())
+
+
+def _read_text(folder: Path, file: str) -> str:
+    def error(problem: str) -> ConfigError:
+        return ConfigError([Mistake(file, 0, "", problem, "name a text file of NAME=value lines with --env-file")])
+
+    try:
+        if not (folder / file).is_file():  # opening a pipe could block forever
+            raise error("does not exist, or is not a regular file")
+        with (folder / file).open("rb") as stream:
+            content = stream.read(MAX_BYTES + 1)
+    except OSError as cause:
+        raise error(f"cannot be read: {cause.strerror}") from cause
+    if len(content) > MAX_BYTES:
+        raise error(f"is larger than {MAX_BYTES // 1024} KiB")
+    try:
+        text = decode(content)
+    except UnicodeError:
+        text = content.decode(errors="surrogateescape")  # the process then receives the same bytes
+    if "\0" in text:
+        raise error("is not a text file")
+    return text
+
+
+def _interpolate(line: _Line, variables: Mapping[str, str]) -> str | None:
+    """Return the most likely value, or None if it is too long."""
+    value = ""
+    for part in parse_variables(line.text if line.is_single_quoted else _BARE_REFERENCE.sub(r"${\1}", line.text)):
+        value += part.resolve(variables)
+        if len(value) > MAX_BYTES:
+            return None
+    return value
+
+
+def _is_unambiguous(
+    line: _Line, definitions: Mapping[str, Sequence[_Line]], exported: Mapping[str, str], doubts: Mapping[str, Mistake]
+) -> bool:
+    """Return whether every loader that interpolates would arrive at the same value."""
+
+    def has_one_value(reference: Variable) -> bool:
+        defined = definitions.get(reference.name, ())
+        if reference.name in exported:  # some loaders interpolate the file's value, and others the exported one
+            texts = {exported[reference.name], *(each.text for each in defined)}
+        elif not defined:
+            return reference.default is not None and "$" not in reference.default
+        elif reference.name in doubts or not any(each.file == line.file and each < line for each in defined):
+            return False
+        else:
+            texts = {each.text for each in defined}
+        # A shell replaces an empty value with the default, but python-dotenv does not.
+        return len(texts) == 1 and not (reference.default and "" in texts)
+
+    if line.is_single_quoted:  # python-dotenv interpolates even there
+        return "${" not in line.text
+    return "\\$" not in line.text and all(
+        has_one_value(part) if isinstance(part, Variable) else not _SHELL_SYNTAX.search(part.resolve({}))
+        for part in parse_variables(line.text)
+    )
+
+
+def _disagreement(line: _Line, other: _Line) -> Mistake:
+    return line.mistake(
+        f"has a different value in {other.file}:{other.number}",
+        f"name the file that the service uses, with --env-file {quote(line.file)} or --env-file {quote(other.file)}",
+    )
