@@ -12,6 +12,7 @@ from simian_army.core.errors import PlatformError
 from simian_army.core.experiments import Conditions, Experiment
 from simian_army.core.printed_commands import simian
 from simian_army.core.resilience import ResilienceReport, ResilienceSettings, ResilienceTest
+from simian_army.core.routes import mask_request, typed_requests
 from simian_army.core.values import Value
 from simian_army.engine.weaknesses import find_tested, reassess
 from simian_army.resilience.plan import MAX_ROUTES
@@ -39,6 +40,7 @@ class Invocation(Value):
     - ``options``: pairs of an option and its value, such as the port.
     - ``paths``: the paths to request for a weakness that is independent of the route.
     - ``addresses``: the dependencies as they were typed. A host outside the cluster needs its port.
+    - ``requests``: the values of ``--request``. Bodies and the query values of writes are never printed.
     - ``has_headers``: the command had headers, which may be credentials and are never printed.
     """
 
@@ -48,6 +50,7 @@ class Invocation(Value):
     addresses: Sequence[str] = ()
     has_headers: bool = False
     publishes: bool = True
+    requests: Sequence[str] = ()
 
 
 def find_left_open(context: Context, report: ResilienceReport) -> list[tuple[ResilienceTest, OpenWeakness]]:
@@ -102,7 +105,8 @@ def _strictest(conditions: Sequence[Conditions]) -> Conditions:
 
 
 def _command(test: ResilienceTest, routes: Sequence[str], conditions: Conditions, invocation: Invocation) -> str:
-    options = [("--only", test.name), *(("--request", route) for route in routes)]
+    requests = map(mask_request, typed_requests(routes, invocation.requests))
+    options = [("--only", test.name), *(("--request", each) for each in requests)]
     if test.dependency:
         option = {"optional": "--optional", "required": "--required"}.get(conditions.declared, "--dependency")
         typed = [each for each in invocation.addresses if each.startswith(f"{test.dependency}:")]

@@ -1,8 +1,9 @@
-"""Hide the values of literal request headers, which may be credentials."""
+"""Hide the values of literal request headers, and the bodies and queries of writes, which may be credentials."""
 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
@@ -10,26 +11,42 @@ from simian_army.core.errors import SimianError
 from simian_army.core.model import Json
 
 MASK = "***"
+PAYLOADS = "payloads"
+"""The parameter that holds the result of ``routes.pack_payloads``."""
+
 _SHORTEST = 4
 
 
-def without_header_values(data: Json) -> Json:
-    """Return an event's data, with a mask for each value in the parameter ``headers``."""
+def without_request_values(data: Json) -> Json:
+    """Return an event's data, with a mask for each value in the parameters ``headers`` and ``payloads``."""
     params = data.get("params")
-    if not isinstance(params, Mapping) or not isinstance(headers := params.get("headers"), Mapping):
+    if not isinstance(params, Mapping):
         return data
-    return {**data, "params": {**params, "headers": dict.fromkeys(headers, MASK)}}
+    secret = (name for name in ("headers", PAYLOADS) if isinstance(params.get(name), Mapping))
+    return {**data, "params": {**params, **{name: dict.fromkeys(params[name], MASK) for name in secret}}}
 
 
 @contextmanager
-def masked_errors(headers: Mapping[str, str]) -> Iterator[None]:
-    """Mask these headers' values in an error from the block. An admission policy may quote the whole pod."""
+def masked_errors(headers: Mapping[str, str], payloads: Mapping[str, str] | None = None) -> Iterator[None]:
+    """Mask these headers and payloads in an error from the block. An admission policy may quote the whole pod."""
     try:
         yield
     except SimianError as error:
         message = str(error)
+        for payload in (payloads or {}).values():
+            message = _without_payload(message, payload)
         for value in sorted(filter(lambda each: len(each) >= _SHORTEST, headers.values()), key=len, reverse=True):
             for spelling in (json.dumps(value)[1:-1].replace("$", "\\u0024"), value):
                 message = message.replace(json.dumps(spelling)[1:-1], MASK).replace(spelling, MASK)
         error.args = (message, *error.args[1:])
         raise
+
+
+def _without_payload(message: str, payload: str) -> str:
+    """Mask a query and a body by how they begin, because the message may have escaped or truncated them."""
+    target, _, body = payload.partition(" ")
+    if "?" in target:
+        message = re.sub(r"\?\S+", f"?{MASK}", message)
+    if body:
+        message = re.sub(rf"{re.escape(body[:_SHORTEST])}[\w+/=]*", MASK, message)
+    return message

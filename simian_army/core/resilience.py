@@ -69,6 +69,7 @@ class ResilienceSettings(Value):
     - ``outage``: None stands for ``OUTAGE``, or for longer if the workload's probes need that to have an effect.
     - ``burst``, ``burst_rate``: the most requests that fill a pool, and the most of them per second (None for no
       limit). Both already allow for a configured ``rate`` and ``outstanding``.
+    - ``max_writes``: the value of ``--max-writes``, which has no setting. None stands for enough to cover the plan.
     """
 
     image: str = PYTHON_IMAGE
@@ -91,6 +92,7 @@ class ResilienceSettings(Value):
     burst: int = 20
     burst_rate: float | None = None
     allow_env: tuple[str, ...] = ()
+    max_writes: int | None = None
 
     @property
     def request_timeout(self) -> float:
@@ -297,6 +299,18 @@ class ResilienceTest(Value, omit_defaults=True):
         return "passed" if self.is_complete or (self.weaknesses and not self.checks) else "not tested"
 
 
+class WriteCount(Value):
+    """How many writes a run may send, and how many it has ``sent``.
+
+    ``is_exact`` is False if more may have been sent. ``problem`` says why the writes ended the run early, if they did.
+    """
+
+    maximum: int
+    sent: int = 0
+    is_exact: bool = True
+    problem: str = ""
+
+
 class ResilienceReport(Value, omit_defaults=True):
     """The results of one run's resilience tests on a workload.
 
@@ -316,6 +330,7 @@ class ResilienceReport(Value, omit_defaults=True):
     - ``successors``: for each route that the owner has declared gone, the route that replaces it.
     - ``selected``: the tests that ``--only`` names, and the titles of the named dependencies that it excludes.
     - ``overlap``: describes one of our faults that has kept the tests from finishing; otherwise empty.
+    - ``writes``: None unless the run has begun, and has a route that writes.
     - ``nouns``: the terms for the kind of replica that was tested.
     """
 
@@ -338,6 +353,7 @@ class ResilienceReport(Value, omit_defaults=True):
     successors: Mapping[str, str] = {}
     selected: tuple[str, ...] = ()
     overlap: str = ""
+    writes: WriteCount | None = None
     nouns: Nouns = POD
 
     @property

@@ -73,7 +73,7 @@ class DemoKubelet:
 
         server, clock = DemoServer(), self.cluster.clock
         # Anyone on this machine can create a pod here, so its spec never chooses where connections go.
-        spec = Spec(await server.start(), _requests_of(pod), timeout=5)
+        spec = _requests_of(pod)._replace(port=await server.start(), timeout=5)
         sidecar = Sidecar("127.0.0.1", spec, read_step, self._logs[uid_of(pod)].append)
         measuring = asyncio.create_task(sidecar.run())
         self._set_status(key, pod, "Running", {"running": {"startedAt": self.cluster.now()}})
@@ -117,8 +117,9 @@ def _sidecar_of(pod: Json) -> Json:
     return next((each for each in items_at(pod, "spec.initContainers") if each.get("name") == SIDECAR), {})
 
 
-def _requests_of(pod: Json) -> list[str]:
+def _requests_of(pod: Json) -> Spec:
     with suppress(KeyError, TypeError, ValueError):
         variables = {each.get("name"): each.get("value") for each in items_at(_sidecar_of(pod), "env")}
-        return [str(each) for each in decode_spec(str(variables["SPEC"])).requests]
-    return []
+        spec = decode_spec(str(variables["SPEC"]))
+        return Spec(0, [str(each) for each in spec.requests], bodies=spec.bodies, writes=spec.writes)
+    return Spec(0)

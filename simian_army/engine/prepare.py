@@ -11,6 +11,8 @@ from datetime import timedelta
 from simian_army.core.errors import PlatformError, Refused
 from simian_army.core.model import Health, Target
 from simian_army.core.protocols import ConfiguredMonkey, Scene
+from simian_army.core.resilience import RESILIENCE, ResilienceReport
+from simian_army.core.routes import HttpRequest
 from simian_army.core.subjects import Subject
 from simian_army.core.targets import STAYS_UP, is_harmed, with_owners, with_workloads
 from simian_army.core.values import replace
@@ -40,6 +42,7 @@ def prepare_fault(context: CheckContext, entry: ConfiguredMonkey, checked: Check
         fault = replace(fault, undo=context.kinds[fault.kind].prepare(fault))
         if fault.is_test and (plan_tests := context.kinds.options[fault.kind].plan_tests):
             planned = plan_tests(fault)
+            _expect_no_scheduled_writes(entry, planned)
             checked = replace(checked, planned_tests=planned)
             # The intent's deadline cannot be extended, so it leaves room for whatever the tests may still find.
             fault = replace(fault, hold=timedelta(seconds=max(planned.time_limit, planned.longest_time_limit)))
@@ -48,6 +51,15 @@ def prepare_fault(context: CheckContext, entry: ConfiguredMonkey, checked: Check
         return replace(checked, fault=fault).denied(fault.kind, str(refusal))
     except PlatformError as error:
         return replace(checked, fault=fault).denied("platform", str(error))
+
+
+def _expect_no_scheduled_writes(entry: ConfiguredMonkey, planned: ResilienceReport) -> None:
+    """Refuse the writes of a configured monkey that passes the same parameters as `simian test`.
+
+    That command uses the resilience monkey, whose configuration cannot name any request.
+    """
+    if entry.use != RESILIENCE and any(HttpRequest.parse(each.path).is_write for each in planned.paths):
+        raise Refused(f"the monkey {entry.name} cannot send writes; use `simian test --request`")
 
 
 def _recovering_groups(context: CheckContext, entry: ConfiguredMonkey, scene: Scene) -> Mapping[str, Health]:

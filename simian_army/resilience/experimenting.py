@@ -13,12 +13,12 @@ from simian_army.core.values import replace
 from simian_army.resilience.check import Verdict, not_applicable, not_tested
 from simian_army.resilience.judging import UNFINISHED, Observations, Outcome, failures_in, judge
 from simian_army.resilience.registry import all_failures
-from simian_army.resilience.replica import NotApplicable, NotTested
+from simian_army.resilience.replica import NotApplicable, NotTested, WritesEnded
 from simian_army.resilience.scenarios.bench import Bench
 from simian_army.resilience.scenarios.dependency import DependencyScenario
 from simian_army.resilience.scenarios.lifecycle import LifecycleScenario
 
-CANNOT_TEST = (NotTested, Refused, PlatformError)
+CANNOT_TEST = (NotTested, WritesEnded, Refused, PlatformError)
 
 
 class Scenario(Protocol):
@@ -67,7 +67,9 @@ def run_experiment(scenario: Scenario, experiment: Experiment, known: Collection
     bench = scenario.bench
     outcome = Outcome.unobserved(experiment, not_tested(UNFINISHED))
     try:
+        bench.writes.expect_open()
         for observed in scenario.observe(experiment, known):
+            bench.writes.expect_accepted(bench.routes)
             verdicts = judge(experiment.event, observed, bench.plan.unobservable)
             outcome = Outcome(replace(experiment, routes=experiment.routes or bench.paths), verdicts, observed)
             yield outcome.interrupted(UNFINISHED)

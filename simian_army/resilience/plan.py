@@ -16,6 +16,7 @@ from simian_army.core.resilience import (
     ResilienceSettings,
     ResilienceTest,
 )
+from simian_army.core.routes import GET, HttpRequest
 from simian_army.core.text import counted
 from simian_army.core.values import Value
 from simian_army.resilience.languages import Language
@@ -35,6 +36,12 @@ _EXPECTED_SEARCH = 15
 _MAX_CANDIDATES = 4
 _LONGEST_LIMIT = 4 * 3600
 
+_LIFECYCLE_WRITES = 3000
+"""For the startup or the shutdown test: 150 s of their traffic, which allows for late readiness and a fix's trial."""
+
+_WRITE_MARGIN = 4
+"""A dependency test takes about this many times longer than usual if a weak service uses up every wait."""
+
 
 class Endpoint(Value):
     """The port of a replica that gets the test traffic, and the URL paths that are requested there.
@@ -44,6 +51,7 @@ class Endpoint(Value):
     - ``readiness_paths``: the paths that a readiness probe requests on this port.
     - ``source``: where the paths were given.
     - ``candidates``: if no path was given, those to try in turn. The tests request the first one that works.
+    - ``requests``: the request behind each of the ``paths``, which are route names. GET routes do not need this.
     """
 
     port: int
@@ -52,6 +60,7 @@ class Endpoint(Value):
     readiness_paths: tuple[str, ...] = ()
     source: Source = Source("option", "--request")
     candidates: tuple[RequestPath, ...] = ()
+    requests: tuple[HttpRequest, ...] = ()
 
     @property
     def given(self) -> tuple[RequestPath, ...]:
@@ -62,6 +71,16 @@ class Endpoint(Value):
     def possible_paths(self) -> Sequence[str]:
         """The path of each route that the sidecar may request, by the route's index."""
         return self.paths or [each.path for each in self.candidates]
+
+    @property
+    def possible_requests(self) -> Sequence[HttpRequest]:
+        """The request of each route, by the route's index."""
+        return self.requests or [HttpRequest(GET, path) for path in self.possible_paths]
+
+    @property
+    def writes(self) -> list[str]:
+        """The names of the routes that may change data."""
+        return [each.name for each in self.requests if each.is_write]
 
 
 def candidate_paths(probes: Iterable[RequestPath]) -> tuple[RequestPath, ...]:
@@ -171,6 +190,24 @@ class Plan(Value):
         """True if no test can run, unless a dependency is found."""
         return not (self._expected_for_lifecycle or self.testable)
 
+    @property
+    def has_writes(self) -> bool:
+        """True if any route may change data."""
+        return bool(self.endpoint.writes)
+
+    @property
+    def max_writes(self) -> int:
+        """The most writes that the run may send: the user's limit, or enough for a weak service. 0 without writes."""
+        if not self.has_writes:
+            return 0
+        if self.settings.max_writes:
+            return self.settings.max_writes
+        # Without either test, a replica may still be started to look for dependencies.
+        lifecycle_tests = max(1, len({STARTUP, SHUTDOWN}.intersection(self.names)))
+        dependencies = max(len(self.testable), self.watches_connections)
+        per_dependency = _WRITE_MARGIN * (self.settings.rate * self.expected_for(DEPENDENCY) + self.settings.burst)
+        return lifecycle_tests * _LIFECYCLE_WRITES + int(round(dependencies * per_dependency, -2))
+
     def expected_for(self, name: str) -> int:
         """Return how long one test usually takes on a sound service that starts quickly."""
         if name != DEPENDENCY:
@@ -196,6 +233,11 @@ class Plan(Value):
 
     def notes(self) -> Iterator[str]:
         """Yield what a user should know about the plan before it runs."""
+        if self.has_writes:
+            yield (
+                f"Writes are real, and are not undone: the tests send at most {self.max_writes:,} (--max-writes), "
+                f"to {', '.join(self.endpoint.writes)}."
+            )
         if self.endpoint.candidates:
             paths = ", then ".join(self.endpoint.possible_paths)
             yield f"No URL path was given, so the tests try {paths}, if port {self.endpoint.port} serves HTTP."

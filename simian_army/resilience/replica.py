@@ -5,6 +5,7 @@ Times are Unix times on the replica's clock, and durations are in seconds.
 
 from __future__ import annotations
 
+import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
@@ -13,12 +14,12 @@ from typing import Protocol
 import msgspec
 
 from simian_army.core.clock import Clock
-from simian_army.core.errors import SimianError
+from simian_army.core.errors import PlatformError, Refused, SimianError
 from simian_army.core.nouns import POD, Nouns
 from simian_army.core.resilience import Progress, VerifiedPatch
 from simian_army.core.values import Value, replace
 from simian_army.resilience.fixes import Fix
-from simian_army.resilience.harness.messages import TICK, Request, Step, Tick
+from simian_army.resilience.harness.messages import FORWARD, TICK, Request, Step, Tick
 from simian_army.resilience.timeline import Period, Restart, Timeline
 
 POLL_EVERY, POLL_RARELY = 0.5, 3.0
@@ -26,6 +27,11 @@ POLL_EVERY, POLL_RARELY = 0.5, 3.0
 
 STEP_TIMEOUT = 90.0
 """How long to wait for the sidecar to begin a step. In a pod, this can take as long as the kubelet's sync period."""
+
+OUT_OF_WRITES = "the run reached its maximum number of writes; raise --max-writes"
+
+_LAST_COUNT = 2.0
+"""How long an interrupted run, or a replica that has failed, may take to report its final count of writes."""
 
 _TICK = msgspec.json.Decoder(Tick)
 
@@ -36,6 +42,10 @@ class NotTested(SimianError):
 
 class NotApplicable(NotTested):
     """Raised if an experiment could show nothing about this service, so that its test can pass without it."""
+
+
+class WritesEnded(SimianError):
+    """Raised if the run may send no more writes. Unlike after ``NotTested``, another replica cannot help."""
 
 
 class Stopped(SimianError):
@@ -105,6 +115,8 @@ class Replica(ABC):
     - ``timeline``: everything that it has done so far.
     - ``started``, ``ready``: when the application first started and first became ready, or 0 until then.
     - ``unready``: the containers whose readiness probe is failing now.
+    - ``mode``: the proxy's current mode.
+    - ``writes``, ``is_out_of_writes``: how many writes it has been sent, and whether an experiment needed more.
     - ``nouns``: the terms for this kind of replica.
     """
 
@@ -115,6 +127,9 @@ class Replica(ABC):
         self.timeline = Timeline()
         self.started = self.ready = 0.0
         self.unready: Sequence[str] = ()
+        self.mode = FORWARD
+        self.writes = 0
+        self.is_out_of_writes = False
         self._failed_starts = 0
         self._offset: float | None = None
         self._step = 0
@@ -193,6 +208,7 @@ class Replica(ABC):
         Raises:
             NotTested: the replica has failed, or can no longer be observed.
             Stopped: the run has ended.
+            WritesEnded: the sidecar has just withheld a write, so its traffic is no longer evidence.
         """
         began = self.clock.monotonic()
         while not condition():
@@ -201,6 +217,9 @@ class Replica(ABC):
             self.pause(min(every or max(POLL_EVERY, waited / 8), POLL_RARELY, seconds - waited + TICK))
             self._poll()
             self.timeline.add_state(self.unready, self.restarts() - self._failed_starts)
+            if self.tick.writes.is_exhausted and not self.is_out_of_writes:
+                self.is_out_of_writes = True
+                raise WritesEnded(OUT_OF_WRITES)
         return True
 
     def pause(self, seconds: float) -> None:
@@ -215,10 +234,33 @@ class Replica(ABC):
     def begin(self, step: Step) -> float:
         """Set the dependency's state and the test traffic. Wait until that has taken effect, and return when it did."""
         self._step += 1
+        self.mode = step.mode
         self._write_step(step._replace(number=self._step))
         if not self.wait_until(lambda: self.tick.step == self._step, STEP_TIMEOUT):
             raise NotTested(f"the {self.nouns.proxy} did not acknowledge the next test step within {STEP_TIMEOUT:g} s")
         return self.tick.step_began
+
+    def end_writes(self) -> bool:
+        """Stop sending writes, even if the run has ended. Return whether the sidecar confirmed their final count."""
+        if self.tick.writes.is_final and self.tick.step == self._step:
+            return True
+        last_step = self._step
+        deadline = self.clock.monotonic() + STEP_TIMEOUT
+        try:
+            self._step += 1
+            self._write_step(Step(self._step, self.mode, ends_writes=True))
+        except (NotTested, PlatformError, Refused):
+            return False
+        while self.clock.monotonic() < deadline:
+            self.clock.wait(threading.Event(), TICK)
+            try:
+                self._poll()
+                self.pause(0)
+            except (NotTested, PlatformError, Stopped):
+                deadline = min(deadline, self.clock.monotonic() + _LAST_COUNT)
+            if self.tick.writes.is_final and self.tick.step >= last_step:
+                return True
+        return False
 
     def _new_ticks(self, lines: Iterable[bytes]) -> list[Tick]:
         """Parse the sidecar's output, and return the reports that have not been added yet."""
@@ -231,6 +273,7 @@ class Replica(ABC):
     def _add_ticks(self, ticks: Iterable[Tick]) -> None:
         for tick in ticks:
             self.timeline.add_tick(tick)
+            self.writes = max(self.writes, tick.writes.sent)  # a restarted sidecar reports 0
             offset = tick.time - self.clock.monotonic()
             self._offset = offset if self._offset is None else max(offset, self._offset)
 

@@ -35,6 +35,7 @@ from simian_army.resilience.plots import plots_of
 from simian_army.resilience.replica import Replicas, Stopped
 from simian_army.resilience.reporting import BenchReporter, with_notes
 from simian_army.resilience.scenarios.bench import Bench, first_routes
+from simian_army.resilience.writes import WriteBudget
 
 _WORTH_STARTING = 170
 """The seconds that must be left to begin a dependency's test. Its first experiments count even if time runs out."""
@@ -66,7 +67,9 @@ class Runner(Struct):
     @property
     def bench(self) -> Bench:
         """The state that the scenarios share."""
-        self._bench = self._bench or Bench(self.plan, self.replicas, first_routes(self.plan), self._announce)
+        self._bench = self._bench or Bench(
+            self.plan, self.replicas, first_routes(self.plan), self._announce, writes=WriteBudget(self.plan.max_writes)
+        )
         return self._bench
 
     def run(self) -> None:
@@ -97,6 +100,10 @@ class Runner(Struct):
                 if self.report.finished == len(self.report.tests) and not self._has_given_up:
                     self.report = replace(self.report, overlap="")
                 self.progress.update(self.report)
+        if self.plan.has_writes:
+            self.bench.writes.settle()
+            self._count_writes()
+            self.progress.update(self.report)
 
     def run_test(self, planned: ResilienceTest) -> None:
         """Carry out a test's experiments, publish each result, and try a fix for each weakness that has one.
@@ -202,6 +209,9 @@ class Runner(Struct):
         self.report = reporter.add_findings(self.report)
         self.plan = self.bench.plan
 
+    def _count_writes(self) -> None:
+        self.report = replace(self.report, writes=self.bench.writes.count)
+
     def _note(self, *notes: str) -> None:
         self.report = with_notes(self.report, *notes)
 
@@ -210,6 +220,8 @@ class Runner(Struct):
             return self.report.overlap
         if self.bench.breakdown:
             return "the service had stopped working"
+        if problem := self.bench.writes.problem:
+            return problem
         if not planned.dependency:
             return self.cannot_start
         problem = next(each.problem for each in self.plan.dependencies if each.name == planned.dependency)
@@ -218,12 +230,14 @@ class Runner(Struct):
         return problem or self.cannot_start or late
 
     def _announce(self, activity: str) -> None:
+        self._count_writes()
         self._note(*broker_warnings(self.bench))  # before a dependency fails, which is when jobs are lost
         trial = f"trying {self.bench.trial[-1].summary}: " if self.bench.trial else ""
         self._activity = f"{trial}{activity}".removesuffix(": ")
         self.progress.update(self.report, self._activity)
 
     def _publish(self, test: ResilienceTest) -> None:
+        self._count_writes()
         tests, index = self.report.tests, self.report.finished
         has_news = test.weaknesses != tests[index].weaknesses or test.experiments != tests[index].experiments
         self.report = replace(self.report, tests=(*tests[:index], test, *tests[index + 1 :]))

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 
 from simian_army.core.discovery import Source
 from simian_army.core.nouns import Nouns
+from simian_army.core.routes import HttpRequest
 from simian_army.core.values import Value
 from simian_army.resilience.harness import messages
 from simian_army.resilience.harness.messages import CONNECT, WAITING, Request
@@ -54,6 +55,11 @@ class Route(Value):
     def is_probe(self) -> bool:
         """True if the path was taken from a probe. It does no real work, and may return an error on purpose."""
         return self.found_in is not None and self.found_in.kind == "probe"
+
+    @property
+    def is_write(self) -> bool:
+        """True if its requests may change data. Its ``path`` then begins with the method."""
+        return HttpRequest.parse(self.path).is_write
 
     @property
     def can_be_cut(self) -> bool:

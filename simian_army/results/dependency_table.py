@@ -8,6 +8,7 @@ from typing import Any
 from msgspec import structs, to_builtins
 
 from simian_army.core.resilience import Cell, Column, DependencyFacts, ResilienceReport, RouteFacts
+from simian_army.core.routes import route_json
 from simian_army.core.text import counted
 from simian_army.core.values import Value
 
@@ -72,7 +73,7 @@ def remarks(dependencies: Sequence[DependencyFacts]) -> Iterator[str]:
 def facts_json(facts: DependencyFacts) -> dict[str, Any]:
     """Return a dependency's facts for JSON output, in which each cell is a key of its route."""
     unmeasured = dict.fromkeys(column.key for column in facts.columns)
-    routes = [{"path": route.path, "uses": route.uses, **unmeasured, **route.cells} for route in facts.routes]
+    routes = [{**route_json(route.path), "uses": route.uses, **unmeasured, **route.cells} for route in facts.routes]
     return {**to_builtins(facts), "routes": to_builtins(routes), "columns": list(map(structs.asdict, facts.columns))}
 
 

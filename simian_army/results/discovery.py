@@ -7,6 +7,7 @@ from typing import Any
 from msgspec import to_builtins
 
 from simian_army.core.resilience import ResilienceReport
+from simian_army.core.routes import route_json
 from simian_army.results.resilience import annotate_command
 
 SCHEDULED = "Scheduled tests cover only the routes and dependencies in annotations. To add those found here:"
@@ -15,7 +16,7 @@ SCHEDULED = "Scheduled tests cover only the routes and dependencies in annotatio
 def discovery_json(report: ResilienceReport) -> dict[str, Any]:
     """Return the ``discovery`` field of ``simian test --json``."""
     return {
-        "paths": to_builtins(list(report.paths)),
+        "paths": [{**route_json(each.path), "source": to_builtins(each.source)} for each in report.paths],
         "dependencies": [
             {"name": test.dependency, "source": to_builtins(test.source)} for test in report.tests if test.dependency
         ],

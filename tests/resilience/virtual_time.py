@@ -34,6 +34,10 @@ class VirtualLoop(asyncio.SelectorEventLoop):
     def sleep(self, seconds):
         self.run_until_complete(asyncio.sleep(seconds))
 
+    def wait(self, event, seconds):
+        self.sleep(seconds)
+        return event.is_set()
+
     def cancel_all(self):
         while tasks := asyncio.all_tasks(self):
             for task in tasks:

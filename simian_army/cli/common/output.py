@@ -20,7 +20,7 @@ import typer
 from simian_army.core import log
 from simian_army.core.errors import UsageError
 from simian_army.core.log_lines import json_without_commands, message_lines, safe_line, without_commands
-from simian_army.core.masking import without_header_values
+from simian_army.core.masking import without_request_values
 from simian_army.core.older_names import EVENT_JSON, with_older_fields, with_todays_fields
 from simian_army.core.payloads import EVENT_DATA
 from simian_army.core.printed_commands import EMBEDDED, SHELL_COMMANDS, as_called
@@ -300,7 +300,7 @@ def event_json(event: AuditEvent) -> dict[str, Any]:
         "at": event.at.isoformat(timespec="microseconds"),
         "phase": str(event.phase),
         **{name: getattr(event, name) for name in names},
-        "data": with_todays_fields(without_header_values(event.data), EVENT_DATA),
+        "data": with_todays_fields(without_request_values(event.data), EVENT_DATA),
         "previous": event.previous,
         "hash": event.hash,
     }

@@ -17,6 +17,7 @@ from simian_army.cli.common.fleets import config_files
 from simian_army.cli.common.options import DEFAULT_CONFIG
 from simian_army.core.errors import ConfigError, UsageError
 from simian_army.core.printed_commands import CONTEXT
+from simian_army.core.routes import mask_request
 from simian_army.core.text import quoted
 
 if TYPE_CHECKING:
@@ -146,7 +147,7 @@ def _ask_for_context() -> str:
     from simian_army.platforms.kubernetes.auth import current_context
 
     current = current_context()
-    command = shlex.join(["simian", *_without_header_values(sys.argv[1:]), "--context", current or CONTEXT])
+    command = shlex.join(["simian", *_without_request_values(sys.argv[1:]), "--context", current or CONTEXT])
     lead = "To use your current context" if current else "With a name from `kubectl config get-contexts`"
     raise UsageError(
         f"there is no {DEFAULT_CONFIG} here, so name the cluster with --context, or a configuration with -c FILE. "
@@ -154,10 +155,14 @@ def _ask_for_context() -> str:
     )
 
 
-def _without_header_values(words: Sequence[str]) -> Iterator[str]:
+def _without_request_values(words: Sequence[str]) -> Iterator[str]:
     for previous, word in zip(("", *words), words, strict=False):
-        is_header = previous == "--header" or word.startswith("--header=")
-        yield f"{word.partition(':')[0]}: VALUE" if is_header else word
+        if previous == "--header" or word.startswith("--header="):
+            yield f"{word.partition(':')[0]}: VALUE"
+        elif word.startswith("--request="):
+            yield f"--request={mask_request(word.removeprefix('--request='))}"
+        else:
+            yield mask_request(word) if previous == "--request" else word
 
 
 def _namespace_of(workload: str) -> str:

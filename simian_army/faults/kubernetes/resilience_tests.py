@@ -9,13 +9,14 @@ from typing import Any
 from simian_army.core import marks
 from simian_army.core.errors import Conflict, Gone, Refused
 from simian_army.core.fault_options import NOBODY
-from simian_army.core.masking import masked_errors
+from simian_army.core.masking import PAYLOADS, masked_errors
 from simian_army.core.model import Evidence, Fault, Json, Mark, Target
 from simian_army.core.overlaps import FleetProgress
 from simian_army.core.params import Param, read_params
 from simian_army.core.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.printed_commands import simian
 from simian_army.core.resilience import DEPENDENCY, POD_PREFIX, SHUTDOWN, STARTUP, TEST_POD, ResilienceReport
+from simian_army.core.routes import is_route_name
 from simian_army.core.text import quoted
 from simian_army.core.values import replace
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
@@ -34,7 +35,7 @@ from simian_army.resilience.kubernetes.admission import (
 )
 from simian_army.resilience.kubernetes.dependencies import ENDPOINT_SLICES, HOST_AND_PORT
 from simian_army.resilience.kubernetes.discovery import PodDiscovery
-from simian_army.resilience.kubernetes.endpoint import HEADER, PATH, given_paths
+from simian_army.resilience.kubernetes.endpoint import HEADER, given_paths, given_requests
 from simian_army.resilience.kubernetes.fault_watch import FaultWatch
 from simian_army.resilience.kubernetes.mesh import AUTHORIZATION, MESH_POLICIES, describe_interception, proxy_of
 from simian_army.resilience.kubernetes.planning import Lookups, PodPlan, plan_tests
@@ -42,9 +43,9 @@ from simian_army.resilience.kubernetes.pods import CLEANUP_GRACE, Pods
 from simian_army.resilience.kubernetes.scheduling import PRIORITY_CLASSES, expect_harmless_default
 from simian_army.resilience.kubernetes.secret_headers import parse_headers
 from simian_army.resilience.kubernetes.surroundings import PRECAUTIONS
+from simian_army.resilience.kubernetes.write_consent import expect_permitted
 from simian_army.resilience.kubernetes.yielding import Lookout, YieldingPod
 from simian_army.resilience.overlaps import ATTENDED_PATIENCE, SCHEDULED_PATIENCE, Overlaps
-from simian_army.resilience.plan import MAX_ROUTES
 from simian_army.resilience.replica import Setup
 from simian_army.resilience.runner import Runner
 from simian_army.resilience.scenarios.bench import first_setup
@@ -89,6 +90,10 @@ class ResilienceTests(KubernetesFault):
             str, "URL path to request; defaults to the `simian-army/request` annotation", example="/products"
         ),
         "requests": Param(list[str], "further URL paths; defaults to the `simian-army/requests` annotation"),
+        PAYLOADS: Param(
+            dict[str, str], "the queries and bodies of requests other than GET; only `simian test` sets this"
+        ),
+        "max_writes": Param(int, "the most writes to send; defaults to enough for the planned tests", least=1),
         "port": Param(str, "name or number of the port to test; defaults to the Service's first HTTP port"),
         "headers": Param(dict[str, str], "additional HTTP headers"),
         "secret_headers": Param(
@@ -142,13 +147,8 @@ class ResilienceTests(KubernetesFault):
     @staticmethod
     def check_params(fault: Fault) -> None:
         """Validate the paths, port, headers and dependency addresses."""
-        paths, port = given_paths(fault.params), str(fault.params.get("port") or "")
-        if len(paths) > MAX_ROUTES:
-            raise Refused(
-                f"{len(paths)} request paths were given, and the limit is {MAX_ROUTES}; test the rest separately"
-            )
-        for path in (each for each in paths if not PATH.fullmatch(each)):
-            raise Refused(f"the request path {quoted(path)} is not valid; use a path such as /products")
+        given_requests(fault.params)
+        port = str(fault.params.get("port") or "")
         if port.isdigit() and not (port.isascii() and 0 < int(port[:6]) < 65536):
             raise Refused(f"the port {quoted(port)} is not valid; use a number from 1 to 65535")
         for name, value in (fault.params.get("headers") or {}).items():
@@ -197,6 +197,8 @@ class ResilienceTests(KubernetesFault):
             discovery, pod = PodDiscovery(self.port, planned), YieldingPod(lookout, progress, first)
 
             def create(setup: Setup) -> Json:
+                if planned.plan.has_writes and (workload := self.port.get(fault.target)):
+                    expect_permitted(workload, fault.target.kind, planned.plan.endpoint.requests)
                 return self._create(fault, mark, discovery.planned, setup)
 
             pods = Pods(self.port, progress, planned, create, lookout, pod, first_setup(planned.plan))
@@ -227,7 +229,7 @@ class ResilienceTests(KubernetesFault):
 
     def _create(self, fault: Fault, mark: Mark, planned: PodPlan, setup: Setup) -> Json:
         pod, seconds = PodForTests(self.port, "pod", fault), (mark.deadline - self.port.clock.now()).total_seconds()
-        with masked_errors(planned.design.target.headers):
+        with masked_errors(planned.design.target.headers, fault.params.get(PAYLOADS)):
             usual = planned.manifest(replace(setup, is_disposable=False), pod.metadata(mark), int(seconds))
             wanted = planned.manifest(setup, pod.metadata(mark), int(seconds))
             return pod.create(wanted if wanted == usual or is_admitted(self.port, wanted) else usual)
@@ -239,7 +241,7 @@ class ResilienceTests(KubernetesFault):
         manifest = planned.manifest(
             setup, PodForTests(self.port, "pod", fault).metadata(), int(planned.plan.time_limit)
         )
-        with masked_errors(planned.design.target.headers):
+        with masked_errors(planned.design.target.headers, fault.params.get(PAYLOADS)):
             admitted = expect_admission(self.port, manifest, planned.design)
         if planned.priority_model:
             expect_harmless_default(admitted, planned.priority_model)
@@ -276,7 +278,7 @@ def _check_successors(params: Json) -> None:
     if successors and not params.get("attended"):
         raise Refused("only an attended test can name the successor of a route; use `simian test --successor`")
     for old in successors:
-        if not PATH.fullmatch(old):
+        if not is_route_name(old):
             raise Refused(f"the replaced path {quoted(old)} is not valid; use a path such as /products")
         if old in given_paths(params):
             raise Refused(f"the path {quoted(old)} cannot be both replaced and tested; choose one")

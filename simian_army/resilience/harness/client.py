@@ -22,6 +22,7 @@ from simian_army.resilience.harness.messages import (
     Request,
     Spec,
 )
+from simian_army.resilience.harness.outgoing import Outgoing
 from simian_army.resilience.harness.proxy import Proxy
 from simian_army.resilience.harness.response import Response
 
@@ -65,6 +66,7 @@ class Client:
         self.host = host
         self.spec = spec
         self.proxy = proxy
+        self.outgoing = Outgoing(spec)
         self.tls = spec.tls
         self.has_responded = False
         self.refusals = 0
@@ -127,10 +129,15 @@ class Client:
         return self.finished[-1]
 
     async def _measure(self, attempt: Attempt) -> Request:
+        is_known = self.has_responded or self.tls
         error = await self._send_once(attempt, tls=self.tls)
         # Nothing in a manifest has to say that a port serves HTTPS, but this is how such ports respond to plain HTTP.
         may_be_tls = error in (RESET, CLOSED, NOT_HTTP) or attempt.response.status == 400
-        if may_be_tls and attempt.route != CONNECT and not (self.has_responded or self.tls):
+        if attempt.route in self.spec.writes:  # never sent again, because the server may have applied it
+            if may_be_tls and not is_known and await self._accepts_tls():
+                self.tls = True
+                return attempt.result(error)  # not recorded, since the mistake was ours
+        elif may_be_tls and attempt.route != CONNECT and not (self.has_responded or self.tls):
             over_tls = Attempt(attempt.route, 0, self.proxy)
             if not await self._send_once(over_tls, tls=True):
                 self.tls = True
@@ -139,6 +146,13 @@ class Client:
         request = self._record(attempt, error)
         self.has_responded = self.has_responded or (attempt.route != CONNECT and not request.has_failed)
         return request
+
+    async def _accepts_tls(self) -> bool:
+        async def shake_hands() -> None:
+            _, writer = await self._open(tls=True)
+            writer.close()
+
+        return not await self._error_of(shake_hands(), CONNECT_TIMEOUT)
 
     async def _send_once(self, attempt: Attempt, *, tls: bool) -> str:
         is_request = attempt.route != CONNECT
@@ -182,8 +196,15 @@ class Client:
             raise
 
     async def _exchange(self, attempt: Attempt, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        writer.write(self.spec.requests[attempt.route].encode())
-        await attempt.response.read(reader, is_endless=attempt.route in self.endless)
+        request = self.outgoing.take(attempt.route)
+        if request is None:
+            raise asyncio.CancelledError  # a withheld write is left out of the measurements, like an abandoned one
+        writer.write(request)
+        # The redirect after a write may repeat a value from its body.
+        attempt.response.hides_location = attempt.route in self.spec.writes
+        await attempt.response.read(
+            reader, is_endless=attempt.route in self.endless, is_head=request.startswith(b"HEAD ")
+        )
 
     @staticmethod
     async def _error_of(exchange: Awaitable[None], seconds: float) -> str:

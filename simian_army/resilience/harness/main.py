@@ -47,6 +47,15 @@ def add_secret_headers(spec: Spec, folder: str) -> Spec:
     return spec._replace(requests=requests, secret_headers=[name for name in spec.secret_headers if name not in lines])
 
 
+def _is_first_start(marker: str) -> bool:
+    """Create a file that outlives this container, and return whether it is new."""
+    try:
+        os.close(os.open(marker, os.O_CREAT | os.O_EXCL, 0o600))
+    except FileExistsError:
+        return False
+    return True
+
+
 async def _run() -> None:
     def read_step() -> str:
         with open(os.environ["STEP_FILE"], encoding="utf-8") as file:  # noqa: PTH123 - pathlib costs memory
@@ -55,6 +64,8 @@ async def _run() -> None:
     emit = functools.partial(print, flush=True)
     spec = add_secret_headers(decode_spec(os.environ["SPEC"]), HEADER_FOLDER)
     sidecar = Sidecar(os.environ["POD_IP"], spec, read_step, emit, KernelTables(served=[spec.port]))
+    if (marker := os.environ.get("START_MARKER")) and not _is_first_start(marker):
+        sidecar.client.outgoing.close()  # after a restart, it would use its allowance of writes again
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, sidecar.stop)
     await sidecar.follow_step()
     with socket.socket(socket.AF_UNIX) as ready:

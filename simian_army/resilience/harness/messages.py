@@ -66,6 +66,8 @@ class Spec(NamedTuple):
 
     - ``requests``: the HTTP request line and headers of each route.
     - ``secret_headers``: the names of the headers that ``add_secret_headers`` has yet to add to the requests.
+    - ``bodies``: the body of each route, as base64.
+    - ``writes``: the routes that may change data.
     """
 
     port: int
@@ -74,6 +76,8 @@ class Spec(NamedTuple):
     timeout: float = 70.0
     forwards: Sequence[Forward] = ()
     secret_headers: Sequence[str] = ()
+    bodies: Sequence[str] = ()
+    writes: Sequence[int] = ()
 
 
 class Step(NamedTuple):
@@ -93,6 +97,8 @@ class Step(NamedTuple):
     - ``burst``, ``burst_rate``: how many concurrent requests to send first, and how many of them to start per second
       (0 means ``BURST_RATE``). The routes with a limit take turns, and the first failure stops the burst. ``delay``
       applies only to the burst. The step's other traffic, and its ``seconds``, begin when the burst is over.
+    - ``max_writes``: how many writes the sidecar may send in its lifetime. Only the first step sets this.
+    - ``ends_writes``: never send another write.
     """
 
     number: int = 0
@@ -110,6 +116,8 @@ class Step(NamedTuple):
     delay: float = 0.0
     burst: int = 0
     burst_rate: float = 0.0
+    max_writes: int = 0
+    ends_writes: bool = False
 
 
 class Request(NamedTuple):
@@ -178,6 +186,18 @@ class Burst(NamedTuple):
     peak: int = 0
 
 
+class Writes(NamedTuple):
+    """How many writes have been ``sent``, whatever their outcome.
+
+    - ``is_final``: no more will be sent during this step.
+    - ``is_exhausted``: a write was withheld, because it would have exceeded ``Step.max_writes``.
+    """
+
+    sent: int = 0
+    is_final: bool = False
+    is_exhausted: bool = False
+
+
 class Tick(NamedTuple):
     """One periodic report, with the requests that have finished since the previous one, and those in flight.
 
@@ -211,6 +231,7 @@ class Tick(NamedTuple):
     burst: Burst = Burst()
     is_busy: bool = False
     proxied_ports: Sequence[int] = ()
+    writes: Writes = Writes()
     protocol: str = ""
 
 

@@ -29,6 +29,7 @@ class Response:
         self.has_length = True
         self.unframed = -1
         self.location = ""
+        self.hides_location = False
 
     @property
     def public_location(self) -> str:
@@ -36,7 +37,7 @@ class Response:
         without_user = re.sub(r"^([^/?#]*//)[^/?#]*@", r"\1", self.location)
         return re.split(r"[?#;]", without_user)[0][:_LONGEST_LOCATION]
 
-    async def read(self, reader: asyncio.StreamReader, *, is_endless: bool) -> None:
+    async def read(self, reader: asyncio.StreamReader, *, is_endless: bool, is_head: bool = False) -> None:
         """Read the response to its end, or only a sample of an endless one.
 
         Raises:
@@ -44,7 +45,7 @@ class Response:
             EOFError: the connection ended too early.
         """
         headers = await self._read_head(reader)
-        length = 0 if self.status in _WITHOUT_BODY else _length(headers)
+        length = 0 if is_head or self.status in _WITHOUT_BODY else _length(headers)
         if length is not None:
             await _skip(reader, length)
             return
@@ -71,7 +72,7 @@ class Response:
             headers.setdefault(name.lower(), []).append(value.strip(" \t"))
         options = _tokens(headers, "connection")
         self.closes = "close" in options or (version == "1.0" and "keep-alive" not in options)
-        if self.status in _REDIRECTS and "location" in headers:
+        if self.status in _REDIRECTS and "location" in headers and not self.hides_location:
             self.location = re.sub(r"[^!-~]", lambda byte: f"%{ord(byte[0]):02X}", headers["location"][0])
         return headers
 

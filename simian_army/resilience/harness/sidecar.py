@@ -63,6 +63,7 @@ class Sidecar:
 
     def stop(self) -> None:
         """Make ``run`` return after ``LINGER`` more seconds."""
+        self.client.outgoing.close()
         self.stops_at = min(self.stops_at, clock.now() + LINGER)
 
     async def run(self) -> None:
@@ -104,6 +105,9 @@ class Sidecar:
         self.step = step
         self.step_began = clock.now()
         self.client.endless = step.endless
+        self.client.outgoing.allow(step.max_writes)
+        if step.ends_writes:
+            self.client.outgoing.close()
         if step.resets:
             self.proxy.reset_broken()
         await self.proxy.switch(step.mode)
@@ -171,6 +175,7 @@ class Sidecar:
     def _tick(self, number: int) -> Tick:
         client, proxy = self.client, self.proxy
         finished, client.finished = client.finished, []
+        is_idle = not client.concurrency() and all(task.done() for task in self.tasks)
         return Tick(
             number=number,
             time=clock.now(),
@@ -189,5 +194,6 @@ class Sidecar:
             burst=self.burst.progress,
             is_busy=self.has_busy_peer or proxy.is_busy(),
             proxied_ports=sorted(proxy.proxied_ports),
+            writes=client.outgoing.count(is_idle=is_idle),
             protocol=proxy.traffic.protocol,
         )

@@ -7,8 +7,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from simian_army.core.discovery import RequestPath, Source
 from simian_army.core.errors import Refused
+from simian_army.core.masking import PAYLOADS
 from simian_army.core.model import Json
-from simian_army.core.text import maybe_quoted
+from simian_army.core.routes import GET, MAX_BODY_BYTES, PATH, HttpRequest, unpack_requests
+from simian_army.core.text import maybe_quoted, quoted
 from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.pod_states import containers_of
@@ -22,7 +24,6 @@ REQUESTS = "simian-army/requests"
 """The annotation that lists further paths to test, with a value such as ``/products /cart``."""
 
 PROBES = ("readinessProbe", "livenessProbe", "startupProbe")
-PATH = re.compile(r"/[!-~]{0,2000}")
 HEADER = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]{1,100}: [ -~]{0,8000}")
 _OTHER_PROTOCOLS = ("grpc", "h2c", "http2", "kubernetes.io/h2c", "redis", "mysql", "postgres", "mongo")
 
@@ -40,19 +41,6 @@ class RequestTarget(Value):
     tls: bool = False
     probe_headers: Mapping[str, Mapping[str, str]] = {}
     secret_headers: Sequence[SecretHeader] = ()
-
-    @property
-    def heads(self) -> list[str]:
-        """The raw HTTP request for each path that the sidecar may request."""
-        return [self._head(path) for path in self.endpoint.possible_paths]
-
-    def _head(self, path: str) -> str:
-        given = {name.title(): value for name, value in self.headers.items()}
-        defaults = {"Host": self.host, "User-Agent": "simian-army", "Accept": "*/*"}
-        headers = {**defaults, **self.probe_headers.get(path, {}), **given}
-        secret = {each.name for each in self.secret_headers}
-        lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items() if name not in secret)
-        return f"GET {path} HTTP/1.1\r\n{lines}\r\n"
 
 
 def find_target(workload: Workload, services: Iterable[Json], params: Json) -> RequestTarget:
@@ -89,6 +77,7 @@ def find_target(workload: Workload, services: Iterable[Json], params: Json) -> R
     endpoint = Endpoint(
         port=number,
         paths=paths,
+        requests=given_requests(params),
         source=Source("option", "--request") if given_paths(params) else Source("annotation", REQUEST),
         candidates=candidate_paths(usable) if searches else (),
         protocol="other" if is_other and (paths or not probes) else "http" if is_http else "unknown",
@@ -108,6 +97,29 @@ def find_target(workload: Workload, services: Iterable[Json], params: Json) -> R
 def given_paths(params: Json) -> Sequence[str]:
     """Return the distinct paths in the parameters ``request`` and ``requests``."""
     return list(dict.fromkeys(filter(None, (params.get("request"), *(params.get("requests") or ())))))
+
+
+def given_requests(params: Json) -> tuple[HttpRequest, ...]:
+    """Return the requests that the parameters describe.
+
+    Raises:
+        Refused: a request is invalid, exceeds a limit, or is not a GET although no user has started the test.
+    """
+    names = given_paths(params)
+    if len(names) > MAX_ROUTES:
+        raise Refused(f"{len(names)} request paths were given, and the limit is {MAX_ROUTES}; test the rest separately")
+    try:
+        requests = unpack_requests(names, params.get(PAYLOADS) or {})
+    except ValueError as error:
+        raise Refused(f"the parameter {PAYLOADS} is not valid; use `simian test --request`") from error
+    for name, request in zip(names, requests, strict=True):
+        if not request.is_valid or request.name != name:
+            raise Refused(f"the request path {quoted(request.name)} is not valid; use a path such as /products")
+        if (request.method != GET or request.body) and not params.get("attended"):
+            raise Refused(f"a scheduled test sends only GET requests; to send {name}, use `simian test --request`")
+    if (size := sum(len(each.body) for each in requests)) > MAX_BODY_BYTES:
+        raise Refused(f"the request bodies total {size:,} bytes, and the limit is {MAX_BODY_BYTES:,}; use smaller ones")
+    return requests
 
 
 def used_ports(template: Json, endpoint: Endpoint) -> set[int]:

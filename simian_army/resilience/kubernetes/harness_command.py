@@ -14,6 +14,7 @@ _MODULES = (
     "connection",
     "proxy",
     "response",
+    "outgoing",
     "client",
     "burst",
     "kernel_tables",

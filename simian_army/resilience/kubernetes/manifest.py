@@ -12,7 +12,8 @@ from simian_army.core.resilience import SIDECAR, STEP, ResilienceSettings
 from simian_army.core.values import Value, replace
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.pod_states import containers_of
-from simian_army.resilience.harness.messages import HEADER_FOLDER, Forward, Spec, Step, encode
+from simian_army.resilience.harness.messages import HEADER_FOLDER, Forward, Step, encode
+from simian_army.resilience.harness_spec import harness_spec
 from simian_army.resilience.kubernetes.dependencies import Redirect
 from simian_army.resilience.kubernetes.downward_api import keep_label_values
 from simian_army.resilience.kubernetes.endpoint import RequestTarget, used_ports
@@ -30,6 +31,11 @@ _BLOCK_AUTOSCALERS = ("karpenter.sh/do-not-disrupt", "karpenter.sh/do-not-evict"
 _HEADERS = f"{SIDECAR}-headers"
 _PORT_SHIFT = 20000
 _LOW_PORTS = "net.ipv4.ip_unprivileged_port_start"
+# A pod's /dev/shm is writable, and survives a container's restart. An emptyDir would too, but it blocks kubectl drain.
+_START_MARKER = (
+    {"name": "POD_UID", "valueFrom": {"fieldRef": {"fieldPath": "metadata.uid"}}},
+    {"name": "START_MARKER", "value": f"/dev/shm/{SIDECAR}-$(POD_UID)"},  # noqa: S108
+)
 _WAIT_FOR_SIDECAR = """import _socket as socket, time
 for _ in range(600):
     if not socket.socket(socket.AF_UNIX).connect_ex("\\0simian-test"): break
@@ -150,9 +156,18 @@ class PodDesign(Value):
             security["sysctls"] = [*others, {"name": _LOW_PORTS, "value": "0"}]
 
     def _sidecar(self, forwards: list[Forward]) -> dict[str, Any]:
-        target, timeout = self.target, self.settings.request_timeout
+        target = self.target
         secret = [each.name for each in target.secret_headers]
-        spec = Spec(target.endpoint.port, target.heads, target.tls, timeout, forwards, secret)
+        spec = harness_spec(
+            target.endpoint,
+            self.settings,
+            target.host,
+            target.headers,
+            forwards,
+            tls=target.tls,
+            probe_headers=target.probe_headers,
+            secret_headers=secret,
+        )
         mounts = {SIDECAR: f"/{SIDECAR}", **({_HEADERS: HEADER_FOLDER} if secret else {})}
         # The kubelet starts the next container when this hook returns, so the application never sees a closed port.
         hook = {"lifecycle": {"postStart": {"exec": {"command": [*PYTHON, _WAIT_FOR_SIDECAR]}}}}
@@ -166,6 +181,7 @@ class PodDesign(Value):
                 {"name": "STEP_FILE", "value": f"/{SIDECAR}/step"},
                 # Kubernetes would expand $(NAME) in a path or header.
                 {"name": "SPEC", "value": encode(spec).replace("$", "\\u0024")},
+                *(deepcopy(_START_MARKER) if spec.writes else ()),
             ],
             "volumeMounts": [{"name": name, "mountPath": path, "readOnly": True} for name, path in mounts.items()],
             "resources": deepcopy(self.resources),

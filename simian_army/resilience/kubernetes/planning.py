@@ -35,6 +35,7 @@ from simian_army.resilience.kubernetes.scheduling import (
 from simian_army.resilience.kubernetes.surroundings import Surroundings, read_surroundings
 from simian_army.resilience.kubernetes.telemetry import telemetry_warnings
 from simian_army.resilience.kubernetes.workload import Workload, read_workload
+from simian_army.resilience.kubernetes.write_consent import expect_permitted
 from simian_army.resilience.plan import Plan
 from simian_army.resilience.replica import Setup
 
@@ -99,8 +100,10 @@ def plan_tests(
     """
     workload, services = read_workload(port, target), port.list_namespace("service", target.scope)
     requests = find_target(workload, services, params)
+    expect_permitted(workload.obj, target.kind, requests.endpoint.requests)
     around = read_surroundings(port, workload, lookups.mesh_proxies)
     isolation, settings = isolate(port, workload, services, around, lookups.is_balanced), port.resilience_settings()
+    settings = replace(settings, max_writes=params.get("max_writes"))
     if drain := params.get("drain"):
         settings = replace(settings, drain=timedelta(seconds=drain))
     if outage := params.get("outage"):

@@ -18,6 +18,7 @@ from simian_army.resilience.plan import Dependency, Plan
 from simian_army.resilience.replica import NotTested, Replica, Replicas, Setup
 from simian_army.resilience.timeline import Period
 from simian_army.resilience.traffic import ENOUGH, Route, failed_share, finished, usual_error
+from simian_army.resilience.writes import WriteBudget
 
 RATE = 20
 """Requests per second in the startup and shutdown scenarios. Each route has only one in flight."""
@@ -49,8 +50,8 @@ class NotServing(NotTested):
 def first_setup(plan: Plan) -> Setup:
     """Return the setup of the first replica that a plan needs."""
     if plan.testable and all(test.name == DEPENDENCY for test in plan.tests):
-        return Setup(Step(), plan.testable[0].name, is_disposable=True)
-    return Setup(traffic(first_routes(plan), RATE))
+        return Setup(Step(max_writes=plan.max_writes), plan.testable[0].name, is_disposable=True)
+    return Setup(traffic(first_routes(plan), RATE)._replace(max_writes=plan.max_writes))
 
 
 def first_routes(plan: Plan) -> list[Route]:
@@ -76,6 +77,7 @@ class Bench(Struct):
     - ``speaks_http``: whether the port answers HTTP, once that is known.
     - ``breakdown``: how the service stopped working without a simulated failure, if it did.
     - ``has_searched``: True once a replica without a path has been examined for one.
+    - ``writes``: counts the writes to all replicas.
     """
 
     plan: Plan
@@ -87,6 +89,7 @@ class Bench(Struct):
     speaks_http: bool | None = None
     breakdown: str = ""
     has_searched: bool = False
+    writes: WriteBudget = field(default_factory=WriteBudget)
     _latest: Replica | None = None
     _setup: Setup = Setup(Step())
     _idle: Replica | None = None
@@ -186,8 +189,11 @@ class Bench(Struct):
         self._peers = self.peers
         self._proxied_ports = self.proxied_ports
         fixes = (*self.needed, *self.trial, *changes)
+        step = step._replace(max_writes=self.writes.allowance())
         self._setup = Setup(step, dependency, fixes, is_disposable=bool(dependency) and not will_stop)
         replica = self._latest = self.replicas.start(self._setup)
+        replica.mode = step.mode
+        self.writes.track(replica)
         if not replica.wait_until(lambda: replica.tick.number, PENDING_LIMIT):
             raise NotTested(
                 f"the {self.nouns.test_replica} did not start within {PENDING_LIMIT:g} s: {replica.waiting_reason()}"
@@ -290,6 +296,7 @@ class Bench(Struct):
             return bool(statuses) and statuses <= _CLIENT_ERRORS and replica.tick.time - since > CLIENT_ERROR_LIMIT
 
         def is_known() -> bool:
+            self.writes.expect_accepted(routes)
             return self._expect_running(replica) and (all(map(is_rejected, unserved())) or bool(endless()))
 
         replica.wait_until(is_known, self.plan.settings.request_timeout + 10)
