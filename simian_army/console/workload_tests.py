@@ -86,7 +86,7 @@ def _as_of_today(
 
     def today(row: Row) -> Row:
         if row.anchor and row.anchor not in unresolved:
-            return Row(row.name, "not tested", "a retest resolved the weakness, but did not finish", row.id)
+            return Row(row.name, "not tested", "a retest resolved the weakness, but did not run the whole test", row.id)
         return replace(row, result="outdated") if is_outdated and row.result == "passed" else row
 
     return replace(shown, rows=[today(row) for row in shown.rows])

@@ -263,6 +263,7 @@ class ResilienceTest(Value, omit_defaults=True):
     - ``source``: where the dependency was found. Earlier versions stored none.
     - ``is_service``: ``dependency`` is known to name a Service, as ``NAME`` or ``NAME.NAMESPACE``, and not a domain.
     - ``experiments``: the experiments that have finished. Earlier versions stored none.
+    - ``omitted``: the failures that ``--experiment`` left out. If there are any, a pass does not count as coverage.
     - ``label``: the dependency as people name it, such as ``Redis at cache:6379``; empty if its software is unknown.
     """
 
@@ -279,6 +280,7 @@ class ResilienceTest(Value, omit_defaults=True):
     is_service: bool = False
     experiments: tuple[ExperimentResult, ...] = ()
     label: str = ""
+    omitted: tuple[str, ...] = ()
 
     @property
     def title(self) -> str:

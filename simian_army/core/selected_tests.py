@@ -4,13 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from simian_army.core.resilience import DEPENDENCY
+from simian_army.core.experiments import START, STOP
+from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP
 
 
-def selected_tests(only: Sequence[str] | None, *dependencies: Iterable[str] | None) -> tuple[str, ...]:
+def tests_with(events: Iterable[str]) -> list[str]:
+    """Return the names of the tests that have experiments with these events."""
+    return list(dict.fromkeys({START: STARTUP, STOP: SHUTDOWN}.get(event, DEPENDENCY) for event in events))
+
+
+def selected_tests(
+    only: Sequence[str] | None, *dependencies: Iterable[str] | None, events: Sequence[str] = ()
+) -> tuple[str, ...]:
     """Return ``ResilienceReport.selected``, given ``--only`` and the values of the options that name dependencies."""
     if not only:
         return ()
-    excluded = () if DEPENDENCY in only else dependencies
+    # The retest of a stop names dependencies so that their replies can be delayed.
+    excluded = () if DEPENDENCY in only or STOP in events else dependencies
     titles = (f"{DEPENDENCY} {name}" for names in excluded for name in names or ())
     return tuple(dict.fromkeys((*only, *titles)))

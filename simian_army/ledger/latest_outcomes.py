@@ -42,7 +42,7 @@ _TESTS = {
         json_extract(data, '$.report.workload', '$.location.id', '$.report.has_no_dependencies', '$.report.successors'),
         json_extract(data, '$.report.no_request_succeeded'), json_extract(data, '$.report.inconclusive') IS NULL,
         json_extract(weakness.value, '$.id', '$.experiments'),
-        json_extract(test.value, '$.name', '$.dependency', '$.is_complete', '$.ruled_out', '$.experiments')
+        json_extract(test.value, '$.name', '$.dependency', '$.is_complete', '$.ruled_out', '$.experiments', '$.omitted')
     """,  # noqa: S608 - constants
     "postgresql": f"""
     SELECT max(seq) AS seq FROM events
@@ -51,7 +51,7 @@ _TESTS = {
     LEFT JOIN LATERAL jsonb_array_elements(test -> 'weaknesses') AS weakness ON true WHERE {_ROWS}
     GROUP BY report ->> 'workload', location ->> 'id', report ->> 'has_no_dependencies', weakness ->> 'id',
         test ->> 'name', test ->> 'dependency', test ->> 'is_complete', test ->> 'ruled_out',
-        report ->> 'successors', weakness ->> 'experiments', test ->> 'experiments',
+        report ->> 'successors', weakness ->> 'experiments', test ->> 'experiments', test ->> 'omitted',
         report ->> 'no_request_succeeded', (report ->> 'inconclusive') IS NULL
     """,  # noqa: S608 - constants
 }

@@ -224,9 +224,10 @@ def _test_results(ledger: SqlLedger, since: datetime) -> Iterator[TestedFault]:
             if (report := data.report) is None or (fault and fault.stuck and fault.end is None):
                 continue  # a test pod that cannot be removed counts as a failed fault
             found = fault_result(fault) if fault else report_result(report)
-            passed = (test.name for test in report.tests if test.result == "passed")
+            passed = (test.name for test in report.tests if test.result == "passed" and not test.omitted)
             if found.word == "passed" and not any(map(proves_resilience, passed)):
-                found = result("inconclusive", "only the startup test passed")
+                scope = "selected experiments" if any(test.omitted for test in report.tests) else "startup test"
+                found = result("inconclusive", f"only the {scope} passed")
             intent = intents.get((event.run, event.target))
             subject = subjects_of(intent)[0] if intent else Subject(report.workload, None, report.revision or None)
             about = event.run, event.at, RESILIENCE_TEST, report.workload, data.cluster

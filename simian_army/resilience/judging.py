@@ -23,6 +23,7 @@ from simian_army.resilience.observations import Shutdown, Startup
 from simian_army.resilience.outage import Outage
 from simian_army.resilience.plan import Plan
 from simian_army.resilience.registry import all_checks, all_failures, checks_of
+from simian_army.resilience.selection import omitted_failures
 
 Observations: TypeAlias = Startup | Shutdown | Outage
 Verdicts: TypeAlias = Mapping[str, Verdict]
@@ -110,16 +111,18 @@ def result_of(planned: ResilienceTest, plan: Plan, outcomes: Sequence[Outcome], 
     passes = [each for each in verdicts.values() if each.result == "passed"]
     shown = [*found.values(), *missing] or [each for each in passes if each.is_shown] or passes or verdicts.values()
     ended = [each for each in outcomes if each.problem != UNFINISHED and not each.is_skipped]
+    outages = [each.observed for each in outcomes if isinstance(each.observed, Outage)]
     # A weakness from an earlier version has no experiment of its own, so only a whole test can close it.
-    is_partial = bool(plan.failures and planned.dependency)
+    omitted = omitted_failures(plan, outages[0].usage.protocol if outages else "") if planned.dependency else ()
     return replace(
         planned,
         evidence="; ".join(dict.fromkeys(each.evidence for each in shown)),
         weaknesses=tuple(_weakness(name, each, plan, outcomes) for name, each in found.items()),
-        ruled_out=() if is_partial else _ruled_out(verdicts),
+        omitted=omitted,
+        ruled_out=() if omitted else _ruled_out(verdicts),
         is_complete=not missing and bool(found or passes),
         checks=tuple(CheckResult(name, each.result, each.evidence, each.is_needed) for name, each in verdicts.items()),
-        facts=_facts([each.observed for each in outcomes if isinstance(each.observed, Outage)]),
+        facts=_facts(outages),
         experiments=tuple(result for each in ended for result in each.results()),
     )
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Literal, TypeAlias
+from typing import TYPE_CHECKING, Literal, TypeAlias
 
 from simian_army.core.discovery import RequestPath, Source
 from simian_army.core.nouns import POD, Nouns
@@ -20,7 +20,11 @@ from simian_army.core.routes import GET, HttpRequest
 from simian_army.core.text import counted
 from simian_army.core.values import Value
 from simian_army.resilience.languages import Language
+from simian_army.resilience.registry import all_failures
 from simian_army.resilience.software import Software, identify
+
+if TYPE_CHECKING:
+    from simian_army.resilience.scenarios.failure import Failure
 
 NOT_RUN = "the test has not run"
 MAX_ROUTES = MAX_DEPENDENCIES = 10
@@ -186,6 +190,11 @@ class Plan(Value):
         return [each for each in self.dependencies if not each.problem]
 
     @property
+    def selected_failures(self) -> Mapping[str, Failure]:
+        """The failures to try, by name."""
+        return {name: each for name, each in all_failures().items() if not self.failures or name in self.failures}
+
+    @property
     def is_empty(self) -> bool:
         """True if no test can run, unless a dependency is found."""
         return not (self._expected_for_lifecycle or self.testable)
@@ -250,11 +259,13 @@ class Plan(Value):
             )
         if not self.testable:
             return
+        scope = f"try only {', '.join(self.failures)}" if self.failures else f"refuse connections for {self._outage} s"
         yield (
             f"Dependency tests send at most {self.settings.rate:g} requests a second, "
-            f"with at most {self.settings.outstanding} outstanding, and refuse connections for {self._outage} s."
+            f"with at most {self.settings.outstanding} outstanding, and {scope}."
         )
-        if burst := self.settings.burst:
+        fills_pool = not self.failures or any(each.fills_pool for each in self.selected_failures.values())
+        if fills_pool and (burst := self.settings.burst):
             pace = "at that rate" if self.settings.burst_rate else "all together"
             yield (
                 "To fill the connection pool before a failover and before requests pile up, they also send a burst of "

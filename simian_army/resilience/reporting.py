@@ -31,6 +31,8 @@ class BenchReporter(Struct):
             is_alone = not (self.bench.plan.dependencies or report.outside_addresses)
             is_certain = self.bench.has_seen_all_peers and report.finished == len(report.tests)
             report = replace(report, has_no_dependencies=is_alone and is_certain)
+        if self.bench.plan.failures:  # a retest has only some of the routes and dependencies
+            return report
         return replace(report, annotations=self.discovery.annotations(report))
 
     def _add_paths(self, report: ResilienceReport) -> ResilienceReport:

@@ -27,10 +27,16 @@ That is several times what one run can find, and bounds the history of a path th
 
 
 def without_doubtful_passes(report: ResilienceReport) -> ResilienceReport:
-    """Return the report as it counts in a history. If the run itself cannot pass, only its findings count."""
-    if not (report.no_request_succeeded or report.inconclusive):
+    """Return the report as it counts in a history. If the run itself cannot pass, only its findings count.
+
+    A test that omitted experiments can close weaknesses, but has not passed.
+    """
+    if report.no_request_succeeded or report.inconclusive:
+        tests = (replace(test, is_complete=False, ruled_out=(), experiments=()) for test in report.tests)
+    elif any(test.omitted for test in report.tests):
+        tests = (_as_incomplete(test) if test.omitted else test for test in report.tests)
+    else:
         return report
-    tests = (replace(test, is_complete=False, ruled_out=(), experiments=()) for test in report.tests)
     return replace(report, tests=tuple(tests))
 
 
@@ -80,6 +86,10 @@ def tested_successors(report: ResilienceReport) -> Mapping[str, str]:
     judged = (each for test in tests for each in test.experiments if each.found or each.ruled_out)
     routes = {route for each in judged for route in each.experiment.routes}
     return {old: new for old, new in report.successors.items() if new in routes}
+
+
+def _as_incomplete(test: ResilienceTest) -> ResilienceTest:
+    return replace(test, is_complete=False, evidence=f"{test.evidence}; not run: {', '.join(test.omitted)}")
 
 
 def _with_successors(experiment: Experiment, successors: Mapping[str, str]) -> Experiment:

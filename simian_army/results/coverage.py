@@ -360,7 +360,9 @@ def _cell_of_test(latest: PastTest, failure: PastTest | None, workload: Target, 
         is_retested = word != "not tested" and cell(latest, "passed").state == "passed"
         return replace(found, is_outdated=False) if is_retested else found
     if word == "failed":
-        return Cell("inconclusive", "a retest resolved the weakness, but did not finish", latest.run, latest.at)
+        return Cell(
+            "inconclusive", "a retest resolved the weakness, but did not run the whole test", latest.run, latest.at
+        )
     if word == "not tested":
         state: State = "inconclusive" if latest.test.weaknesses else "never run"
         return Cell(state, latest.test.evidence, latest.run, latest.at)

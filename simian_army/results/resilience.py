@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import date
 
 from simian_army.core.printed_commands import kubectl
-from simian_army.core.resilience import ResilienceReport, VerifiedPatch, Weakness
+from simian_army.core.resilience import ResilienceReport, ResilienceTest, VerifiedPatch, Weakness
 from simian_army.core.text import counted
 from simian_army.core.values import replace
 from simian_army.results.model import Result, result
@@ -67,10 +67,15 @@ def _describe_pass(report: ResilienceReport, missing: Sequence[str]) -> Iterator
         yield f"Not tested: {', '.join(missing)}."
     passed = [test for test in report.tests if test.result == "passed"]
     rest = "" if any(test.dependency for test in passed) else "; no dependency was tested"
-    names = ", ".join(test.heading for test in passed)
+    names = ", ".join(map(_describe_scope, passed))
     yield f"{counted(len(passed), 'test')} passed {report.nouns.place}: {names}{rest}."
     if outages := [round(test.facts.outage_seconds) for test in passed if test.facts and test.facts.outage_seconds]:
         length = " to ".join(map(str, sorted({min(outages), max(outages)})))
         yield f"{'The' if len(outages) == 1 else 'Each'} outage lasted {length} s."
     if limits := ", ".join(not_covered(report)):
         yield f"Not covered: {limits}."
+
+
+def _describe_scope(test: ResilienceTest) -> str:
+    events = dict.fromkeys(each.experiment.event for each in test.experiments)
+    return f"{test.heading} (only {', '.join(events)})" if test.omitted else test.heading

@@ -106,9 +106,10 @@ class WorkloadTests(Struct):
 
     def add(self, report: ResilienceReport, run: str, at: datetime) -> None:
         """Update the results with a report. Reports must be added in chronological order."""
-        self.last_run, self.last_revision = at, report.revision
-        self.is_due_again = bool(report.overlap) and not self.overlap
-        self.overlap = report.overlap
+        if not any(test.omitted for test in report.tests):  # a single experiment must not postpone a scheduled test
+            self.last_run, self.last_revision = at, report.revision
+            self.is_due_again = bool(report.overlap) and not self.overlap
+            self.overlap = report.overlap
         self.has_successors |= bool(report.successors)
         if report.has_no_dependencies:
             self.without_dependencies = report.revision
@@ -117,7 +118,7 @@ class WorkloadTests(Struct):
             past, earlier = PastTest(test, run, at, report.revision), self.latest.get(test.title)
             if test.result != "not tested" or earlier is None or earlier.test.result == "not tested":
                 self.latest[test.title] = past
-            if test.seconds:
+            if test.seconds and not test.omitted:
                 self.attempted[test.title] = at
             self.weaknesses |= {(test.title, each.id): OpenWeakness(each, past) for each in test.weaknesses}
         self.weaknesses = {key: replace(self.weaknesses[key], unsettled=left) for key, left in unsettled.items()}

@@ -58,7 +58,9 @@ def not_covered(report: ResilienceReport) -> Iterator[str]:
     yield from untested_unnamed(report)
     passed = [test for test in report.tests if test.result == "passed"]
     yield from _unchecked([check for test in passed for check in test.checks])
-    for facts in (test.facts for test in passed if test.facts):
+    if omitted := dict.fromkeys(event for test in passed for event in test.omitted):
+        yield f"the other experiments ({', '.join(omitted)})"
+    for facts in (test.facts for test in passed if test.facts and not test.omitted):
         yield from _unmeasured(facts)
     if dependencies := [test.facts for test in passed if test.dependency]:
         yield "other error replies" if all(each and each.protocol for each in dependencies) else "error replies"

@@ -14,9 +14,9 @@ from pathlib import Path
 from simian_army.actions.tests.local_report import build_report
 from simian_army.actions.tests.options import TestOptions
 from simian_army.actions.tests.process import prepare_process
+from simian_army.actions.tests.selection import apply_selection
 from simian_army.core.clock import Clock
 from simian_army.core.resilience import ResilienceReport
-from simian_army.core.selected_tests import selected_tests
 from simian_army.core.threads import stop_on_signals
 from simian_army.core.values import Value, replace
 from simian_army.report.model import Report
@@ -46,9 +46,9 @@ def run_locally(
         UsageError: an option is invalid, or the service cannot be tested as it is set up.
     """
     started = clock.now()
-    selected = selected_tests(options.tests, *options.dependencies.values())
-    with _log_file() as log, prepare_process(options, Host(clock, log, notify)) as subject:
-        tests = replace(subject.report, selected=selected)
+    with _log_file() as log, prepare_process(options, Host(clock, log, notify)) as whole:
+        subject = apply_selection(whole, options)
+        tests = subject.report
         found = _DRY_RUN
         if not options.dry_run:
             tests = replace(tests, notes=(*tests.notes, f"The service's output goes to {log}"))

@@ -13,6 +13,7 @@ from msgspec import structs
 from simian_army.core.errors import UsageError
 from simian_army.core.plugins import pick
 from simian_army.core.resilience import DEPENDENCY, TEST_POD
+from simian_army.core.selected_tests import tests_with
 from simian_army.core.text import quoted
 from simian_army.core.values import Value, replace
 from simian_army.resilience.plan import Need
@@ -46,6 +47,7 @@ class TestOptions(Value, kw_only=True):
     schemes: Mapping[str, str] = {}
     """The scheme of each dependency that was given as a URL, by its address."""
     only: Sequence[str] = ()
+    experiment: Sequence[str] = ()
     outage: str | None = None
 
     env_file: Sequence[Path] = ()
@@ -74,7 +76,13 @@ class TestOptions(Value, kw_only=True):
     @property
     def tests(self) -> list[str]:
         """The names of the selected tests; empty for all."""
-        return [DEPENDENCY if each == "dependencies" else str(each) for each in self.only]
+        named = [DEPENDENCY if each == "dependencies" else str(each) for each in self.only]
+        return list(dict.fromkeys((*named, *tests_with(self.events))))
+
+    @property
+    def events(self) -> list[str]:
+        """The events of the selected experiments, spelled as reports store them."""
+        return [each.replace("-", "_") for each in self.experiment]
 
     @property
     def dependencies(self) -> Mapping[Need, Sequence[str]]:

@@ -19,6 +19,7 @@ def fault_params(options: TestOptions) -> Json:
     given = {
         "attended": True,
         "only": options.tests,
+        "experiments": options.events,
         "request": next(iter(paths), ""),
         "requests": paths[1:],
         "successors": parse_successors(options.successor, options.request),

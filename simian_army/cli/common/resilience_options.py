@@ -81,6 +81,15 @@ class Selection:
         list[Only] | None,
         typer.Option("--only", metavar="TEST", help="Run only this test: startup, shutdown or dependency."),
     ] = None
+    experiment: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--experiment",
+            metavar="NAME",
+            help="Run only this experiment, such as stop, hang or failover; can be repeated. If you name dependencies, "
+            "only those fail.",
+        ),
+    ] = None
     outage: Annotated[
         str | None,
         typer.Option(

@@ -49,6 +49,7 @@ from simian_army.resilience.overlaps import ATTENDED_PATIENCE, SCHEDULED_PATIENC
 from simian_army.resilience.replica import Setup
 from simian_army.resilience.runner import Runner
 from simian_army.resilience.scenarios.bench import first_setup
+from simian_army.resilience.selection import check_events
 
 
 class PodForTests(CreatedObject):
@@ -86,6 +87,7 @@ class ResilienceTests(KubernetesFault):
     without_agent = "Kubernetes stops the test pod at its deadline; the stopped pod remains until you revert the fault"
     params = {
         "only": Param(list[str], "tests to run; defaults to all tests", choices=(STARTUP, SHUTDOWN, DEPENDENCY)),
+        "experiments": Param(list[str], "the only failures that dependency tests try", example=["hang"]),
         "request": Param(
             str, "URL path to request; defaults to the `simian-army/request` annotation", example="/products"
         ),
@@ -157,6 +159,7 @@ class ResilienceTests(KubernetesFault):
                 header = f"the header {quoted(name)}" if HEADER.fullmatch(f"{name}: ") else "the name of a header"
                 raise Refused(f"{header} is invalid; expected 'Name: value' (printable ASCII only)")
         parse_headers(fault.params.get("secret_headers") or (), "--secret-header")
+        check_events(fault.params.get("experiments") or ())
         _check_dependencies(fault.params)
         _check_successors(fault.params)
 

@@ -38,6 +38,7 @@ from simian_army.resilience.kubernetes.workload import Workload, read_workload
 from simian_army.resilience.kubernetes.write_consent import expect_permitted
 from simian_army.resilience.plan import Plan
 from simian_army.resilience.replica import Setup
+from simian_army.resilience.selection import select_experiments
 
 ACCEPT_ERRORS = "simian-army/accept-test-errors"
 """The annotation with which an owner accepts that the errors of scheduled tests may appear in the service's metrics."""
@@ -144,11 +145,12 @@ def plan_tests(
         problems = "; ".join(f"{each.name}: {each.problem}" for each in dependencies)
         raise Refused(problems or "the workload has no known dependencies; add --dependency HOST:PORT")
     notes = (*_notes(workload.template, design, around), *unchecked, *references.notes())
+    events = params.get("experiments") or ()
     report = ResilienceReport(
         workload=target.group,
         revision=str(target.facts.get(REVISION) or ""),
         tests=plan.tests,
-        selected=selected_tests(*map(params.get, ("only", "dependencies", "optional", "required"))),
+        selected=selected_tests(*map(params.get, ("only", "dependencies", "optional", "required")), events=events),
         notes=(*notes, *plan.notes()),
         expected=plan.expected,
         time_limit=plan.time_limit,
@@ -157,6 +159,7 @@ def plan_tests(
     )
     redirects = {each.name: each for each in (*dependencies, *delayable)}
     report = replace(report, annotations=matching_annotations(workload, redirects, report))
+    plan, report = select_experiments(plan, report, events)
     return PodPlan(
         plan,
         workload,

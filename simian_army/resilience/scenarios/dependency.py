@@ -15,7 +15,7 @@ from simian_army.core.values import replace
 from simian_army.resilience.fixes import Fix, NoLivenessProbes
 from simian_army.resilience.harness.messages import REFUSE
 from simian_army.resilience.outage import Outage, Relapse, Trait
-from simian_army.resilience.plan import Dependency
+from simian_army.resilience.plan import Dependency, Plan
 from simian_army.resilience.replica import NotApplicable, NotTested, Replica
 from simian_army.resilience.scenarios.bench import Bench, traffic
 from simian_army.resilience.scenarios.failure import Failure, Trial, Unhealthy
@@ -53,7 +53,8 @@ class DependencyScenario(Struct):
         replica = bench.serve(dependency.name)
         usage = survey(bench, replica, dependency)
         failures = _applicable(failures, usage)
-        if any(each.mode == REFUSE and Trait.ERRORS in each.traits for each in failures.values()):
+        will_refuse = any(each.mode == REFUSE and Trait.ERRORS in each.traits for each in failures.values())
+        if will_refuse or not any(needs_refusal(each, usage, bench.plan) for each in failures.values()):
             bench.offer(replica)
         else:  # no experiment will show which routes can do without the dependency
             seconds = SETTLE + 2 * max(route.latency for route in usage.routes)
@@ -171,6 +172,13 @@ def _applicable(failures: Mapping[str, Failure], usage: Usage) -> Mapping[str, F
         return applicable
     needs = ", ".join(f"{each.name} needs plain {each.protocol}" for each in failures.values())
     raise NotTested(f"{needs}, which {usage.name} was not seen to speak")
+
+
+def needs_refusal(failure: Failure, usage: Usage, plan: Plan) -> bool:
+    """Return whether a failure's verdicts depend on which routes work while connections are refused."""
+    may_use_more = any(route.index not in usage.calling for route in usage.routes)
+    judges_readiness = "readiness-follows-dependency" not in plan.unobservable
+    return may_use_more or Trait.START in failure.traits or (judges_readiness and not usage.dependency.need)
 
 
 def _describe(failure: Failure, experiment: Experiment) -> str:

@@ -1,0 +1,49 @@
+"""Narrow a plan to the experiments that ``--experiment`` names."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from simian_army.core.errors import Refused
+from simian_army.core.resilience import ResilienceReport
+from simian_army.core.text import quoted, suggest_or_list
+from simian_army.core.values import replace
+from simian_army.resilience.estimates import event_seconds, expected_seconds, failure_seconds, failures_for
+from simian_army.resilience.plan import Endpoint, Plan
+
+_ANY_SERVICE = Plan(Endpoint(80))
+
+
+def check_events(events: Sequence[str], plan: Plan = _ANY_SERVICE) -> None:
+    """Raise ``Refused`` unless the plan's kind of service has an experiment for each event."""
+    known = event_seconds(plan)
+    for event in events:
+        if event not in known:
+            raise Refused(f"the experiment {quoted(event)} is unknown; {suggest_or_list(event, known)}")
+
+
+def select_experiments(plan: Plan, report: ResilienceReport, events: Sequence[str]) -> tuple[Plan, ResilienceReport]:
+    """Return the plan and its report with only the failures among ``events``, if there are any.
+
+    If options name dependencies, only those fail: a retest must not spend its time on the ones that were discovered.
+    """
+    failures = [event for event in failure_seconds(plan) if event in events]
+    if not failures:
+        return plan, report
+    narrow = replace(plan, failures=failures)
+    others = [each for each in plan.dependencies if each.source.kind != "option"]
+    if named := [each for each in plan.dependencies if each not in others]:
+        narrow = replace(narrow, dependencies=named, delayable=others, watches_connections=False)
+    outdated = set(plan.notes())
+    return narrow, replace(
+        report,
+        tests=narrow.tests,
+        notes=(*(note for note in report.notes if note not in outdated), *narrow.notes()),
+        expected=expected_seconds(narrow),
+        annotations={},
+    )
+
+
+def omitted_failures(plan: Plan, protocol: str) -> tuple[str, ...]:
+    """Return the events that the plan leaves out, for a dependency that speaks this protocol."""
+    return tuple(event for event in failures_for(plan, protocol) if plan.failures and event not in plan.failures)
