@@ -8,6 +8,7 @@ from datetime import timedelta
 
 from simian_army.core.discovery import RequestPath, Source
 from simian_army.core.errors import Refused
+from simian_army.core.nouns import PROCESS
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, ResilienceReport, ResilienceSettings
 from simian_army.core.text import join_first
 from simian_army.core.values import Value, replace
@@ -82,6 +83,7 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
             unobservable=dict(_unobservable(service)),
             has_manifest=False,
             remedies=REMEDIES,
+            nouns=PROCESS,
             delayable=() if is_tested else dependencies,
         )
         if not plan.tests:
@@ -94,6 +96,7 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
             expected=plan.expected,
             time_limit=plan.time_limit,
             paths=plan.endpoint.given,
+            nouns=plan.nouns,
         )
         yield LocalPlan(service, plan, redirects, report)
 

@@ -17,6 +17,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from simian_army.core.clock import Clock, wait_until
+from simian_army.core.nouns import PROCESS
 from simian_army.core.resilience import Progress
 from simian_army.core.threads import in_background
 from simian_army.core.values import Value
@@ -52,6 +53,8 @@ class Host(Value):
 
 class RunningProcess(Replica):
     """A process with its sidecar. Call ``launch`` to start them, and ``remove`` in any case afterwards."""
+
+    nouns = PROCESS
 
     def __init__(self, planned: LocalPlan, setup: Setup, host: Host, progress: Progress) -> None:
         super().__init__(host.clock, progress)

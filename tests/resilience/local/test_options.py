@@ -6,7 +6,6 @@ import sys
 
 import pytest
 
-from simian_army.resilience.local.wording import reword
 from tools.cluster.process import free_port
 from tools.command import run_simian
 
@@ -90,8 +89,3 @@ def test_only_the_resilience_section_of_a_configuration_is_read(simian, tmp_path
     assert simian("--dry-run", *COMMAND).returncode == 0
     config.write_text("key: ${env:NOT_SET_IN_THIS_JOB}\nresilience: {hnag: 5s}\n")
     assert "simian.yaml:2 resilience.hnag" in simian("--dry-run", *COMMAND).stderr
-
-
-def test_rewording_leaves_paths_and_hosts_alone():
-    text = "the pod never used pod:80 or pod.example for /pod, so container app exited"
-    assert reword(text) == "the process never used pod:80 or pod.example for /pod, so the process exited"
