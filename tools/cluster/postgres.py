@@ -7,6 +7,7 @@ import pwd
 import shutil
 import signal
 import subprocess
+from contextlib import suppress
 from itertools import count
 from pathlib import Path
 from typing import Self
@@ -113,7 +114,8 @@ class Postgres:
             pid = self._part.pid
             children = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
             for process in (pid, *map(int, children)):
-                os.kill(process, number)
+                with suppress(ProcessLookupError):  # the session has just ended
+                    os.kill(process, number)
 
     def _answers(self) -> bool:
         import psycopg

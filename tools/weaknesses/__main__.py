@@ -1,9 +1,11 @@
-"""Compare `simian test` with what happens to real replicas in real failures, on a real node.
+"""Compare `simian test` with what happens to real replicas in real failures.
 
 compare    run `simian test`, check its patches, and score the results (the default)
 score      score the stored results of a comparison again; this needs no node
 observe    observe the real failures again, and replace the stored observations
 reference  print the weaknesses and table cells that follow from the stored observations
+
+A node or a Docker engine starts only if something needs it: `--kinds local` needs neither.
 """
 
 from __future__ import annotations
@@ -12,23 +14,27 @@ import argparse
 import signal
 import sys
 import tempfile
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 
 from tools.cluster.node import Node
 from tools.weaknesses import one_command, score
 from tools.weaknesses.capacity import CORES
-from tools.weaknesses.catalogue import runtimes
-from tools.weaknesses.jobs import repeating
+from tools.weaknesses.catalogue import CATALOGUE, runtimes
+from tools.weaknesses.compose import open_engine
+from tools.weaknesses.jobs import Job, repeating, run_jobs
+from tools.weaknesses.memory import peak_sidecar_memory
 from tools.weaknesses.reference import store
-from tools.weaknesses.reference.machine import Machine, open_machine
+from tools.weaknesses.reference.machine import Machine, has_spare_cpu, open_machine
 from tools.weaknesses.reference.observer import Observer
+from tools.weaknesses.reference.process_observer import observe_processes
 from tools.weaknesses.results import Results
 from tools.weaknesses.selection import KINDS, ROUNDS, Planned, is_fixed, plan_trials, select
 from tools.weaknesses.services import Entry
 from tools.weaknesses.testbed import Testbed, open_testbed
-from tools.weaknesses.trials import TrialRunner
+from tools.weaknesses.trials import TrialRunner, run_without_node
 
 PARALLEL = {"compare": min(7 * CORES, 60), "observe": 60}
 """The most jobs that fit on the node: each has up to four of its 250 pods, and a trial uses a tenth of a core.
@@ -36,6 +42,8 @@ PARALLEL = {"compare": min(7 * CORES, 60), "observe": 60}
 Below that, the measured CPU load decides when a job starts.
 """
 LOAD_PERIOD = 30
+MEMORY_INTERVAL = 10
+"""The kernel remembers a process's peak, so a sample need only come before the sidecar exits."""
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -44,6 +52,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if options.command == "reference":
         return _print_reference(entries)
     plan = plan_trials(entries, options.rounds, options.kinds)
+    if not plan:
+        _print("None of these services has a trial of these kinds; change --services or --kinds.")
+        return 1
     if options.command == "score":
         return _print_score(entries, plan, Results(options.results))
     folder = (options.results or Path(tempfile.mkdtemp(prefix="simian-weaknesses-"))).resolve()
@@ -51,12 +62,10 @@ def main(arguments: Sequence[str] | None = None) -> int:
     _print(*outdated.values(), f"Each result and log is stored in {folder}. To resume, add --results {folder}")
     if options.command == "observe":
         chosen = [entry for entry in entries if entry.name in outdated or not options.outdated]
-        with _open_node(folder, chosen) as (machine, testbed):
-            failures = Observer(machine, testbed).observe(chosen, parallel)
+        failures = _observe(chosen, folder, parallel)
         _print(*(f"not observed: {failure}" for failure in failures), score.score_load(Results(folder).load))
         return int(bool(failures))
-    with _open_node(folder, entries) as (machine, testbed):
-        TrialRunner(machine, testbed, Results(folder)).run(plan, parallel)
+    _run_trials(plan, Results(folder), parallel)
     code = _print_score(entries, plan, Results(folder))
     _print(*outdated.values())
     return code
@@ -68,7 +77,7 @@ def _parse(arguments: Sequence[str] | None) -> tuple[argparse.Namespace, list[En
     parser.add_argument("--services", nargs="*", default=(), help="names, globs, or own, framework or application")
     parser.add_argument("--rounds", type=int, default=ROUNDS, help="how often each framework is tested")
     parser.add_argument("--kinds", nargs="+", default=KINDS, choices=KINDS, help="which kinds of trials are run")
-    parser.add_argument("--parallel", type=int, help="the most jobs at a time on the node, and the most local runs")
+    parser.add_argument("--parallel", type=int, help="the most jobs at a time in each place: node, local, Compose")
     parser.add_argument("--results", type=Path, help="the folder for results; those that it has are not repeated")
     parser.add_argument("--outdated", action="store_true", help="observe only what is missing or no longer matches")
     options = parser.parse_args(arguments)
@@ -80,6 +89,37 @@ def _parse(arguments: Sequence[str] | None) -> tuple[argparse.Namespace, list[En
         return options, select(options.services)
     except ValueError as error:
         parser.error(str(error))
+
+
+def _observe(entries: Sequence[Entry], folder: Path, parallel: int) -> list[str]:
+    """Observe the services, and return a message for each part that failed."""
+    failures = observe_processes([each for each in entries if each.is_local_only], folder, parallel)
+    if on_node := [each for each in entries if not each.is_local_only]:
+        with _open_node(folder, on_node) as (machine, testbed):
+            failures += Observer(machine, testbed).observe(on_node, parallel)
+    return failures
+
+
+def _run_trials(plan: Sequence[Planned], results: Results, parallel: int) -> None:
+    runners: dict[str, Callable[[Planned], str]] = {"local": partial(run_without_node, results, None)}
+    has_room = has_spare_cpu
+    with ExitStack() as stack:
+        # The engine starts first, because opening the node moves this process into the node's control groups.
+        if in_compose := [each.entry for each in plan if each.kind == "compose"]:
+            engine = stack.enter_context(open_engine(in_compose))
+            runners["compose"] = partial(run_without_node, results, engine)
+        if on_node := [each.entry for each in plan if each.needs_node]:
+            machine, testbed = stack.enter_context(_open_node(results.folder, on_node))
+            stack.enter_context(
+                repeating(MEMORY_INTERVAL, lambda: results.add_memory(peak_sidecar_memory(machine.node)))
+            )
+            runners["node"] = TrialRunner(machine, testbed, results).run
+            has_room = machine.has_room
+        jobs = []
+        for each in plan:
+            lane = "node" if each.needs_node else each.kind
+            jobs.append(Job(each.title, partial(runners[lane], each), lane))
+        run_jobs(jobs, parallel, has_room)
 
 
 @contextmanager
@@ -132,18 +172,23 @@ def _print_score(entries: Sequence[Entry], plan: Sequence[Planned], results: Res
     trials = [trial for trial in stored if trial]
     everything = [(references[trial.service], trial) for trial in trials]
     compared = [(reference, trial) for reference, trial in everything if trial.kind == "routes"]
+    primary = [*compared, *((r, trial) for r, trial in everything if CATALOGUE[trial.service].is_local_only)]
     figures = [
         score.score_completeness((each.title for each in plan), everything),
         *score.score_trials(compared, results.check),
         one_command.score_discovery(trials),
         *one_command.score_bare(everything),
         *one_command.score_local(everything),
-        score.score_durations(compared),
+        *one_command.score_local_only(everything),
+        *one_command.score_compose(everything),
+        score.count_unobserved(everything),
+        score.score_durations(primary),
         score.score_survival(references.values()),
-        score.score_memory(results.peak_memory),
         score.score_load(results.load),
     ]
-    _print(*score.weakness_table(list(references.values()), compared), "", *figures)
+    if any(each.needs_node for each in plan):
+        figures.append(score.score_memory(results.peak_memory))
+    _print(*score.weakness_table(list(references.values()), primary), "", *figures)
     return int(any(figure.met is False for figure in figures))
 
 

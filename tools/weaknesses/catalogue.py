@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from tools.weaknesses import applications, framework_images, frameworks, images
+from tools.weaknesses import applications, framework_images, frameworks, images, process_services
 from tools.weaknesses.services import PAIRS, SERVERS, Entry, Service
 
 
@@ -22,8 +22,14 @@ def _own_entries() -> Iterator[Entry]:
     yield from fixed
 
 
-IMAGES = {image.name: image for image in (*images.IMAGES, *framework_images.IMAGES, *applications.IMAGES)}
-CATALOGUE = {entry.name: entry for entry in (*_own_entries(), *frameworks.ENTRIES, *applications.ENTRIES)}
+IMAGES = {
+    image.name: image
+    for image in (*images.IMAGES, *framework_images.IMAGES, *applications.IMAGES, *process_services.IMAGES)
+}
+CATALOGUE = {
+    entry.name: entry
+    for entry in (*_own_entries(), *frameworks.ENTRIES, *applications.ENTRIES, *process_services.ENTRIES)
+}
 
 
 def runtimes(service: Service) -> set[str]:

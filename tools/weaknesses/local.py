@@ -12,24 +12,27 @@ import os
 import re
 import socket
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
+from typing import TypeVar
 
 from tools.cluster.fleet import SIMIAN
 from tools.cluster.postgres import PASSWORD, Postgres
 from tools.cluster.process import Part
 from tools.cluster.waiting import until
+from tools.weaknesses.balancer import Balancer
 from tools.weaknesses.catalogue import IMAGES
 from tools.weaknesses.images import LocalProgram, postgres_binaries
 from tools.weaknesses.installation import run
-from tools.weaknesses.manifests import probe_path
+from tools.weaknesses.manifests import probe_options
 from tools.weaknesses.reference.machine import CLONE_NEWNET
 from tools.weaknesses.services import SERVERS, Dependency, Entry, Server, Service
 from tools.weaknesses.testbed import Run, run_test
 
+T = TypeVar("T")
 SPARE_PORT = 8100
 """Replaces the port in a proxy's configuration files, because its backend listens on the same one."""
 PATH = f"/usr/bin:/usr/sbin:{os.environ['PATH']}"
@@ -46,8 +49,36 @@ def runs_locally(entry: Entry) -> bool:
 
 def run_locally(service: Service) -> Run:
     """Test a service with its routes, its dependencies and the paths of its probes."""
+    return in_own_network(lambda: _test(service))
+
+
+def in_own_network(work: Callable[[], T]) -> T:
+    """Call a function in a new network namespace."""
     with ThreadPoolExecutor(1, initializer=leave_network) as thread:
-        return thread.submit(_test, service).result()
+        return thread.submit(work).result()
+
+
+def service_command(service: Service, addresses: Mapping[Dependency, str], folder: Path) -> list[str]:
+    """Return a command that runs a service without ``simian``, in the same folder and environment as a test does."""
+    program = _program(service)
+    environment = {**_environment(service, addresses, folder), **program.environment}
+    env = ["/usr/bin/env", "--ignore-environment", f"--chdir={program.folder or folder}"]
+    return [*env, *map("=".join, environment.items()), *_prepare_command(service, program, folder)]
+
+
+@contextmanager
+def open_postgres() -> Iterator[Postgres]:
+    """Run PostgreSQL with the shop's database."""
+    with Postgres(postgres_binaries()) as postgres:
+        postgres.run(f"CREATE ROLE shop SUPERUSER LOGIN PASSWORD '{PASSWORD}'", "CREATE DATABASE shop")
+        postgres.run("CREATE TABLE products AS SELECT 'tea' AS name", database="shop")
+        postgres.run("CREATE TABLE orders (id uuid PRIMARY KEY)", database="shop")
+        yield postgres
+
+
+def open_balancer(folder: Path) -> AbstractContextManager[Balancer]:
+    """Run a load balancer and its backend, with their files in a folder."""
+    return closing(Balancer(folder))
 
 
 def _test(service: Service) -> Run:
@@ -86,10 +117,7 @@ def _options(service: Service, addresses: Mapping[Dependency, str]) -> list[str]
     options = ["--port", str(_port(service)), *service.route_options]
     for dependency, address in addresses.items():
         options += ["--optional" if dependency.optional else "--dependency", address]
-    for probe in ("liveness", "readiness"):
-        if path := probe_path(service, f"{probe}Probe"):
-            options += [f"--{probe}", path]
-    return options
+    return [*options, *probe_options(service)]
 
 
 def _prepare_command(service: Service, program: LocalProgram, folder: Path) -> list[str]:
@@ -122,11 +150,9 @@ def _environment(service: Service, addresses: Mapping[Dependency, str], folder: 
 @contextmanager
 def _serving(server: Server, folder: Path) -> Iterator[str]:
     """Run a real server, and yield its address."""
-    if server == "postgres":
-        with Postgres(postgres_binaries()) as postgres:
-            postgres.run(f"CREATE ROLE shop SUPERUSER LOGIN PASSWORD '{PASSWORD}'", "CREATE DATABASE shop")
-            postgres.run("CREATE TABLE products AS SELECT 'tea' AS name", database="shop")
-            yield f"127.0.0.1:{postgres.port}"
+    if server in ("postgres", "balancer"):
+        with open_postgres() if server == "postgres" else open_balancer(folder) as running:
+            yield f"127.0.0.1:{running.port}"
         return
     service = SERVERS[server]
     command = ["/usr/bin/env", f"PATH={PATH}", f"TMPDIR={folder}", *_program(service).command]

@@ -40,6 +40,12 @@ def probe_path(service: Service, probe: str) -> str:
     return str(fields.get(probe, {}).get("httpGet", {}).get("path", ""))
 
 
+def probe_options(service: Service) -> list[str]:
+    """Return the options of ``simian test`` that name the HTTP probes, for a test without the manifest."""
+    paths = {f"--{probe}": probe_path(service, f"{probe}Probe") for probe in ("liveness", "readiness")}
+    return [word for option, path in paths.items() if path for word in (option, path)]
+
+
 def _container(name: str, service: Service) -> Obj:
     own = {"FLAW": service.flaw, "REDIS": service.redis, "HTTPS": "1" if service.https else ""}
     variables = {key: value for key, value in own.items() if value} | dict(service.env)

@@ -21,13 +21,14 @@ from tools.weaknesses.reference.criteria import (
     Cell,
     Position,
     Weakness,
+    calls_cell,
 )
 from tools.weaknesses.reference.facts import DependencyFacts, Lifecycle
 
 Scope = Literal["startup", "shutdown", "probes", "dependency"]
-Kind = Literal["routes", "bare", "local"]
-"""How a trial runs: on the node with the service's routes, on the node with ``--context`` alone, or as a process."""
-COLUMNS = ("refused", "hang", "unreachable", "failover")
+Kind = Literal["routes", "bare", "local", "compose"]
+"""How a trial runs: on the node with the service's routes or with ``--context`` alone, as a process, or in Compose."""
+COLUMNS = ("refused", "returns_503", "hang", "unreachable", "failover")
 NOT_APPLICABLE = "not applicable"
 
 
@@ -98,10 +99,13 @@ class Trial(Struct, frozen=True):
             if dependency["at_start"]:
                 cells[Position(name, "", "at_start")] = Cell(dependency["at_start"])
             for route in dependency["routes"]:
+                path = f"{route.get('method', 'GET')} {route['path']}".removeprefix("GET ")
                 if route["uses"] is False:
-                    cells[Position(name, route["path"], "uses")] = Cell(NOT_USED)
+                    cells[Position(name, path, "uses")] = Cell(NOT_USED)
                 measured = ((column, route[column]) for column in COLUMNS if route.get(column))
-                cells |= {Position(name, route["path"], key): Cell(c["outcome"], c["seconds"]) for key, c in measured}
+                cells |= {Position(name, path, key): Cell(c["outcome"], c["seconds"]) for key, c in measured}
+            for each in dependency.get("measurements", ()):
+                cells[Position(name, each["path"], each["key"])] = calls_cell(each["healthy"], each["failing"])
         return cells
 
     def seconds_per_dependency(self) -> dict[str, float]:

@@ -107,7 +107,7 @@ def score_trials(compared: Compared, check_of: Callable[[Patch], PatchCheck | No
         *score_verdicts(compared),
         figure("printed patches that remove their weakness in a real failure", _patched(compared, check_of)),
         figure("trials of fixed services that pass", passes),
-        figure("table cells that agree", _cells(compared), MIN_SHARE),
+        figure("table cells that agree", compare_cells(compared), MIN_SHARE),
     ]
 
 
@@ -123,6 +123,16 @@ def score_verdicts(compared: Compared, prefix: str = "") -> list[Figure]:
         mistakes(f"{prefix}false passes", _earned_passes(compared), "trials that passed"),
         mistakes(f"{prefix}checks that passed but really fail", _earned_checks(compared), "checks that passed"),
     ]
+
+
+def count_unobserved(compared: Compared) -> Figure:
+    """Count the reported cells for a 503 that have no reference. A weakness from them would be a false accusation."""
+    count = sum(
+        position.column == "returns_503" and position not in reference.cells
+        for reference, trial in compared
+        for position in trial.cells()
+    )
+    return Figure(f"cells for a 503 that were not compared, because the real server has no balancer: {count}", None)
 
 
 def score_load(periods: Sequence[Usage]) -> Figure:
@@ -223,7 +233,8 @@ def _patched(compared: Compared, check_of: Callable[[Patch], PatchCheck | None])
         yield not same & remaining, f"{about} leaves {', '.join(map(str, sorted(remaining)))}"
 
 
-def _cells(compared: Compared) -> Iterator[tuple[bool, str]]:
+def compare_cells(compared: Compared) -> Iterator[tuple[bool, str]]:
+    """Return for each real cell of the table whether the reported one agrees."""
     for reference, trial in compared:
         reported = trial.cells()
         for position, real in reference.cells.items():

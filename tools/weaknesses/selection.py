@@ -7,6 +7,7 @@ from fnmatch import fnmatchcase
 from typing import NamedTuple, get_args
 
 from tools.weaknesses.catalogue import CATALOGUE
+from tools.weaknesses.compose import IN_COMPOSE
 from tools.weaknesses.local import runs_locally
 from tools.weaknesses.results import Kind, title_of
 from tools.weaknesses.services import Entry
@@ -21,6 +22,11 @@ class Planned(NamedTuple):
     entry: Entry
     round: int = 1
     kind: Kind = "routes"
+
+    @property
+    def needs_node(self) -> bool:
+        """True if the trial runs on the Kubernetes node."""
+        return self.kind in ("routes", "bare")
 
     @property
     def title(self) -> str:
@@ -54,9 +60,10 @@ def plan_trials(entries: Sequence[Entry], rounds: int = ROUNDS, kinds: Collectio
         *(Planned(entry) for entry in entries),
         *(Planned(entry, number) for number in range(2, rounds + 1) for entry in frameworks),
         *(Planned(entry, kind="local") for entry in entries if runs_locally(entry)),
+        *(Planned(entry, kind="compose") for entry in entries if entry.name in IN_COMPOSE),
         *(Planned(entry, kind="bare") for entry in entries if not entry.weakness or entry.service.optional_options),
     ]
-    chosen = [each for each in planned if each.kind in kinds]
+    chosen = [each for each in planned if each.kind in kinds and not (each.needs_node and each.entry.is_local_only)]
     return sorted(chosen, key=lambda each: expected_minutes(each.entry, each.kind), reverse=True)
 
 

@@ -9,7 +9,7 @@ from typing import Literal
 from tools.cluster.api import Obj
 from tools.weaknesses.images import GUNICORN, JAVA
 
-Server = Literal["postgres", "mariadb", "redis", "backend"]
+Server = Literal["postgres", "mariadb", "redis", "backend", "balancer"]
 Group = Literal["own", "framework", "application"]
 
 LIVENESS_PERIOD, LIVENESS_FAILURES = 4, 3
@@ -49,6 +49,8 @@ MARIADB = Dependency("mariadb:3306", "mariadb")
 REDIS = Dependency("redis:6379", "redis")
 BACKEND = Dependency("backend:80", "backend")
 """An HTTP server with /healthz, /products, and /slow, which takes 2 s."""
+BALANCER = Dependency("prices:80", "balancer")
+"""HAProxy in front of an HTTP server with /prices. It runs only as a local process."""
 
 
 @dataclass(frozen=True)
@@ -61,7 +63,7 @@ class Service:
     """Replaces the image's command."""
     port: int = 8080
     routes: tuple[str, ...] = ("/products",)
-    """The paths that its clients GET. Empty if it does not speak HTTP."""
+    """The paths that its clients GET, or ``METHOD PATH BODY``. Empty if it does not speak HTTP."""
     dependencies: tuple[Dependency, ...] = ()
     env: Mapping[str, str] = field(default_factory=dict)
     secret: Mapping[str, str] = field(default_factory=dict)
@@ -125,6 +127,8 @@ class Entry:
     """For a weak or stock service, the name of its fixed or advised version."""
     weakness: str = ""
     """The weakness that we built into a service of our own."""
+    is_local_only: bool = False
+    """True if it is observed and tested as a local process, and never on the node."""
 
 
 STOCK = Service("", pre_stop=False, readiness_path="", grace_period=30)
@@ -139,6 +143,7 @@ SERVERS: Mapping[Server, Service] = {
     "mariadb": Service("mariadb", port=3306, routes=(), pre_stop=False),
     "redis": Service("redis", port=6379, routes=(), pre_stop=False),
     "backend": Service("go", pre_stop=False),
+    "balancer": Service("haproxy", port=80),
 }
 STOP_POSTGRES, START_POSTGRES = ("pg_ctl", "stop", "--mode=fast"), ("pg_ctl", "start", "--log=/tmp/log")
 """Commands for ``Testbed.exec("postgres", ...)``. The pod and its data remain."""

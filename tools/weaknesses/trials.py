@@ -5,13 +5,11 @@ from __future__ import annotations
 import os
 import subprocess
 import threading
-from collections.abc import Sequence
-from functools import partial
 
 from tools.cluster import build
-from tools.weaknesses.jobs import Job, repeating, run_jobs
+from tools.cluster.docker import Engine
+from tools.weaknesses.compose import run_in_compose
 from tools.weaknesses.local import run_locally
-from tools.weaknesses.memory import peak_sidecar_memory
 from tools.weaknesses.reference.facts import Lifecycle
 from tools.weaknesses.reference.lifecycle import observe_shutdown, observe_startup
 from tools.weaknesses.reference.machine import Machine
@@ -23,43 +21,36 @@ from tools.weaknesses.selection import Planned
 from tools.weaknesses.services import Entry
 from tools.weaknesses.testbed import Run, Testbed
 
-MEMORY_INTERVAL = 10
-"""The kernel remembers a process's peak, so a sample need only come before the sidecar exits."""
+
+def run_without_node(results: Results, engine: Engine | None, planned: Planned) -> str:
+    """Run a local trial, or one in Compose on ``engine``, unless it is stored. Return a line about its result."""
+    entry, number, kind = planned
+    if trial := results.trial(entry.name, number, kind):
+        return _summarize(trial)
+    run = run_in_compose(engine, entry) if engine else run_locally(entry.service)
+    return _summarize(_store(results, planned, "", run))
 
 
 class TrialRunner:
-    """Runs the trials and patch checks that ``results`` lacks. Each trial has its own namespace and servers."""
+    """Runs trials and patch checks on the node. Each trial has its own namespace and servers."""
 
     def __init__(self, machine: Machine, testbed: Testbed, results: Results) -> None:
         self._machine, self._testbed, self._results = machine, testbed, results
         self._claimed: set[Patch] = set()
         self._lock = threading.Lock()
 
-    def run(self, plan: Sequence[Planned], parallel: int) -> list[str]:
-        """Run the planned trials, and return a message for each that could not be completed."""
-        jobs = [Job(e.title, partial(self._run_trial, e), "local" if e.kind == "local" else "node") for e in plan]
-        with repeating(MEMORY_INTERVAL, lambda: self._results.add_memory(peak_sidecar_memory(self._machine.node))):
-            return run_jobs(jobs, parallel, self._machine.has_room)
-
-    def _run_trial(self, planned: Planned) -> str:
+    def run(self, planned: Planned) -> str:
+        """Run a trial and check its patches, unless those are stored. Return a line about its result."""
         entry, number, kind = planned
-        trial = self._results.trial(entry.name, number, kind)
-        if kind == "local":
-            trial = trial or self._store(planned, "", run_locally(entry.service))
-        elif trial is None or any(self._results.check(patch) is None for _, _, patch in trial.patches()):
+        results = self._results
+        trial = results.trial(entry.name, number, kind)
+        if trial is None or any(results.check(patch) is None for _, _, patch in trial.patches()):
             namespace = f"{entry.name}-{number if kind == 'routes' else kind}"
             options = (*entry.service.route_options, *entry.service.optional_options) if kind == "routes" else ()
             with deployed(self._machine, self._testbed, entry, namespace) as own:
-                trial = trial or self._store(planned, own.namespace, own.test_as_engineer(entry.name, *options))
+                trial = trial or _store(results, planned, own.namespace, own.test_as_engineer(entry.name, *options))
                 self._check_patches(own, entry, trial)
-        found = ", ".join(map(str, sorted(trial.weaknesses))) or "no weakness"
-        return f"exit code {trial.exit_code} after {trial.seconds:.0f} s; {found}"
-
-    def _store(self, planned: Planned, namespace: str, run: Run) -> Trial:
-        outcome = run.exit_code, round(run.seconds, 1), run.errors, run.document
-        trial = Trial(planned.entry.name, planned.round, namespace, *outcome, planned.kind)
-        self._results.add_trial(trial)
-        return trial
+        return _summarize(trial)
 
     def _check_patches(self, testbed: Testbed, entry: Entry, trial: Trial) -> None:
         """Check each patch alone, on the original template, unless another round has claimed it."""
@@ -87,6 +78,18 @@ class TrialRunner:
         environment = {"PATH": path, "KUBECONFIG": str(node.kubeconfig), "HOME": str(node.folder)}
         done = subprocess.run(["sh", "-c", command], env=environment, capture_output=True, timeout=120, check=False)
         return f"exit code {done.returncode}: {done.stderr.decode().strip()}" if done.returncode else ""
+
+
+def _store(results: Results, planned: Planned, namespace: str, run: Run) -> Trial:
+    outcome = run.exit_code, round(run.seconds, 1), run.errors, run.document
+    trial = Trial(planned.entry.name, planned.round, namespace, *outcome, planned.kind)
+    results.add_trial(trial)
+    return trial
+
+
+def _summarize(trial: Trial) -> str:
+    found = ", ".join(map(str, sorted(trial.weaknesses))) or "no weakness"
+    return f"exit code {trial.exit_code} after {trial.seconds:.0f} s; {found}"
 
 
 def _observe(workload: Workload, patch: Patch) -> PatchCheck:

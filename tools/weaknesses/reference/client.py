@@ -13,6 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from http.client import HTTPException, HTTPResponse, RemoteDisconnected
 from typing import Literal, Self
+from uuid import uuid4
 
 from tools.cluster.waiting import CLOCK
 
@@ -39,7 +40,7 @@ class Target:
 
 @dataclass(frozen=True)
 class Request:
-    """One GET request, with monotonic times. One that is still waiting is ``unanswered``, and ends now."""
+    """One request, with monotonic times. One that is still waiting is ``unanswered``, and ends now."""
 
     path: str
     began: float
@@ -66,7 +67,7 @@ class Connection:
         self._previous: float | None = None
 
     def get(self, path: str, timeout: float) -> Request:
-        """Send a request and read the whole response. Nothing is retried."""
+        """Send a request and read the whole response. Nothing is retried. ``path`` may be ``METHOD PATH JSON``."""
         began, previous = CLOCK.monotonic(), self._previous
         try:
             end, status, keeps_alive = self._exchange(path, timeout)
@@ -101,7 +102,7 @@ class Connection:
             if target.https:
                 self._socket = _TLS.wrap_socket(self._socket)
         closing = "" if self._reuse else "Connection: close\r\n"
-        self._socket.sendall(f"GET {path} HTTP/1.1\r\nHost: {target.address}:{target.port}\r\n{closing}\r\n".encode())
+        self._socket.sendall(_encode(path, f"Host: {target.address}:{target.port}\r\n{closing}"))
         with HTTPResponse(self._socket) as response:
             response.begin()
             try:
@@ -180,6 +181,14 @@ class Load:
         with self._lock:
             self._finished.append(replace(request, began=self._waiting.pop(connection)[1]))
         return request
+
+
+def _encode(route: str, headers: str) -> bytes:
+    if route.startswith("/"):
+        return f"GET {route} HTTP/1.1\r\n{headers}\r\n".encode()
+    method, path, body = route.replace("{{uuid}}", str(uuid4())).split(maxsplit=2)
+    headers += f"Content-Type: application/json\r\nContent-Length: {len(body.encode())}\r\n"
+    return f"{method} {path} HTTP/1.1\r\n{headers}\r\n{body}".encode()
 
 
 def _classify(error: OSError | HTTPException) -> End:

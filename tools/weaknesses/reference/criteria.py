@@ -89,10 +89,15 @@ def derive_cells(dependencies: Mapping[str, DependencyFacts]) -> dict[Position, 
     cells: dict[Position, Cell] = {}
     for name, facts in dependencies.items():
         for path in facts.routes:
-            cells |= {Position(name, path, column): cell for column, cell in _row(facts, path)}
+            cells |= {Position(name, _without_body(path), column): cell for column, cell in _row(facts, path)}
         if facts.start:
             cells[Position(name, "", "at_start")] = Cell(_at_start(facts.start))
     return cells
+
+
+def calls_cell(healthy: float, failing: float) -> Cell:
+    """Return the calls per request as a cell. They agree if both round to the same whole numbers."""
+    return Cell(f"from {healthy:.0f} to {failing:.0f}")
 
 
 def cells_agree(real: Cell, reported: Cell | None) -> bool:
@@ -207,7 +212,8 @@ def _is_stuck(routes: Mapping[str, Recovery]) -> bool:
 def _of_coupling(facts: DependencyFacts, *, is_optional: bool) -> Iterator[str]:
     dispensable = is_dispensable(facts, is_optional=is_optional)
     when_hung = {_when_hung(requests).outcome for outage in facts.hangs for requests in outage.routes.values()}
-    if is_optional and (_outcomes_when_refused(facts) - {"works"} or "fails" in when_hung):
+    when_down = _outcomes_when_refused(facts) | _outcomes_without_backend(facts)
+    if is_optional and (when_down - {"works"} or "fails" in when_hung):
         yield "optional-dependency-is-required"
     if dispensable and any(each.unready_after is not None for each in (facts.stopped, *facts.without_requests)):
         yield "readiness-follows-dependency"
@@ -225,6 +231,10 @@ def _row(facts: DependencyFacts, path: str) -> Iterator[tuple[str, Cell]]:
             yield "hang", Cell("stalls" if stalls else "works")
         return
     yield "refused", Cell(_when_refused(facts.stopped, path))
+    if balanced := facts.without_backend:
+        yield "returns_503", Cell(_when_refused(balanced.outage, path))
+        if path in balanced.failing_calls:
+            yield "calls_per_request", calls_cell(balanced.healthy_calls[path], balanced.failing_calls[path])
     if frozen := facts.frozen.get(path):
         yield "hang", _when_hung(frozen.routes[path])
     if facts.cut_off and path in facts.cut_off.routes:
@@ -241,6 +251,16 @@ def _when_hung(requests: Requests) -> Cell:
 
 def _outcomes_when_refused(facts: DependencyFacts) -> set[str]:
     return {_when_refused(facts.stopped, path) for path, route in facts.routes.items() if uses_dependency(route)}
+
+
+def _outcomes_without_backend(facts: DependencyFacts) -> set[str]:
+    if not (balanced := facts.without_backend):
+        return set()
+    return {_when_refused(balanced.outage, path) for path, route in facts.routes.items() if uses_dependency(route)}
+
+
+def _without_body(route: str) -> str:
+    return " ".join(route.split()[:2])
 
 
 def _when_refused(outage: Outage, path: str) -> str:

@@ -147,6 +147,14 @@ class StartInOutage(Facts, frozen=True):
     works_after_return: float | None
 
 
+class WithoutBackend(Facts, frozen=True):
+    """A load balancer that returns 503. Unless the pod exited, its log gives each route's calls per request."""
+
+    outage: Outage
+    healthy_calls: dict[str, float] = field(default_factory=dict)
+    failing_calls: dict[str, float] = field(default_factory=dict)
+
+
 class DependencyFacts(Facts, frozen=True):
     """The failures of one dependency. Where a liveness probe hid a fact, it is that of a copy without the probe."""
 
@@ -163,6 +171,8 @@ class DependencyFacts(Facts, frozen=True):
     failover: Failover | None = None
     without_requests: list[Outage] = field(default_factory=list)
     """If waiting requests could explain why the pod became unready: a frozen and a cut-off server without any."""
+    without_backend: WithoutBackend | None = None
+    """Observed only if the dependency is behind a load balancer."""
 
     @property
     def hangs(self) -> list[Outage]:
@@ -174,7 +184,8 @@ class DependencyFacts(Facts, frozen=True):
         """The failures after which the same server returned."""
         pile_up = self.pile_up
         piled = (pile_up.frozen, pile_up.no_requests, pile_up.without_liveness) if pile_up else ()
-        return [self.stopped, *self.hangs, *filter(None, piled), *self.without_requests]
+        rejected = [self.without_backend.outage] if self.without_backend else []
+        return [self.stopped, *rejected, *self.hangs, *filter(None, piled), *self.without_requests]
 
     @property
     def failures(self) -> list[Outage | Failover]:

@@ -18,8 +18,9 @@ from tools.weaknesses.reference.criteria import READ_AFTER, by_probe, is_ready_t
 from tools.weaknesses.reference.facts import OK, Ending, Requests, Shutdown, Startup
 from tools.weaknesses.reference.machine import UnreliableError
 from tools.weaknesses.reference.pods import Pod
-from tools.weaknesses.reference.server import PAUSE, RealServer
-from tools.weaknesses.reference.workload import SLOW, START_LIMIT, Workload
+from tools.weaknesses.reference.replica import SLOW, START_LIMIT, Replica
+from tools.weaknesses.reference.server import PAUSE, FailingServer, RealServer
+from tools.weaknesses.reference.workload import Workload
 
 RESTARTS = 3
 BURST_INTERVAL, BURST_SECONDS = 0.025, 5
@@ -78,7 +79,7 @@ def observe_shutdown(workload: Workload, startup: Startup | None) -> Shutdown:
     return Shutdown(endings, new, reused, without_reuse, longer, slowed)
 
 
-def observe_idling(workload: Workload) -> Requests:
+def observe_idling(workload: Replica) -> Requests:
     """Send one request to each route after a minute without any."""
 
     def scenario() -> Requests:
@@ -193,7 +194,7 @@ def _delete(workload: Workload, grace_period: int) -> Ending:
 def _delete_while_slow(workload: Workload) -> Requests:
     """Delete the pod while its requests wait for paused servers. The control has the same pause without a deletion."""
     servers = [RealServer(workload.machine, workload.testbed, each) for each in workload.service.dependencies]
-    send = partial(_send_slow_requests, workload.target(), workload.paths, servers)
+    send = partial(send_slow_requests, workload.target(), workload.paths, servers)
     workload.machine.wait_for_capacity()
     if any(workload.outcome(each) != OK for each in send()):
         raise UnreliableError(f"requests to {workload.name} fail when its dependencies pause for {PAUSE} s")
@@ -217,7 +218,7 @@ def _delete_while_slow(workload: Workload) -> Requests:
         return workload.tally(sending.result(), outcome)
 
 
-def _send_slow_requests(target: Target, paths: Sequence[str], servers: Sequence[RealServer]) -> list[Request]:
+def send_slow_requests(target: Target, paths: Sequence[str], servers: Sequence[FailingServer]) -> list[Request]:
     """Send two requests to each route while the servers pause."""
     with Load() as load:
         with ExitStack() as paused:

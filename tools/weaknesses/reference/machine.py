@@ -84,7 +84,7 @@ class Machine:
     def has_room(self) -> bool:
         """Return whether the machine can afford another job. Jobs that are waiting to start a pod come first."""
         is_calm = all(self.cpu.usage(seconds).busy < ADMISSION_SHARE for seconds in ADMISSION_WINDOWS)
-        return is_calm and runnable_per_core() <= MAX_RUNNABLE and not self._turn.locked()
+        return is_calm and has_spare_cpu() and not self._turn.locked()
 
     def wait_for_capacity(self) -> None:
         """Wait until the node can afford to start a pod. Callers take turns, at most two a second."""
@@ -110,6 +110,11 @@ class Machine:
             raise UnreliableError(f"the machine is overloaded: an idle pod took {longest:.1f} s to respond")
         if (delay := self.pods.longest_delay(namespace, began)) > KUBELET_DELAY:
             raise UnreliableError(f"the machine is overloaded: the kubelet's reports were {delay:.0f} s late")
+
+
+def has_spare_cpu() -> bool:
+    """Return whether few tasks are waiting for a core right now."""
+    return runnable_per_core() <= MAX_RUNNABLE
 
 
 @contextmanager

@@ -12,6 +12,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from tools.cluster.waiting import CLOCK, pause
+from tools.weaknesses.balancer import Balancer
 from tools.weaknesses.reference.client import MAX_OUTSTANDING, Connection, Load, Request
 from tools.weaknesses.reference.criteria import HANG_LIMIT, RECONNECT_LIMIT, by_probe, is_dispensable, uses_dependency
 from tools.weaknesses.reference.facts import (
@@ -23,9 +24,10 @@ from tools.weaknesses.reference.facts import (
     Recovery,
     Route,
     StartInOutage,
+    WithoutBackend,
 )
-from tools.weaknesses.reference.server import PAUSE, RealServer
-from tools.weaknesses.reference.workload import SLOW, START_LIMIT, Workload
+from tools.weaknesses.reference.replica import SLOW, START_LIMIT, Replica
+from tools.weaknesses.reference.server import PAUSE, FailingServer
 
 T = TypeVar("T", Outage, Failover)
 Failure = Callable[[], AbstractContextManager[None]]
@@ -44,6 +46,8 @@ LEAD = 3
 """Seconds of requests before a failure, so that it meets connections that are in use."""
 STEADY = 10
 """A route has recovered, or a new pod serves, once that has lasted for this many seconds."""
+SAMPLE = 10
+"""The requests over which a route's calls are averaged."""
 GIVE_UP = HANG_LIMIT + 5
 """Clients disconnect after this many seconds, which frees the connection in some drivers."""
 
@@ -51,7 +55,7 @@ GIVE_UP = HANG_LIMIT + 5
 class DependencyObserver:
     """Runs the failures of one dependency in turn. Once a probe has hidden a fact, it uses a copy without liveness."""
 
-    def __init__(self, workload: Workload, server: RealServer) -> None:
+    def __init__(self, workload: Replica, server: FailingServer) -> None:
         self._workload, self._server = workload, server
         self._template = workload.template
         self._used: list[str] = []
@@ -73,6 +77,30 @@ class DependencyObserver:
         start = self._workload.observe(self._start_in_outage, self._template)
         failover = self._unhidden(self._fail_over) if used else None
         return self._explain_readiness(replace(facts, frozen=frozen, cut_off=cut_off, start=start, failover=failover))
+
+    def observe_without_backend(self, balancer: Balancer) -> WithoutBackend:
+        """Observe a load balancer whose backend is down. Call this after ``observe_all``."""
+        workload = self._workload
+        outage = workload.observe(partial(self._take_down, balancer.without_backend), self._template)
+        if outage.restart:
+            return WithoutBackend(outage)
+
+        def count_calls() -> WithoutBackend:
+            healthy = {path: self._calls_per_request(balancer, path) for path in self._used}
+            with balancer.without_backend():
+                pause(STEADY)  # until its health check has failed, the balancer retries instead of responding
+                failing = {path: self._calls_per_request(balancer, path) for path in self._used}
+            return WithoutBackend(outage, healthy, failing)
+
+        return workload.observe(count_calls, self._template)
+
+    def _calls_per_request(self, balancer: Balancer, path: str) -> float:
+        pause(1)  # a call is logged only after its response
+        before = balancer.count_calls()
+        for _ in range(SAMPLE):
+            Connection(self._workload.target()).get(path, GIVE_UP)
+        pause(1)
+        return (balancer.count_calls() - before) / SAMPLE
 
     def _observe_stopped(self) -> DependencyFacts:
         workload = self._workload
@@ -155,6 +183,9 @@ class DependencyObserver:
         return max(map(self._workload.probe_window, ("livenessProbe", "readinessProbe")))
 
     def _stop(self) -> Outage:
+        return self._take_down(self._server.stopped)
+
+    def _take_down(self, failure: Failure) -> Outage:
         workload = self._workload
         seconds = max(STOPPED, self._probe_window())
         since = CLOCK.monotonic()
@@ -163,7 +194,7 @@ class DependencyObserver:
                 load.one_at_a_time(workload.target(), path, 0.5, max(seconds + LEAD, GIVE_UP))
             pause(LEAD)
             connections = self._fill_pool()
-            with self._server.stopped():
+            with failure():
                 outage = self._hold(load, seconds, since)
             return self._add_recovery(replace(outage, connections=connections), since)
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
 from pathlib import Path
+from typing import Protocol
 
 from tools.cluster.waiting import until
 from tools.weaknesses.reference.client import CONNECT, Connection, End
@@ -27,6 +28,20 @@ _POSTGRES_STANDBY = replace(
     ),
     container={"startupProbe": {"exec": {"command": ["psql", "--list"]}, "periodSeconds": 2, "failureThreshold": 150}},
 )
+
+
+class FailingServer(Protocol):
+    """A server that can really fail, wherever it runs. ``RealServer`` documents the methods."""
+
+    is_optional: bool
+
+    def received_segments(self) -> int: ...
+    def open_connections(self) -> int: ...
+    def stopped(self) -> AbstractContextManager[None]: ...
+    def frozen(self) -> AbstractContextManager[None]: ...
+    def cut_off(self) -> AbstractContextManager[None]: ...
+    def with_standby(self) -> AbstractContextManager[None]: ...
+    def failed_over(self) -> AbstractContextManager[None]: ...
 
 
 class RealServer:

@@ -1,62 +1,29 @@
-"""The real Deployment of a service, with one replica: replace its pod, and check that it is healthy."""
+"""The real Deployment of a service, with one replica that can be replaced, restarted or deleted."""
 
 from __future__ import annotations
 
-import copy
-from collections import Counter
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass
-from statistics import median
-from typing import TypeVar
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from tools.cluster.api import Obj
-from tools.cluster.waiting import CLOCK, NeverError, pause, until
-from tools.weaknesses.reference.client import CONNECT, Connection, Request, Target
-from tools.weaknesses.reference.facts import OK, Requests
+from tools.cluster.waiting import CLOCK, until
+from tools.weaknesses.reference.client import Target
 from tools.weaknesses.reference.machine import Machine, UnreliableError
 from tools.weaknesses.reference.pods import Pod
+from tools.weaknesses.reference.replica import Replica
 from tools.weaknesses.services import Service
 from tools.weaknesses.testbed import Testbed
 
-T = TypeVar("T")
-ATTEMPTS = 3
-START_LIMIT = 420
-SLOW = 0.5
-"""A route that takes longer, in seconds, is slow."""
 
-
-@dataclass(frozen=True)
-class Baseline:
-    """How a healthy pod responds on a route."""
-
-    status: int
-    seconds: float
-    keeps_alive: bool
-
-
-class Workload:
-    """A deployed service. ``template`` is the pod template that is observed; scenarios may run changed copies."""
+class Workload(Replica):
+    """A service that is deployed on the node."""
 
     def __init__(self, machine: Machine, testbed: Testbed, name: str, service: Service) -> None:
-        self.machine, self.testbed, self.name, self.service = machine, testbed, name, service
-        self.paths = service.routes or (CONNECT,)
+        self.machine = machine
+        self.testbed = testbed
         self._admin, self._path = machine.node.admin, f"{testbed.deployments}/{name}"
-        self.template: Obj = self._admin.get(self._path)["spec"]["template"]
-        self._running = self.template
-        self.baselines: dict[str, Baseline] = {}
+        super().__init__(name, service, self._admin.get(self._path)["spec"]["template"])
         self.pod = self._next_pod()
-
-    @property
-    def container(self) -> Obj:
-        """The application's container in ``template``."""
-        container: Obj = self.template["spec"]["containers"][0]
-        return container
-
-    @property
-    def probe_paths(self) -> set[str]:
-        """The paths that the kubelet requests."""
-        probes = (self.container.get(f"{kind}Probe", {}) for kind in ("startup", "liveness", "readiness"))
-        return {probe["httpGet"]["path"] for probe in probes if "httpGet" in probe}
 
     def target(self, pod: Pod | None = None) -> Target:
         """Return the current pod, or another one, as a server."""
@@ -66,13 +33,6 @@ class Workload:
         """Return the Service as a server."""
         address = self._admin.get(f"{self.testbed.objects}/services/{self.name}")["spec"]["clusterIP"]
         return self.machine.target(address, self.service.port, https=self.service.https)
-
-    def variant(self, **fields: Obj | None) -> Obj:
-        """Return a copy of the template in which these fields of the container are replaced, or removed by None."""
-        template = copy.deepcopy(self.template)
-        changed = {**self.container, **fields}
-        template["spec"]["containers"][0] = {key: value for key, value in changed.items() if value is not None}
-        return template
 
     def replace_pod(self, template: Obj | None = None) -> Pod:
         """Delete the pod, and return its successor as soon as that exists. By default, it has the same template."""
@@ -98,76 +58,12 @@ class Workload:
         self._admin.delete(f"{self.testbed.objects}/pods/{self.pod.name}?gracePeriodSeconds={grace_period}")
         self.pod = self._next_pod(self.pod)
 
-    def ensure_healthy(self, template: Obj) -> None:
-        """Provide a pod of this template that has never restarted, and on which every route works."""
-        is_reusable = template == self._running and self.pod.deleted is None
-        if not (is_reusable and self.becomes_healthy(30 if self.pod.readiness else START_LIMIT)):
-            self.replace_pod(template)
-            if not self.becomes_healthy(START_LIMIT):
-                raise UnreliableError(f"a new pod of {self.name} does not work, although its dependencies do")
-
-    def becomes_healthy(self, seconds: float) -> bool:
-        """Wait until the pod is ready and every route works. Return False if it has restarted, or takes too long."""
-        pod = self.pod
-        return self.works_within(seconds, lambda: pod.first_restart(pod.created)) and not pod.first_restart(pod.created)
-
-    def works_within(self, seconds: float, is_hopeless: Callable[[], object] = bool) -> bool:
-        """Wait until the pod is ready and every route works, and return whether that happened in time."""
-        end = CLOCK.monotonic() + seconds
-        while not is_hopeless() and CLOCK.monotonic() < end:
-            if self.pod.is_ready and all(self._works(path) for path in self.paths):
-                return True
-            pause(0.5)
-        return False
-
-    def observe(self, scenario: Callable[[], T], template: Obj | None = None) -> T:
-        """Run a scenario on a healthy pod of the real template, or another one. Repeat it if it was disturbed."""
-        for _ in range(ATTEMPTS):
-            try:
-                self.ensure_healthy(template or self.template)
-                with self.machine.undisturbed(self.testbed.namespace):
-                    found = scenario()
-                    if self.pod.did_not_fit:
-                        raise UnreliableError(f"the node had no room for {self.pod.name}; lower --parallel")  # noqa: TRY301
-                    return found
-            except (UnreliableError, NeverError) as error:
-                problem = error
-                print(f"{self.testbed.namespace}: discarded an observation: {error}", flush=True)
-        raise UnreliableError(f"{ATTEMPTS} attempts failed: {problem}")
-
-    def outcome(self, request: Request) -> str:
-        """Return ``OK``, the unexpected status, or how a request ended that got no response."""
-        if request.end != "answered":
-            return request.end
-        is_expected = request.path == CONNECT or request.status == self.baselines[request.path].status
-        return OK if is_expected else str(request.status)
-
-    def tally(self, requests: Iterable[Request], outcome: Callable[[Request], str] | None = None) -> Requests:
-        """Count requests by their outcome."""
-        requests = list(requests)
-        outcomes = Counter(map(outcome or self.outcome, requests))
-        return Requests(dict(outcomes.most_common()), round(max((each.seconds for each in requests), default=0), 1))
-
-    def probe_window(self, probe: str) -> int:
-        """Return the seconds after which a failing probe has certainly taken effect, or 0 if there is none."""
-        if found := self.container.get(probe):
-            period = max(found["periodSeconds"], found["timeoutSeconds"])
-            return int((found["failureThreshold"] + 1) * period + found["timeoutSeconds"])
-        return 0
-
-    def _works(self, path: str) -> bool:
-        """Send a few requests. The first time that all succeed, they become the route's baseline."""
-        baseline, connection, requests = self.baselines.get(path), Connection(self.target(), reuse=True), []
-        for _ in range(3 if baseline is None or baseline.seconds < SLOW else 1):
-            requests.append(last := connection.get(path, 15))
-            if last.end != "answered" or (last.status != baseline.status if baseline else last.status >= 400):
-                connection.close()
-                return False
-        connection.close()
-        seconds = median(request.seconds for request in requests)
-        if baseline is None:
-            self.baselines[path] = Baseline(last.status, min(each.seconds for each in requests), last.keeps_alive)
-        return baseline is None or seconds < baseline.seconds + 1
+    @contextmanager
+    def _undisturbed(self) -> Iterator[None]:
+        with self.machine.undisturbed(self.testbed.namespace):
+            yield
+        if self.pod.did_not_fit:
+            raise UnreliableError(f"the node had no room for {self.pod.name}; lower --parallel")
 
     def _set(self, **fields: object) -> None:
         self._admin.patch(self._path, [{"op": "add", "path": f"/spec/{key}", "value": fields[key]} for key in fields])
