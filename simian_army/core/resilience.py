@@ -233,6 +233,7 @@ class DependencyFacts(Value):
       whether it did so less often in the second half of that time.
     - ``columns``: the failures that the table has for this dependency.
     - ``pool``: the connections that were open when the dependency failed after a burst.
+    - ``label``: the dependency as people name it. Earlier versions stored none.
     - ``outage_seconds``: how long connections were refused.
     - ``protocol``: the dependency's protocol, if the proxy has recognised it and can send its error replies.
     """
@@ -248,6 +249,12 @@ class DependencyFacts(Value):
     outage_seconds: float | None = None
     protocol: str = ""
     measurements: tuple[Measurement, ...] = ()
+    label: str = ""
+
+    @property
+    def heading(self) -> str:
+        """The dependency's name in text for people."""
+        return self.label or self.name
 
 
 class ResilienceTest(Value, omit_defaults=True):

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from typing import Generic, Literal, TypeVar
 
 from simian_army.core.experiments import Experiment
 from simian_army.core.values import Value
+from simian_army.resilience.advice import Advice, Setting
 from simian_army.resilience.fixes import Fix
+from simian_army.resilience.languages import Language
 from simian_army.resilience.outage import Trait
+from simian_army.resilience.software import Software
 from simian_army.resilience.traffic import Route
 
 Observed = TypeVar("Observed")
@@ -96,7 +99,7 @@ class Check(Value, Generic[Observed]):
     verdict: Callable[[Observed], Verdict]
     advice: str
     needs: Trait = Trait.RUNNING
-    settings: Mapping[str, str] = {}
+    settings: tuple[Setting, ...] = ()
     fix: Callable[[Observed], Fix | None] | None = None
     fix_summary: str = ""
     caveat: str = ""
@@ -105,8 +108,14 @@ class Check(Value, Generic[Observed]):
     title: str = ""
     shown_by: tuple[str, ...] = ()
 
-    @property
-    def full_advice(self) -> str:
-        """The advice, followed by the settings for each library."""
-        settings = "; ".join(f"for {library}, {setting}" for library, setting in self.settings.items())
-        return f"{self.advice} What has worked: {settings}." if settings else self.advice
+    def advice_for(self, language: Language = "", server: Software | None = None) -> str:
+        """Return the advice, followed by the settings that fit the service's language and its dependency."""
+        return str(Advice(self.advice, tuple(each for each in self.settings if each.fits(language, server))))
+
+    def split_advice(self, stored: str) -> Advice:
+        """Separate the settings from stored advice, to show them as a list. Any other advice remains one paragraph."""
+        advice = Advice(self.advice, tuple(each for each in self.settings if str(each) in stored))
+        if not stored.startswith(str(advice)):
+            return Advice(stored)
+        remark = stored.removeprefix(str(advice))  # such as a fix that did not work
+        return Advice(self.advice + remark, advice.settings)

@@ -150,7 +150,8 @@ def _weakness(name: str, verdict: Verdict, plan: Plan, outcomes: Sequence[Outcom
     for each in outcomes:
         if own := failures_in(each.verdicts).get(name):
             experiments += [*own.after, each.behind(own)]
-    advice = all_checks()[name].full_advice
+    server = next((each.observed.usage.server for each in outcomes if isinstance(each.observed, Outage)), None)
+    advice = all_checks()[name].advice_for(plan.language, server)
     exempt = plan.exempt.get(name, "")
     return Weakness(name, verdict.evidence, advice, exempt=exempt, experiments=tuple(dict.fromkeys(experiments)))
 
@@ -166,7 +167,7 @@ def _facts(outages: Sequence[Outage]) -> DependencyFacts | None:
         route.path: dict.fromkeys(column.key for column in columns) for route in usage.routes
     }
     pool = next((each.pool for each in outages if each.pool), None)
-    facts = DependencyFacts(usage.name, declared=usage.dependency.need, columns=columns, pool=pool)
+    facts = DependencyFacts(usage.name, label=usage.label, declared=usage.dependency.need, columns=columns, pool=pool)
     for outage in outages:
         failure = all_failures()[outage.experiment.event]
         if failure.column:

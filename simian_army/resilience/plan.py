@@ -26,6 +26,7 @@ from simian_army.resilience.software import Software, identify
 if TYPE_CHECKING:
     from simian_army.resilience.scenarios.failure import Failure
 
+CLUSTER_ONLY = "this depends on the pod's manifest, so test the Deployment in a cluster"
 NOT_RUN = "the test has not run"
 MAX_ROUTES = MAX_DEPENDENCIES = 10
 

@@ -9,8 +9,9 @@ from pkgutil import iter_modules
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
-from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, Weakness
 from simian_army.resilience import checks, failures
+from simian_army.resilience.advice import Advice
 
 if TYPE_CHECKING:
     from simian_army.resilience.check import Check
@@ -23,6 +24,12 @@ def all_checks() -> Mapping[str, Check[Any]]:
     found = [module.CHECK for module in _modules_of(checks)]
     found.sort(key=lambda check: ((STARTUP, SHUTDOWN, DEPENDENCY).index(check.test), check.order))
     return {check.id: check for check in found}
+
+
+def advice_of(weakness: Weakness) -> Advice:
+    """Return a weakness's advice, with its settings as a list if this version knows them."""
+    check = all_checks().get(weakness.id)
+    return check.split_advice(weakness.advice) if check else Advice(weakness.advice)
 
 
 def checks_of(test: str) -> list[Check[Any]]:

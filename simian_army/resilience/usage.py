@@ -6,6 +6,8 @@ from collections.abc import Sequence
 
 from simian_army.core.nouns import POD, Nouns
 from simian_army.core.values import Value, replace
+from simian_army.resilience import software
+from simian_army.resilience.harness.messages import HTTP
 from simian_army.resilience.plan import Dependency
 from simian_army.resilience.timeline import STALLED, Period
 from simian_army.resilience.traffic import Route, describe_missing_path, finished
@@ -46,6 +48,11 @@ class Usage(Value):
     def label(self) -> str:
         """The dependency's name in messages."""
         return self.dependency.label
+
+    @property
+    def server(self) -> software.Software | None:
+        """The kind of server, if its traffic, scheme or port shows it."""
+        return software.HTTP if self.protocol == HTTP else self.dependency.software
 
     @property
     def affected_routes(self) -> list[Route]:

@@ -54,7 +54,7 @@ def entries(dependencies: Sequence[DependencyFacts]) -> Iterator[tuple[Entry, ..
     """Yield the table's rows. A dependency's name and its effect on startup appear only in its first row."""
     columns = merge_columns(each.columns for each in dependencies)
     for each in dependencies:
-        name = Entry(f"{each.name} ({each.declared})" if each.declared else each.name, "name")
+        name = Entry(f"{each.heading} ({each.declared})" if each.declared else each.heading, "name")
         at_start = Entry(each.at_start, _KINDS.get(each.at_start, "fails")) if each.at_start else Entry(NOT_MEASURED)
         for route in each.routes or (RouteFacts("none"),):
             own = dict(_cells(route, each.columns))
@@ -81,7 +81,7 @@ def describe_attempts(dependency: DependencyFacts) -> str:
     """Return a sentence about the connection attempts during an outage; empty if they could not be counted."""
     if (rate := dependency.attempts_per_second) is None:
         return ""
-    start = f"While {dependency.name} refused connections, the pod"
+    start = f"While {dependency.heading} refused connections, the service"
     if not rate:
         return f"{start} did not try to reconnect."
     trend = "less often over time" if dependency.backs_off else "without slowing down"
@@ -91,7 +91,7 @@ def describe_attempts(dependency: DependencyFacts) -> str:
 def _describe_pool(dependency: DependencyFacts) -> str:
     if (pool := dependency.pool) is None:
         return ""
-    connections = f"{counted(pool.connections, 'connection')} to {dependency.name}"
+    connections = f"{counted(pool.connections, 'connection')} to {dependency.heading}"
     caveat = " The pool may be larger; to fill it, raise resilience.burst." if pool.may_be_larger else ""
     return f"A burst of {counted(pool.requests, 'request')} left {connections} open.{caveat}"
 

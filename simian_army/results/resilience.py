@@ -20,15 +20,17 @@ def report_result(report: ResilienceReport) -> Result:
     Tests that could not run count as neither passed nor failed. If the user named them, the result is incomplete.
     """
     missing = tuple(untested_named(report))
+    headings = {test.title: test.heading for test in report.tests}
+    untested = [headings.get(each, each) for each in missing]
     if found := [weakness.id for test in report.tests for weakness in test.weaknesses if not weakness.exempt]:
-        outcome = result("failed", _describe_failure(report, found, missing))
+        outcome = result("failed", _describe_failure(report, found, untested))
     elif report.inconclusive:
         outcome = result("inconclusive", report.inconclusive, "inconclusive")
     elif report.no_request_succeeded:
         remedy = f"name a route that works with {report.nouns.path_setting}"
         outcome = result("not tested", f"no request to the service succeeded; {remedy}")
     elif any(test.result == "passed" for test in report.tests):
-        outcome = result("passed", " ".join(_describe_pass(report, missing)))
+        outcome = result("passed", " ".join(_describe_pass(report, untested)))
     else:
         outcome = result("not tested", ": ".join(filter(None, ("no test could be completed", report.overlap))))
     return replace(outcome, missing=missing)

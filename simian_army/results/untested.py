@@ -40,15 +40,15 @@ def untested_named(report: ResilienceReport) -> Iterator[str]:
 
 
 def untested_unnamed(report: ResilienceReport) -> list[str]:
-    """Return the titles of the tests without a result that ``untested_named`` does not list."""
+    """Return the headings of the tests without a result that ``untested_named`` does not list."""
     unnamed = (test for test in report.tests if not (test.source and test.source.is_named))
-    return [test.title for test in unnamed if test.result == "not tested" and test.title not in report.selected]
+    return [test.heading for test in unnamed if test.result == "not tested" and test.title not in report.selected]
 
 
 def untested_found(report: ResilienceReport) -> list[str]:
     """Return the dependencies that were found automatically, and have no result."""
     found = (test for test in report.tests if test.source and not test.source.is_named)
-    return [test.title for test in found if test.result == "not tested"]
+    return [test.heading for test in found if test.result == "not tested"]
 
 
 def not_covered(report: ResilienceReport) -> Iterator[str]:
@@ -91,11 +91,11 @@ def _unchecked(checks: Sequence[CheckResult]) -> Iterator[str]:
 def _unmeasured(facts: DependencyFacts) -> Iterator[str]:
     routes = [route for route in facts.routes if route.uses is not False]
     if not routes:
-        yield f"routes that use {facts.name}"
+        yield f"routes that use {facts.heading}"
     for column in facts.columns:
         if any(route.cells.get(column.key) is None for route in routes):
-            yield f"{facts.name} {column.heading.lower()}"
+            yield f"{facts.heading} {column.heading.lower()}"
     if facts.at_start is None:
-        yield f"starting without {facts.name}"
+        yield f"starting without {facts.heading}"
     if facts.pool and facts.pool.may_be_larger:
-        yield f"more than {counted(facts.pool.connections, 'connection')} to {facts.name}"
+        yield f"more than {counted(facts.pool.connections, 'connection')} to {facts.heading}"

@@ -37,7 +37,7 @@ def results_with(path: str, dependency: str, exempt: str, container: str) -> Res
         ),
         ResilienceTest(
             "shutdown",
-            weaknesses=(Weakness(DROPS, REFUSES, all_checks()[DROPS].full_advice, patch),),
+            weaknesses=(Weakness(DROPS, REFUSES, all_checks()[DROPS].advice_for(), patch),),
             checks=(
                 CheckResult(DROPS, "failed", REFUSES),
                 CheckResult("cuts-requests-in-flight", "not tested", "none"),
@@ -46,7 +46,7 @@ def results_with(path: str, dependency: str, exempt: str, container: str) -> Res
         ResilienceTest(
             "dependency",
             dependency,
-            weaknesses=(Weakness("no-timeout", hangs, all_checks()["no-timeout"].full_advice, exempt=exempt),),
+            weaknesses=(Weakness("no-timeout", hangs, all_checks()["no-timeout"].advice_for(), exempt=exempt),),
             checks=(CheckResult("no-timeout", "failed", hangs),),
             facts=DependencyFacts(dependency, (route,), "exits", "", 4.9, False),
         ),

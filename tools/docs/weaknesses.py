@@ -27,6 +27,6 @@ def _section(check: Check[Any]) -> Iterator[str]:
     yield f"**Evidence:** {check.evidence}."
     yield f"**Fix:** {check.advice} {check.caveat}".rstrip()
     if check.settings:
-        yield table(("library", "what works"), check.settings.items())
+        yield table(("library", "what works"), ((each.library, each.text) for each in check.settings))
     if check.split_from:
         yield f"An exemption of [`{check.split_from}`](#{check.split_from}) also covers this weakness."

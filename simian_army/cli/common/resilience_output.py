@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from datetime import date
 from typing import Any
 
@@ -11,22 +11,20 @@ from msgspec import Struct, field, structs
 from simian_army.actions.resilience import patch_yaml
 from simian_army.cli.common import output
 from simian_army.cli.common.events import print_summary
+from simian_army.cli.common.resilience_fixes import manual_section, print_fixes, why_it_matters
+from simian_army.cli.common.resilience_table import print_table
 from simian_army.cli.common.result import COLORS, print_result
 from simian_army.core.experiments import Experiment
-from simian_army.core.log_lines import safe_line
-from simian_army.core.manual_pages import manual_page
 from simian_army.core.model import Verdict
 from simian_army.core.resilience import (
     LOST_JOBS,
     DependencyFacts,
     ResilienceReport,
     ResilienceTest,
-    VerifiedPatch,
     Weakness,
 )
 from simian_army.core.text import counted
 from simian_army.resilience.local.service import is_local
-from simian_army.resilience.registry import all_checks
 from simian_army.results import dependency_table
 from simian_army.results.denials import without_reasons
 from simian_army.results.discovery import SCHEDULED, discovery_json
@@ -34,6 +32,7 @@ from simian_army.results.exemptions import accept_command
 from simian_army.results.model import Result, Word
 from simian_army.results.record import RunRecord
 from simian_army.results.resilience import annotate_command, patch_command
+from simian_army.results.skipped_checks import skipped_checks
 
 OPTING_IN = (
     "Opting in allows one extra pod of this workload. The pod gets no traffic, but is a real replica: it runs the init "
@@ -41,7 +40,7 @@ OPTING_IN = (
 )
 GITOPS = "If you deploy with GitOps, commit the label to the manifest instead, or the next sync may remove it."
 
-_ROW_COLORS = {str(word): color for word, color in COLORS.items()} | {"n/a": ""}
+_ROW_COLORS = {str(word): color for word, color in COLORS.items()}
 
 
 class ProgressPrinter(Struct):
@@ -86,8 +85,9 @@ class ProgressPrinter(Struct):
     def finish_report(self, report: ResilienceReport, *, is_dry_run: bool) -> None:
         """Print one report's remaining results, its dependency table and its fixes."""
         self._print_tests(report, len(report.tests), is_dry_run=is_dry_run)
-        _print_table(report)
-        _print_fixes(report, self.today)
+        _print_inapplicable(report)
+        print_table(report)
+        print_fixes(report, self.today)
         if command := annotate_command(report.workload, report.annotations):
             output.say(SCHEDULED, hang=0)
             output.command(command, indent=2)
@@ -103,11 +103,7 @@ class ProgressPrinter(Struct):
             self._print_weaknesses(report, test)
             if not test.weaknesses:
                 _print_row(report, test, test.result, test.evidence)
-            for reason, names in _skipped_checks(test, applies=True).items():
-                _print_row(report, test, "not tested", f"{', '.join(names)}: {reason}")
-            for reason, names in _skipped_checks(test, applies=False).items():
-                verb = "does" if len(names) == 1 else "do"
-                _print_row(report, test, "n/a", f"{', '.join(names)} {verb} not apply: {reason}")
+            _print_untested(report, test)
         for note in report.notes[self._notes :]:
             output.say(note, hang=0)
         self.printed, self._notes = max(count, self.printed or 0), len(report.notes)
@@ -149,7 +145,9 @@ def as_document(name: str, record: RunRecord, found: Result, today: date) -> dic
         "tests": list(map(_test_json, report.tests)),
         "weaknesses": [_weakness_json(report, test, each, today) for test in report.tests for each in test.weaknesses],
         "dependencies": [
-            dependency_table.facts_json(test.facts or DependencyFacts(test.dependency))
+            dependency_table.facts_json(
+                test.facts or DependencyFacts(test.dependency, label=test.label or test.dependency)
+            )
             for test in report.tests
             if test.dependency
         ],
@@ -168,99 +166,30 @@ def _duration(report: ResilienceReport) -> Iterator[str]:
 
 
 def _print_row(report: ResilienceReport, test: ResilienceTest, result: Word | str, text: str) -> None:
-    width = max(len(each.title) for each in report.tests)
-    line = f"  {'FAILED' if result == 'failed' else result:<10}  {test.title:<{width}}  {text}"
-    output.say(line, _ROW_COLORS.get(result, "yellow"), hang=width + 16)
+    start = f"  {'FAILED' if result == 'failed' else result:<10}  "
+    width = max(len(each.heading) for each in report.tests)
+    columns = f"{start}{test.heading:<{width}}  "
+    color = _ROW_COLORS.get(result, "yellow")
+    if len(columns) <= output.width() / 2:
+        output.say(columns + text, color, hang=len(columns))
+    else:  # a third column would have room for only a few words per line
+        output.say(f"{start}{test.heading}: {text}", color, hang=len(start))
 
 
-def _skipped_checks(test: ResilienceTest, *, applies: bool) -> dict[str, list[str]]:
-    """Return the IDs of the checks that were not tested, by reason, unless the test's own row explains them."""
-    skipped: dict[str, list[str]] = {}
-    for check in test.checks:
-        is_explained = applies and not test.weaknesses and check.evidence in test.evidence
-        if check.result == "not tested" and check.applies == applies and not is_explained:
-            skipped.setdefault(check.evidence, []).append(check.id)
-    return skipped
+def _print_untested(report: ResilienceReport, test: ResilienceTest) -> None:
+    """Print the checks that were not tested, unless the test's own row explains them."""
+    for skipped in skipped_checks([test], applies=True):
+        if test.weaknesses or skipped.reason not in test.evidence:
+            _print_row(report, test, "not tested", f"{', '.join(skipped.ids)}: {skipped.reason}")
 
 
-def _print_table(report: ResilienceReport) -> None:
-    if not (dependencies := dependency_table.measured_dependencies(report)):
-        return
-    whole = [dependency_table.heads(dependencies), *dependency_table.rows(dependencies)]
-    tables = [whole] if _fits(whole) else [table for each in dependencies for table in _narrow_tables(each)]
-    for heads, *rows in tables:
-        output.say("")
-        output.grid(list(map(safe_line, heads)), rows)
-    for remark in dependency_table.remarks(dependencies):
-        output.say(remark, hang=0)
-
-
-def _narrow_tables(dependency: DependencyFacts) -> Iterator[list[tuple[str, ...]]]:
-    """Yield a dependency's table with rows and columns swapped, in as many parts as its routes need."""
-    heads = dependency_table.heads([dependency])
-    first, *others = dependency_table.rows([dependency])
-    columns = [heads, first]
-    for route in others:
-        if _fits(_transpose([*columns, route])):
-            columns.append(route)
-        else:
-            yield _transpose(columns)
-            columns = [heads, (first[0], *route[1:-1], first[-1])]  # repeats the name and the startup
-    yield _transpose(columns)
-
-
-def _transpose(rows: Sequence[Sequence[str]]) -> list[tuple[str, ...]]:
-    return list(zip(*rows, strict=True))
-
-
-def _fits(rows: Sequence[Sequence[str]]) -> bool:
-    return len(output.GAP.join(max(column, key=len) for column in _transpose(rows))) <= output.width()
-
-
-def _print_fixes(report: ResilienceReport, today: date) -> None:
-    """Print why each weakness matters and how to fix it: with a patch that has been tested, or else with advice."""
-    explained: set[str] = set()
-    for test, weakness in [(each, found) for each in report.tests for found in each.weaknesses]:
-        output.say("")
-        if weakness.exempt:
-            output.say(f"{weakness.id} is {' '.join(weakness.exempt.split())}", hang=0)
-            continue
-        output.say(f"{weakness.id} ({test.title}): {_why(weakness)}", "bold", hang=0)
-        if not (patch := weakness.patch):
-            output.say(f"To fix it: {weakness.advice}", hang=0)
-        elif (command := patch_command(patch)) in explained:
-            output.say("The patch above fixes this too.")
-        else:
-            explained.add(command)
-            _print_patch(test, patch)
-        output.say(f"To accept it instead, {'add this option ' if is_local(report) else ''}with your reason:")
-        output.command(accept_command(report, weakness, today), indent=2)
-        if section := _manual_section(weakness):
-            output.say_unwrapped(f"See {section}")
-    if any(test.weaknesses or test.facts for test in report.tests):
-        output.say("")
-
-
-def _print_patch(test: ResilienceTest, patch: VerifiedPatch) -> None:
-    remaining = f" Still open: {', '.join(patch.remaining)}." if patch.remaining else ""
-    fixed = f" That fixed {', '.join(patch.fixed)}." if patch.fixed else ""
-    output.say(f"Tried a fix for {test.title}: {patch.verified}.{fixed}{remaining}", hang=0)
-    output.command(patch_command(patch), indent=2)
-    output.say("Or make the same change in the manifest:")
-    for line in patch_yaml(patch).splitlines():
-        output.say_unwrapped(f"  {line}")
-    if patch.caveat:
-        output.say(patch.caveat, hang=0)
-
-
-def _manual_section(weakness: Weakness) -> str:
-    """Return the path and anchor of the weakness's section; empty if the weakness is from another version."""
-    return f"{manual_page('reference/weaknesses.md')}#{weakness.id}" if weakness.id in all_checks() else ""
-
-
-def _why(weakness: Weakness) -> str:
-    check = all_checks().get(weakness.id)
-    return check.why if check else ""
+def _print_inapplicable(report: ResilienceReport) -> None:
+    """Print one row for each reason why checks do not apply, such as that they need a cluster."""
+    start = f"  {'n/a':<10}  "
+    for skipped in skipped_checks(report.tests, applies=False):
+        verb = "does" if len(skipped.ids) == 1 else "do"
+        scope = f" to {', '.join(skipped.tests)}" if skipped.tests else ""
+        output.say(f"{start}{', '.join(skipped.ids)} {verb} not apply{scope}: {skipped.reason}", hang=len(start))
 
 
 def _test_json(test: ResilienceTest) -> dict[str, Any]:
@@ -296,8 +225,8 @@ def _weakness_json(report: ResilienceReport, test: ResilienceTest, weakness: Wea
         "exempt": weakness.exempt,
         "evidence": weakness.evidence,
         "experiments": list(map(_experiment_json, weakness.experiments)),
-        "why": _why(weakness),
-        "manual": _manual_section(weakness),
+        "why": why_it_matters(weakness),
+        "manual": manual_section(weakness),
         "fix": fix,
         "retest": {"fixed": patch.fixed, "remaining": patch.remaining} if patch else None,
         "exempt_command": accept_command(report, weakness, today),

@@ -21,7 +21,7 @@ from simian_army.core.values import Value
 from simian_army.report.model import Status
 from simian_army.report.resilience.figures import Figure, figure_of, plots_showing
 from simian_army.resilience.local.service import is_local
-from simian_army.resilience.registry import all_checks, all_failures
+from simian_army.resilience.registry import advice_of, all_checks, all_failures
 from simian_army.results.dependency_table import measured_dependencies
 from simian_army.results.exemptions import accept_command
 from simian_army.results.resilience import patch_command
@@ -72,8 +72,8 @@ class ShownTest(Value):
 
     @property
     def heading(self) -> str:
-        """The test's title, such as ``Dependency redis``."""
-        return f"{self.test.name.capitalize()} {self.test.dependency}".rstrip()
+        """The test's title, such as ``Startup`` or ``Redis at cache:6379``."""
+        return self.test.label or f"{self.test.name.capitalize()} {self.test.dependency}".rstrip()
 
 
 class ShownWeakness(Value):
@@ -138,7 +138,7 @@ def show_test(report: ResilienceReport, test: ResilienceTest) -> ShownTest:
     plots = _plots(report, test)
     used = [plot for weakness in test.weaknesses for plot in _evidence(plots, weakness)]
     others = (plot for plot in plots if not plot.fixed and plot not in used)
-    figures = [figure_of(plot, None, test.dependency, is_local=is_local(report)) for plot in others]
+    figures = [figure_of(plot, None, test.label or test.dependency, is_local=is_local(report)) for plot in others]
     return ShownTest(test, list(rows_of(report, test)), figures)
 
 
@@ -167,23 +167,22 @@ def show_weakness(
 ) -> ShownWeakness:
     """Explain a weakness that a test in this report found."""
     check, patch, plots = all_checks().get(weakness.id), weakness.patch, _plots(report, test)
-    advice, settings = weakness.advice, dict[str, str]()
-    if check and advice.startswith(check.full_advice):  # the stored advice may end with a fix that did not work
-        advice, settings = check.advice + advice.removeprefix(check.full_advice), dict(check.settings)
+    advice = advice_of(weakness)
+    dependency = test.label or test.dependency
     retests = [plot for plot in plots if weakness.id in plot.fixed]
     return ShownWeakness(
         weakness=weakness,
         test=test.title,
         anchor=_anchor(report, test, weakness),
-        title=title_of(weakness.id, test.dependency),
+        title=title_of(weakness.id, dependency),
         why=check.why if check else "",
         manual=f"{MANUAL}#{weakness.id}" if check else "",
         figures=[
-            figure_of(plot, _repetition(plot, retests), test.dependency, is_local=is_local(report))
+            figure_of(plot, _repetition(plot, retests), dependency, is_local=is_local(report))
             for plot in _evidence(plots, weakness)
         ],
-        advice=advice,
-        settings=settings,
+        advice=advice.text,
+        settings={each.library: each.text for each in advice.settings},
         yaml=to_yaml(patch) if patch else "",
         command=patch_command(patch) if patch else "",
         accept=accept_command(report, weakness, today),

@@ -5,8 +5,10 @@ from __future__ import annotations
 from simian_army.core.nouns import Nouns
 from simian_army.core.resilience import DEPENDENCY
 from simian_army.core.values import replace
+from simian_army.resilience.advice import Setting
 from simian_army.resilience.check import Check, Verdict, failed, not_tested, passed
 from simian_army.resilience.outage import Outage, Trait
+from simian_army.resilience.software import POSTGRESQL
 from simian_army.resilience.timeline import Period
 
 
@@ -43,7 +45,5 @@ CHECK = Check(
     needs=Trait.RUNNING,
     verdict=verdict,
     advice="Handle connection errors: fail the request, keep running, and reconnect.",
-    settings={
-        "node-postgres": "a listener for the pool's `error` event",
-    },
+    settings=(Setting("node-postgres", "a listener for the pool's `error` event", ("Node.js",), (POSTGRESQL,)),),
 )

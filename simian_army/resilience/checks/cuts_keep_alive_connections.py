@@ -6,6 +6,7 @@ from itertools import pairwise
 
 from simian_army.core.resilience import SHUTDOWN
 from simian_army.core.text import counted
+from simian_army.resilience.advice import Setting
 from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, not_applicable, not_tested, passed
 from simian_army.resilience.observations import Shutdown
 
@@ -53,7 +54,5 @@ CHECK = Check(
     verdict=verdict,
     advice="Once the server is shutting down, send `Connection: close` with every response, and close idle "
     "connections.",
-    settings={
-        "Node.js": "set that header whenever `server.listening` is false",
-    },
+    settings=(Setting("Node.js", "set that header whenever `server.listening` is false", ("Node.js",)),),
 )

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from simian_army.core.resilience import SHUTDOWN
 from simian_army.core.text import counted
 from simian_army.core.values import replace
+from simian_army.resilience.advice import Setting
 from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, not_applicable, not_tested, passed
 from simian_army.resilience.fixes import LongerGracePeriod
 from simian_army.resilience.observations import Shutdown
@@ -69,8 +70,8 @@ CHECK = Check(
     fix=fix,
     fix_summary="Longer grace period, if the container was killed",
     split_from="drops-requests-on-shutdown",
-    settings={
-        "Node.js": "`server.close()` on SIGTERM, started with `node` instead of `npm start`",
-        "Go": "`server.Shutdown` on SIGTERM",
-    },
+    settings=(
+        Setting("Node.js", "`server.close()` on SIGTERM, started with `node` instead of `npm start`", ("Node.js",)),
+        Setting("Go", "`server.Shutdown` on SIGTERM", ("Go",)),
+    ),
 )

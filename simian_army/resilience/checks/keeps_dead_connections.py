@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from simian_army.core.resilience import DEPENDENCY
 from simian_army.core.text import counted
+from simian_army.resilience.advice import Setting
 from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
 from simian_army.resilience.outage import Outage, Trait
+from simian_army.resilience.software import MARIADB, MYSQL, POSTGRESQL, REDIS, VALKEY
 from simian_army.resilience.timeline import Period
 from simian_army.resilience.traffic import Route, usual_error
 
@@ -61,14 +63,26 @@ CHECK = Check(
     verdict=verdict,
     advice="Close a connection when a call on it times out, instead of returning it to the pool. A deadline around the "
     "request answers the caller, but may not free the connection.",
-    settings={
-        "JDBC": "`socketTimeout`",
-        "libpq (psycopg, ActiveRecord)": "`tcp_user_timeout`, `keepalives_idle` and `keepalives_interval`",
-        "asyncpg": "`command_timeout` on the pool, and `timeout` in `acquire()`",
-        "node-postgres": "`query_timeout`, with `pool.query()` or `release(error)`",
-        "mysql2 for Node.js": "no setting closes the connection, so call `destroy()` when a query's `timeout` expires",
-        "ioredis": "`socketTimeout` as well as `commandTimeout`",
-        "redis-py": "`socket_timeout`",
-        "pgx": "a deadline on the query's context",
-    },
+    settings=(
+        Setting("JDBC", "`socketTimeout`", ("Java",), (POSTGRESQL, MYSQL, MARIADB)),
+        Setting(
+            "libpq (psycopg, ActiveRecord)",
+            "`tcp_user_timeout`, `keepalives_idle` and `keepalives_interval`",
+            ("Python", "Ruby"),
+            (POSTGRESQL,),
+        ),
+        Setting("asyncpg", "`command_timeout` on the pool, and `timeout` in `acquire()`", ("Python",), (POSTGRESQL,)),
+        Setting(
+            "node-postgres", "`query_timeout`, with `pool.query()` or `release(error)`", ("Node.js",), (POSTGRESQL,)
+        ),
+        Setting(
+            "mysql2 for Node.js",
+            "no setting closes the connection, so call `destroy()` when a query's `timeout` expires",
+            ("Node.js",),
+            (MYSQL, MARIADB),
+        ),
+        Setting("ioredis", "`socketTimeout` as well as `commandTimeout`", ("Node.js",), (REDIS, VALKEY)),
+        Setting("redis-py", "`socket_timeout`", ("Python",), (REDIS, VALKEY)),
+        Setting("pgx", "a deadline on the query's context", ("Go",), (POSTGRESQL,)),
+    ),
 )

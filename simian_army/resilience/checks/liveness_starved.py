@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from simian_army.core.resilience import DEPENDENCY
 from simian_army.core.text import counted
+from simian_army.resilience.advice import Setting
 from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
 from simian_army.resilience.checks.liveness_follows_dependency import without_probe
 from simian_army.resilience.outage import Outage, ProbeRestart, Trait
@@ -51,7 +52,5 @@ CHECK = Check(
     advice="Answer the liveness probe outside the workers that serve requests, or use a TCP probe.",
     fix=Outage.tcp_liveness_probe,
     fix_summary="TCP liveness probe",
-    settings={
-        "gunicorn": "`--worker-class=gevent`",
-    },
+    settings=(Setting("gunicorn", "`--worker-class=gevent`", ("Python",)),),
 )

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from simian_army.core.resilience import DEPENDENCY
+from simian_army.resilience.advice import Setting
 from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
 from simian_army.resilience.outage import Outage, Trait
+from simian_army.resilience.software import MARIADB, MYSQL, POSTGRESQL, REDIS, VALKEY
 from simian_army.resilience.timeline import Period
 from simian_army.resilience.traffic import ENOUGH, Route, finished
 
@@ -62,23 +64,69 @@ CHECK = Check(
     needs=Trait.SILENCE | Trait.DEAD_CONNECTIONS,
     verdict=verdict,
     advice="Limit how long it may take to connect, to wait for a pooled connection, and to get a reply. If the driver "
-    "has no read timeout, as libpq has none, put a deadline around the request. A deadline answers the caller but may "
+    "has no read timeout, put a deadline around the request. A deadline answers the caller but may "
     "leave the connection in use, so make sure that the connection is closed too.",
-    settings={
-        "JDBC with HikariCP": "`socketTimeout` in the URL, with `connection-timeout` and `validation-timeout`",
-        "Django on gunicorn": "the gevent worker, with `gevent.Timeout` in a middleware. With `pool`, also set "
-        "`connect_timeout`, and a pool `timeout` that is shorter than the deadline",
-        "FastAPI with SQLAlchemy": "`asyncio.wait_for` in a middleware, with `pool_timeout`, `connect_timeout`, "
-        "`tcp_user_timeout` and keepalives. No setting frees a thread that is waiting for a frozen server",
-        "asyncpg": "`timeout` and `command_timeout` on the pool, and `timeout` in `acquire()`. "
-        "`asyncio.wait_for` alone does not free the connection",
-        "ActiveRecord with PostgreSQL": "no setting limits the wait for a frozen server. Use `connect_timeout`, and "
-        "`Timeout.timeout` with your own error class in a middleware that then calls the connection's `throw_away!`",
-        "node-postgres": "`query_timeout` and `connectionTimeoutMillis`, with `pool.query()` or `release(error)`",
-        "mysql2 for Node.js": "`connectTimeout`, and a `timeout` on each query, followed by `destroy()`. The wait for "
-        "the pool has no timeout, so set `queueLimit`",
-        "ioredis": "`commandTimeout` and `socketTimeout`",
-        "redis-py": "`socket_timeout` and `socket_connect_timeout`",
-        "pgx": "`http.TimeoutHandler`, with queries on the request's context, and `connect_timeout`",
-    },
+    settings=(
+        Setting(
+            "JDBC with HikariCP",
+            "`socketTimeout` in the URL, with `connection-timeout` and `validation-timeout`",
+            ("Java",),
+            (POSTGRESQL, MYSQL, MARIADB),
+        ),
+        Setting(
+            "libpq (psycopg, ActiveRecord)",
+            "a deadline around the request, because there is no read timeout",
+            ("Python", "Ruby"),
+            (POSTGRESQL,),
+        ),
+        Setting(
+            "Django on gunicorn",
+            "the gevent worker, with `gevent.Timeout` in a middleware. With `pool`, also set `connect_timeout`, and "
+            "a pool `timeout` that is shorter than the deadline",
+            ("Python",),
+            (POSTGRESQL,),
+        ),
+        Setting(
+            "FastAPI with SQLAlchemy",
+            "`asyncio.wait_for` in a middleware, with `pool_timeout`, `connect_timeout`, `tcp_user_timeout` and "
+            "keepalives. No setting frees a thread that is waiting for a frozen server",
+            ("Python",),
+            (POSTGRESQL,),
+        ),
+        Setting(
+            "asyncpg",
+            "`timeout` and `command_timeout` on the pool, and `timeout` in `acquire()`. `asyncio.wait_for` alone "
+            "does not free the connection",
+            ("Python",),
+            (POSTGRESQL,),
+        ),
+        Setting(
+            "ActiveRecord with PostgreSQL",
+            "no setting limits the wait for a frozen server. Use `connect_timeout`, and `Timeout.timeout` with your "
+            "own error class in a middleware that then calls the connection's `throw_away!`",
+            ("Ruby",),
+            (POSTGRESQL,),
+        ),
+        Setting(
+            "node-postgres",
+            "`query_timeout` and `connectionTimeoutMillis`, with `pool.query()` or `release(error)`",
+            ("Node.js",),
+            (POSTGRESQL,),
+        ),
+        Setting(
+            "mysql2 for Node.js",
+            "`connectTimeout`, and a `timeout` on each query, followed by `destroy()`. The wait for the pool has no "
+            "timeout, so set `queueLimit`",
+            ("Node.js",),
+            (MYSQL, MARIADB),
+        ),
+        Setting("ioredis", "`commandTimeout` and `socketTimeout`", ("Node.js",), (REDIS, VALKEY)),
+        Setting("redis-py", "`socket_timeout` and `socket_connect_timeout`", ("Python",), (REDIS, VALKEY)),
+        Setting(
+            "pgx",
+            "`http.TimeoutHandler`, with queries on the request's context, and `connect_timeout`",
+            ("Go",),
+            (POSTGRESQL,),
+        ),
+    ),
 )

@@ -10,7 +10,7 @@ from simian_army.resilience.outage import Outage, Trait
 def verdict(outage: Outage) -> Verdict:
     """Check the owner's declaration against the table."""
     if outage.usage.dependency.need != "optional":
-        return cannot_occur(f"{outage.name} is not declared optional")
+        return cannot_occur("the dependency is not declared optional")
     for route, outcome in outage.outcomes.items():
         if outage.period.is_throttled(route):
             return not_tested(f"{route.path} returned HTTP 429, which the test's own rate may have caused")

@@ -72,7 +72,7 @@ def _compare(trial: Trial, route: Route, healthy: float | None, failing: float |
     if healthy is None or failing is None:
         return None
     calls = "1 call" if failing == 1 else f"{failing:g} calls"
-    text = f"While {trial.usage.name} returned 503, {route.path} made {calls} per request (normally {healthy:g})."
+    text = f"While {trial.usage.label} returned 503, {route.path} made {calls} per request (normally {healthy:g})."
     return Measurement("calls_per_request", route.path, healthy, failing, text)
 
 
