@@ -13,6 +13,7 @@ from msgspec import structs
 from simian_army.core.errors import UsageError
 from simian_army.core.plugins import pick
 from simian_army.core.resilience import DEPENDENCY, TEST_POD
+from simian_army.core.routes import mask_request
 from simian_army.core.selected_tests import tests_with
 from simian_army.core.text import quoted
 from simian_army.core.values import Value, replace
@@ -39,6 +40,7 @@ class TestOptions(Value, kw_only=True):
     job: str = ""
 
     request: Sequence[str] = ()
+    max_writes: int | None = None
     port: str = ""
     header: Sequence[str] = ()
     dependency: Sequence[str] = ()
@@ -96,7 +98,7 @@ class TestOptions(Value, kw_only=True):
         return {name.strip(): value.strip() for name, _, value in (line.partition(":") for line in self.header)}
 
     def command_line(self, *, with_outputs: bool = False) -> str:
-        """Return the command that runs these tests, with placeholders for header values and recognisable passwords.
+        """Return the command that runs these tests, with placeholders for headers, bodies and recognisable passwords.
 
         The arguments of the user's command may contain other credentials, so show it only to the user who typed it.
         ``with_outputs`` also repeats ``--dry-run`` and the options for reports and exit codes.
@@ -104,6 +106,7 @@ class TestOptions(Value, kw_only=True):
         shown = replace(self, header=tuple(f"{line.partition(':')[0]}: VALUE" for line in self.header))
         if not with_outputs:
             shown = replace(shown, report=(), as_json=False, dry_run=False, fail_on=None)
+        shown = replace(shown, request=tuple(map(mask_request, self.request)))
         words = ["simian", "test", *filter(None, [self.workload]), *_option_words(shown)]
         if self.command:
             words += ["--", *self.command]

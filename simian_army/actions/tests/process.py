@@ -10,6 +10,7 @@ from pathlib import Path
 from shutil import which
 
 from simian_army.actions.tests.options import TestOptions, check_params
+from simian_army.actions.tests.requests import read_requests
 from simian_army.actions.tests.settings import read_exemptions, read_settings
 from simian_army.core.errors import UsageError
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP
@@ -54,15 +55,15 @@ def _service(options: TestOptions) -> Service:
             f"--port {quoted(options.port)} is not a number from 1 to 65535" if options.port else "--port is missing"
         )
         raise UsageError(f"{given}; specify the port on which the command listens, such as --port 8000")
-    paths, probes = tuple(dict.fromkeys(options.request)), (options.liveness, options.readiness)
-    check_params(requests=list(paths), headers=options.parse_headers())
+    requests = read_requests(options)
+    probes = (options.liveness, options.readiness)
     check_params(requests=list(filter(None, probes)))
     if not which(options.command[0]):
         raise UsageError(f"the command {quoted(options.command[0])} was not found, or is not executable")
     liveness, readiness = (Probe(path) if path else None for path in probes)
     loaded = read_env_files(Path(), options.env_file, options.command, os.environ)
     command = Command(options.command, dict(os.environ), loaded)
-    return Service(command, port, paths, options.parse_headers(), liveness, readiness, _signal(options.stop_signal))
+    return Service(command, port, requests, options.parse_headers(), liveness, readiness, _signal(options.stop_signal))
 
 
 def _needs(options: TestOptions, service: Service) -> Mapping[Address, Need]:

@@ -21,7 +21,7 @@ def read_requests(options: TestOptions) -> tuple[HttpRequest, ...]:
     """Return the distinct requests to send.
 
     Raises:
-        UsageError: a request, a header or ``--max-writes`` is invalid, or a body cannot be read.
+        UsageError: a request or a header is invalid, or a body cannot be read.
     """
     headers = options.parse_headers()
     by_name: dict[str, HttpRequest] = {}

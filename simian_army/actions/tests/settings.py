@@ -32,7 +32,7 @@ def read_settings(options: TestOptions) -> ResilienceSettings:
     settings = _read_section(options.config) if options.config else ResilienceSettings()
     if (outage := parse_outage(options.outage)) is not None:
         settings = replace(settings, outage=timedelta(seconds=outage))
-    return settings
+    return replace(settings, max_writes=options.max_writes)
 
 
 def read_exemptions(

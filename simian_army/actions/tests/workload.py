@@ -7,14 +7,18 @@ from collections.abc import Sequence
 
 from simian_army.actions.retests import Invocation
 from simian_army.actions.tests.options import TestOptions, check_params, parse_outage
+from simian_army.actions.tests.requests import read_requests
 from simian_army.app.personal import PersonalOptions
 from simian_army.core.errors import UsageError
+from simian_army.core.masking import PAYLOADS
 from simian_army.core.model import Json
+from simian_army.core.routes import HttpRequest, names_of, pack_payloads
 from simian_army.core.text import quoted
 
 
 def fault_params(options: TestOptions) -> Json:
     """Return the parameters of the ``test-pod`` fault, or raise ``UsageError``."""
+    requests = read_requests(options)
     paths = _paths(options)
     given = {
         "attended": True,
@@ -23,6 +27,8 @@ def fault_params(options: TestOptions) -> Json:
         "request": next(iter(paths), ""),
         "requests": paths[1:],
         "successors": parse_successors(options.successor, options.request),
+        PAYLOADS: pack_payloads(requests),
+        "max_writes": options.max_writes,
         "port": options.port,
         "headers": options.parse_headers(),
         "secret_headers": list(options.secret_header),
@@ -48,6 +54,7 @@ def personal_options(options: TestOptions) -> PersonalOptions:
 def invocation_of(options: TestOptions) -> Invocation:
     """Return the parts of the command that a retest repeats."""
     repeated = {
+        "--max-writes": [str(options.max_writes or "")],
         "--port": [options.port],
         "--secret-header": options.secret_header,
         "--image": [options.image],
@@ -60,6 +67,7 @@ def invocation_of(options: TestOptions) -> Invocation:
         [(option, value) for option, values in repeated.items() for value in values if value],
         _paths(options),
         [*options.dependency, *options.optional, *options.required],
+        requests=options.request,
         has_headers=bool(options.header),
         publishes=not options.no_publish,
     )
@@ -71,20 +79,25 @@ def parse_successors(values: Sequence[str], requested: Sequence[str]) -> dict[st
     Raises:
         UsageError: a value is malformed or ambiguous, or a path has two successors.
     """
+    names = names_of(map(HttpRequest.parse, requested))
     successors: dict[str, str] = {}
     for value in values:
-        pairs = [(value[: match.start()], value[match.end() :]) for match in re.finditer("=(?=/)", value)]
+        pairs = [(value[: match.start()], value[match.end() :]) for match in re.finditer("=(?=(?:[A-Z-]+ )?/)", value)]
         if not pairs:
             raise UsageError(f"--successor {quoted(value)} is not valid; use OLD=NEW, such as /cart=/basket")
         if len(pairs) > 1:
-            pairs = [(old, new) for old, new in pairs if new in requested]
+            pairs = [(old, new) for old, new in pairs if new in names]
         if len(pairs) != 1:
             raise UsageError(f"--successor {quoted(value)} is ambiguous; also name the new path with --request")
         old, new = pairs[0]
+        if not new.startswith("/") and new not in names:
+            name = HttpRequest.parse(new).name
+            raise UsageError(f"--successor takes only the route {quoted(name)}; give its whole request with --request")
         if successors.setdefault(old, new) != new:
             raise UsageError(f"--successor names two successors for {quoted(old)}; choose one")
     return successors
 
 
 def _paths(options: TestOptions) -> list[str]:
-    return list(dict.fromkeys((*options.request, *parse_successors(options.successor, options.request).values())))
+    names = names_of(map(HttpRequest.parse, options.request))
+    return list(dict.fromkeys((*names, *parse_successors(options.successor, options.request).values())))

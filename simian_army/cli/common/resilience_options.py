@@ -47,9 +47,16 @@ class Selection:
         list[str] | None,
         typer.Option(
             "--request",
-            metavar="PATH",
-            help="URL path to test; can be repeated. Defaults to the annotations simian-army/request and "
-            "simian-army/requests, or else to / or a probe's path.",
+            metavar="REQUEST",
+            help="URL path to test, or 'METHOD PATH BODY' with an optional inline body or @FILE; can be repeated. "
+            "Writes are real, and {{uuid}} is new in each request. Defaults to the annotations simian-army/request "
+            "and simian-army/requests, or else to / or a probe's path.",
+        ),
+    ] = None
+    max_writes: Annotated[
+        int | None,
+        typer.Option(
+            "--max-writes", metavar="N", min=1, help="Send at most this many writes. Defaults to enough for the tests."
         ),
     ] = None
     port: Annotated[

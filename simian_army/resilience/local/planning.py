@@ -10,6 +10,7 @@ from simian_army.core.discovery import RequestPath, Source
 from simian_army.core.errors import Refused
 from simian_army.core.nouns import PROCESS
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, ResilienceReport, ResilienceSettings
+from simian_army.core.routes import names_of
 from simian_army.core.text import join_first
 from simian_army.core.values import Value, replace
 from simian_army.resilience.local.addresses import LOOPBACK, Address, Redirect, addresses_in, redirect
@@ -104,8 +105,14 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
 def _endpoint(service: Service) -> Endpoint:
     given = {"readiness probe": service.readiness, "liveness probe": service.liveness}
     probes = [RequestPath(probe.path, Source("probe", name)) for name, probe in given.items() if probe]
-    candidates = () if service.paths else candidate_paths(probes)
-    return Endpoint(service.port, service.paths, "http" if probes else "unknown", candidates=candidates)
+    candidates = () if service.requests else candidate_paths(probes)
+    return Endpoint(
+        service.port,
+        names_of(service.requests),
+        "http" if probes else "unknown",
+        candidates=candidates,
+        requests=service.requests,
+    )
 
 
 def _unobservable(service: Service) -> Iterator[tuple[str, str]]:

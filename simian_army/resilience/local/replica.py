@@ -22,8 +22,9 @@ from simian_army.core.resilience import Progress
 from simian_army.core.threads import in_background
 from simian_army.core.values import Value
 from simian_army.resilience.fixes import Fix, NoLivenessProbes, StartupProbe
-from simian_army.resilience.harness.messages import FORWARD, TICK, Spec, Step, encode
+from simian_army.resilience.harness.messages import FORWARD, TICK, Step, encode
 from simian_army.resilience.harness.sidecar import Sidecar
+from simian_army.resilience.harness_spec import harness_spec
 from simian_army.resilience.local.addresses import LOOPBACK
 from simian_army.resilience.local.planning import LocalPlan
 from simian_army.resilience.local.probes import Prober
@@ -68,8 +69,10 @@ class RunningProcess(Replica):
         self._is_stopping = self._has_seen_failure = self._is_slow = False
         self._write_step(setup.step)
         forwards = forwards_of(self._redirect) if self._redirect else []
-        heads = [self._service.head(path) for path in planned.plan.endpoint.possible_paths]
-        spec = Spec(self._service.port, heads, timeout=planned.plan.settings.request_timeout, forwards=forwards)
+        plan = planned.plan
+        spec = harness_spec(
+            plan.endpoint, plan.settings, f"localhost:{self._service.port}", self._service.headers, forwards
+        )
         self._sidecar = Sidecar(LOOPBACK, spec, lambda: self._step_json, self._lines.append)
         self._has_proxy = threading.Event()
         self._thread = in_background(lambda: asyncio.run(self._measure()))

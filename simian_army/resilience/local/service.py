@@ -9,20 +9,21 @@ from contextlib import suppress
 from pathlib import PurePath
 
 from simian_army.core.resilience import ResilienceReport
+from simian_army.core.routes import HttpRequest
 from simian_army.core.values import Value
 from simian_army.resilience.local.addresses import LOOPBACK, Command
-from simian_army.resilience.local.probes import Probe, request_head
+from simian_army.resilience.local.probes import Probe
 
 SCOPE, KIND = "local", "Process"
 """The namespace and the kind of a local process in reports and exemptions."""
 
 
 class Service(Value):
-    """A command that serves ``paths`` on a loopback ``port``. ``grace`` is the seconds that it gets to shut down."""
+    """A command that serves ``requests`` on a loopback ``port``. ``grace`` is the seconds that it gets to shut down."""
 
     command: Command
     port: int
-    paths: tuple[str, ...] = ()
+    requests: tuple[HttpRequest, ...] = ()
     headers: Mapping[str, str] = {}
     liveness: Probe | None = None
     readiness: Probe | None = None
@@ -33,10 +34,6 @@ class Service(Value):
     def name(self) -> str:
         """The name of the program. Its arguments may contain credentials."""
         return PurePath(self.command.words[0]).name
-
-    def head(self, path: str) -> str:
-        """Return the raw HTTP request for a path."""
-        return request_head(self.port, path, self.headers)
 
     def is_port_in_use(self) -> bool:
         """Return whether any process accepts connections on the port."""
