@@ -75,7 +75,7 @@ _BULLMQ = Worker("bullmq", "bullmq", ("node", "shop.js"), EXAMPLES / "bullmq_job
 _NO_ACKS = Worker("no-acks", "list", (str(PYTHON), "shop.py"), SOURCES / "list/job.sh", {"REDIS_URL": REDIS_URL})
 
 _REDIS_ADVICE = {
-    "broker_transport_options": {"socket_timeout": 5, "socket_connect_timeout": 5, "socket_keepalive": True},
+    "broker_transport_options": {"socket_timeout": 5, "socket_connect_timeout": 5, "health_check_interval": 5},
     "redis_socket_timeout": 5,
 }
 _RABBITMQ_ADVICE = {"broker_heartbeat": 20, "task_acks_late": True}
