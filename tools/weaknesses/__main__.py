@@ -6,6 +6,7 @@ observe    observe the real failures again, and replace the stored observations
 reference  print the weaknesses and table cells that follow from the stored observations
 
 A node or a Docker engine starts only if something needs it: `--kinds local` needs neither.
+Queue workers run locally, after the services; `--services worker` runs them alone.
 """
 
 from __future__ import annotations
@@ -31,10 +32,12 @@ from tools.weaknesses.reference.machine import Machine, has_spare_cpu, open_mach
 from tools.weaknesses.reference.observer import Observer
 from tools.weaknesses.reference.process_observer import observe_processes
 from tools.weaknesses.results import Results
-from tools.weaknesses.selection import KINDS, ROUNDS, Planned, is_fixed, plan_trials, select
+from tools.weaknesses.selection import KINDS, ROUNDS, Planned, is_fixed, plan_trials, select, select_workers
 from tools.weaknesses.services import Entry
 from tools.weaknesses.testbed import Testbed, open_testbed
 from tools.weaknesses.trials import TrialRunner, run_without_node
+from tools.weaknesses.workers import commands as worker_commands
+from tools.weaknesses.workers.catalogue import Worker
 
 PARALLEL = {"compare": min(7 * CORES, 60), "observe": 60}
 """The most jobs that fit on the node: each has up to four of its 250 pods, and a trial uses a tenth of a core.
@@ -49,6 +52,26 @@ MEMORY_INTERVAL = 10
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run a command. Return 1 if a target is missed, or if something could not be measured."""
     options, entries = _parse(arguments)
+    if options.command in {"compare", "observe"}:
+        options.results = (options.results or Path(tempfile.mkdtemp(prefix="simian-weaknesses-"))).resolve()
+        _print(f"Each result and log is stored in {options.results}. To resume, add --results {options.results}")
+    workers = select_workers(options.services) if "local" in options.kinds else []
+    services_code = _run_on_services(options, entries) if entries else 0
+    workers_code = _run_on_workers(options, workers) if workers else 0
+    return services_code or workers_code
+
+
+def _run_on_workers(options: argparse.Namespace, workers: Sequence[Worker]) -> int:
+    if options.command == "reference":
+        return worker_commands.print_reference(workers)
+    if options.command == "score":
+        return worker_commands.print_score(workers, Results(options.results))
+    if options.command == "observe":
+        return worker_commands.observe(workers, options.results, options.parallel, only_outdated=options.outdated)
+    return worker_commands.compare(workers, Results(options.results), options.parallel)
+
+
+def _run_on_services(options: argparse.Namespace, entries: Sequence[Entry]) -> int:
     if options.command == "reference":
         return _print_reference(entries)
     plan = plan_trials(entries, options.rounds, options.kinds)
@@ -57,9 +80,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return 1
     if options.command == "score":
         return _print_score(entries, plan, Results(options.results))
-    folder = (options.results or Path(tempfile.mkdtemp(prefix="simian-weaknesses-"))).resolve()
+    folder = options.results
     parallel, outdated = options.parallel or PARALLEL[options.command], _outdated(entries)
-    _print(*outdated.values(), f"Each result and log is stored in {folder}. To resume, add --results {folder}")
+    _print(*outdated.values())
     if options.command == "observe":
         chosen = [entry for entry in entries if entry.name in outdated or not options.outdated]
         failures = _observe(chosen, folder, parallel)
@@ -74,7 +97,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def _parse(arguments: Sequence[str] | None) -> tuple[argparse.Namespace, list[Entry]]:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("command", nargs="?", default="compare", choices=("compare", "score", "observe", "reference"))
-    parser.add_argument("--services", nargs="*", default=(), help="names, globs, or own, framework or application")
+    parser.add_argument("--services", nargs="*", default=(), help="names, globs, own, framework, application or worker")
     parser.add_argument("--rounds", type=int, default=ROUNDS, help="how often each framework is tested")
     parser.add_argument("--kinds", nargs="+", default=KINDS, choices=KINDS, help="which kinds of trials are run")
     parser.add_argument("--parallel", type=int, help="the most jobs at a time in each place: node, local, Compose")
@@ -86,9 +109,12 @@ def _parse(arguments: Sequence[str] | None) -> tuple[argparse.Namespace, list[En
     if options.command == "score" and not (options.results and options.results.is_dir()):
         parser.error("score needs --results with the folder of a comparison")
     try:
-        return options, select(options.services)
+        entries = select(options.services)
     except ValueError as error:
         parser.error(str(error))
+    if not entries and "local" not in options.kinds:
+        parser.error("workers are tested only locally; add local to --kinds")
+    return options, entries
 
 
 def _observe(entries: Sequence[Entry], folder: Path, parallel: int) -> list[str]:

@@ -11,8 +11,10 @@ from tools.weaknesses.compose import IN_COMPOSE
 from tools.weaknesses.local import runs_locally
 from tools.weaknesses.results import Kind, title_of
 from tools.weaknesses.services import Entry
+from tools.weaknesses.workers.catalogue import WORKERS, Worker
 
 ROUNDS = 1
+WORKER_GROUP = "worker"
 KINDS: tuple[Kind, ...] = get_args(Kind)
 
 
@@ -38,16 +40,18 @@ def select(patterns: Sequence[str]) -> list[Entry]:
     """Return the services that match a name, a glob or a group, or all if there is no pattern.
 
     Raises:
-        ValueError: a pattern matches nothing.
+        ValueError: a pattern matches neither a service nor a worker.
     """
-
-    def matches(entry: Entry, pattern: str) -> bool:
-        return pattern == entry.group or fnmatchcase(entry.name, pattern)
-
+    groups = {name: entry.group for name, entry in CATALOGUE.items()} | dict.fromkeys(WORKERS, WORKER_GROUP)
     for pattern in patterns:
-        if not any(matches(entry, pattern) for entry in CATALOGUE.values()):
-            raise ValueError(f"no service or group matches {pattern!r}; the services are {', '.join(CATALOGUE)}")
-    return [entry for entry in CATALOGUE.values() if any(matches(entry, each) for each in patterns or ("*",))]
+        if not any(_matches(name, group, [pattern]) for name, group in groups.items()):
+            raise ValueError(f"no service or group matches {pattern!r}; the services are {', '.join(groups)}")
+    return [entry for entry in CATALOGUE.values() if _matches(entry.name, entry.group, patterns)]
+
+
+def select_workers(patterns: Sequence[str]) -> list[Worker]:
+    """Return the queue workers that match the same patterns as in ``select``."""
+    return [worker for worker in WORKERS.values() if _matches(worker.name, WORKER_GROUP, patterns)]
 
 
 def plan_trials(entries: Sequence[Entry], rounds: int = ROUNDS, kinds: Collection[Kind] = KINDS) -> list[Planned]:
@@ -81,3 +85,7 @@ def expected_minutes(entry: Entry, kind: Kind = "routes") -> int:
 def is_fixed(entry: Entry) -> bool:
     """Return whether a service is the fixed or advised version of another."""
     return any(other.twin == entry.name for other in CATALOGUE.values())
+
+
+def _matches(name: str, group: str, patterns: Sequence[str]) -> bool:
+    return not patterns or any(each == group or fnmatchcase(name, each) for each in patterns)

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
-from tools.weaknesses.capacity import CORES, runnable_per_core
+from tools.weaknesses.capacity import CORES
 from tools.weaknesses.jobs import Job, run_jobs
-from tools.weaknesses.reference.machine import MAX_RUNNABLE
+from tools.weaknesses.reference.machine import has_spare_cpu
 from tools.weaknesses.results import Results
 from tools.weaknesses.workers import observer
 from tools.weaknesses.workers.catalogue import Worker
@@ -84,4 +84,4 @@ def _outdated(workers: Sequence[Worker]) -> list[str]:
 
 
 def _run(jobs: Sequence[Job], parallel: int | None) -> list[str]:
-    return run_jobs(jobs, parallel or PARALLEL, lambda: runnable_per_core() <= MAX_RUNNABLE, START_INTERVAL)
+    return run_jobs(jobs, parallel or PARALLEL, has_spare_cpu, START_INTERVAL)
