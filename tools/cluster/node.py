@@ -44,6 +44,8 @@ RESTRICTED = {"pod-security.kubernetes.io/enforce": "restricted"}
 
 KUBELETS = [f"system:node:{machine.name}" for machine in MACHINES]
 HOSTS = ["kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost", "127.0.0.1", "10.96.0.1", ADDRESS]
+GO_SETTINGS = ("GOGC=300", f"GOMAXPROCS={max(1, (os.cpu_count() or 1) // 2)}")
+"""Seven Go programs share the cores. By default, each would collect garbage often, and spin on every idle core."""
 TRANSIENT_KINDS = ("events", "pods", "componentstatuses")
 BUSYBOX = "docker.io/library/busybox:1.37"
 WEB = "trap 'exit 0' TERM; mkdir /tmp/www; echo $HOSTNAME > /tmp/www/index.html; httpd -f -p 8080 -h /tmp/www & wait"
@@ -290,7 +292,7 @@ class Node(Cluster):
 
     def _run(self, name: str, command: Sequence[str]) -> None:
         self._commands[name] = command
-        self._parts[name] = self._namespaces.start(name, command)
+        self._parts[name] = self._namespaces.start(name, ["env", *GO_SETTINGS, *command])
 
     def _config_of(self, part: str) -> Path:
         file = self.folder / f"{part}.kubeconfig"

@@ -16,6 +16,8 @@ from tools.weaknesses.installation import PYTHON, debian_versions, install_once,
 
 PROGRAMS = Path(__file__).with_name("programs")
 SIDECAR = "python"
+QUICK_SIDECAR = "python-compiled"
+"""The same image with bytecode, which saves a second of CPU time for each test pod."""
 SIDECAR_VARIABLE = "STOCK_PYTHON=1"
 """In the environment of the sidecar's image only, which identifies its processes."""
 
@@ -134,6 +136,10 @@ def _python() -> Contents:
     return files, {"Cmd": ["python3"], "Env": [PATH, SIDECAR_VARIABLE]}
 
 
+def _compiled_python() -> Contents:
+    return python_runtime(), _python()[1]
+
+
 def _nginx() -> Contents:
     files: Files = {"/usr/bin/nginx": Path("/usr/sbin/nginx"), "/etc/nginx/nginx.conf": PROGRAMS / "nginx.conf"}
     return files, {"Cmd": ["nginx", "-g", "daemon off;"], "StopSignal": "SIGQUIT"}  # as in the official image
@@ -222,6 +228,7 @@ NEEDS_JAVA = {"default-jdk-headless": ("java", "javac")}
 
 IMAGES = (
     Image(SIDECAR, _python, partial(debian_versions, "python3"), NEEDS_PYTHON),
+    Image(QUICK_SIDECAR, _compiled_python, partial(debian_versions, "python3"), NEEDS_PYTHON),
     Image("nginx", _nginx, partial(debian_versions, "nginx"), {"nginx": ("/usr/sbin/nginx",)}, _local_nginx),
     Image("node", _node, node_version, NEEDS_NODE, lambda: LocalProgram(("node", "server.js"), PROGRAMS)),
     Image(

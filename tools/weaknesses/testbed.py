@@ -209,12 +209,13 @@ class Testbed:
         group = f"/sys/fs/cgroup/cpu/{self.node.folder.name}/cgroup.procs"
         return run_test(["sh", "-c", 'echo $$ > "$0" && exec "$@"', group, *command], fleet.environment, fleet.folder)
 
-    def test_as_engineer(self, name: str, *options: str) -> Run:
+    def test_as_engineer(self, name: str, *options: str, sidecar: str = SIDECAR) -> Run:
         """Run ``simian test --context`` without a configuration, as a user who has only the ``edit`` role here.
 
         It runs outside the nodes' network, where it reaches only the API server. The nodes cannot pull the default
         sidecar, so an option names ours.
         """
+        self.load(sidecar)
         user = self.node.service_account(self.namespace, "engineer")
         binding = {
             "metadata": {"name": "engineer"},
@@ -225,7 +226,7 @@ class Testbed:
         self.node.kubeconfig_with(self.kubeconfig, user)
         words = [str(SIMIAN), "test", f"{self.namespace}/{name}", "--context", self.node.context, *options]
         environment = {**os.environ, "KUBECONFIG": str(self.kubeconfig), "XDG_STATE_HOME": str(self.folder)}
-        return run_test([*words, "--image", image_name(SIDECAR), "--json"], environment, self.folder)
+        return run_test([*words, "--image", image_name(sidecar), "--json"], environment, self.folder)
 
 
 def run_test(command: Sequence[str], environment: Mapping[str, str], folder: Path) -> Run:

@@ -9,6 +9,7 @@ import threading
 from tools.cluster import build
 from tools.cluster.docker import Engine
 from tools.weaknesses.compose import run_in_compose
+from tools.weaknesses.images import QUICK_SIDECAR, SIDECAR
 from tools.weaknesses.local import run_locally
 from tools.weaknesses.reference.facts import Lifecycle
 from tools.weaknesses.reference.lifecycle import observe_shutdown, observe_startup
@@ -47,8 +48,12 @@ class TrialRunner:
         if trial is None or any(results.check(patch) is None for _, _, patch in trial.patches()):
             namespace = f"{entry.name}-{number if kind == 'routes' else kind}"
             options = (*entry.service.route_options, *entry.service.optional_options) if kind == "routes" else ()
+            # The applications show how much memory the sidecar needs in a stock image.
+            sidecar = SIDECAR if entry.group == "application" else QUICK_SIDECAR
             with deployed(self._machine, self._testbed, entry, namespace) as own:
-                trial = trial or _store(results, planned, own.namespace, own.test_as_engineer(entry.name, *options))
+                trial = trial or _store(
+                    results, planned, own.namespace, own.test_as_engineer(entry.name, *options, sidecar=sidecar)
+                )
                 self._check_patches(own, entry, trial)
         return _summarize(trial)
 

@@ -25,10 +25,12 @@ from tools.weaknesses.testbed import Testbed
 CGROUPS = Path("/sys/fs/cgroup")
 BUSY_SHARE = 0.8
 """No pod is started while the run uses more than this share of the machine's cores."""
-ADMISSION_SHARE = 0.65
+ADMISSION_SHARE = 0.75
 """No job is started above this share, which leaves room for the pods that running jobs will start."""
-ADMISSION_WINDOWS = (2, 10)
-"""The seconds over which that share is measured: the last job's start, and one period of the default probes."""
+ADMISSION_PRESSURE, FAIR_SHARE = 0.48, 0.35
+"""Nor above this CPU pressure, unless the run's share is so small that other programs must be the cause."""
+ADMISSION_WINDOWS = (2, 20)
+"""The seconds over which the load is measured: the last job's start, and two periods of the default probes."""
 MAX_RUNNABLE = 4
 """The node's own share also looks low if other programs crowd it out, but then tasks queue for each core."""
 STARVED = 2.0
@@ -83,7 +85,7 @@ class Machine:
 
     def has_room(self) -> bool:
         """Return whether the machine can afford another job. Jobs that are waiting to start a pod come first."""
-        is_calm = all(self.cpu.usage(seconds).busy < ADMISSION_SHARE for seconds in ADMISSION_WINDOWS)
+        is_calm = all(_is_calm(self.cpu.usage(seconds)) for seconds in ADMISSION_WINDOWS)
         return is_calm and has_spare_cpu() and not self._turn.locked()
 
     def wait_for_capacity(self) -> None:
@@ -138,6 +140,10 @@ def open_machine(testbed: Testbed) -> Iterator[Machine]:
         control.one_at_a_time(machine.target(pod.address, SERVERS["backend"].port), "/healthz", 0.5, 60, reuse=True)
         with closing(machine), repeating(INTERVAL, machine.cpu.record):
             yield machine
+
+
+def _is_calm(usage: Usage) -> bool:
+    return usage.busy < (ADMISSION_SHARE if (usage.pressure or 0) < ADMISSION_PRESSURE else FAIR_SHARE)
 
 
 def _prioritize_kubernetes(node: Node) -> None:
