@@ -209,7 +209,7 @@ class Testbed:
         group = f"/sys/fs/cgroup/cpu/{self.node.folder.name}/cgroup.procs"
         return run_test(["sh", "-c", 'echo $$ > "$0" && exec "$@"', group, *command], fleet.environment, fleet.folder)
 
-    def test_as_engineer(self, name: str, *options: str, sidecar: str = SIDECAR) -> Run:
+    def test_as_engineer(self, name: str, *options: str, sidecar: str) -> Run:
         """Run ``simian test --context`` without a configuration, as a user who has only the ``edit`` role here.
 
         It runs outside the nodes' network, where it reaches only the API server. The nodes cannot pull the default
