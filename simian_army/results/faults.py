@@ -23,6 +23,7 @@ from simian_army.core.text import join_first, span
 from simian_army.results.model import EXIT_CODES, STUCK, Result, Word, result
 from simian_army.results.record import HARM, UNDONE, FaultRecord, detail_of, held_text
 from simian_army.results.resilience import report_result
+from simian_army.results.writes import with_writes
 
 _WORDS: Mapping[str, Word] = {CLEAN: "passed", INCONCLUSIVE: "inconclusive", BAD: "failed"}
 
@@ -41,7 +42,7 @@ def fault_result(fault: FaultRecord) -> Result:
     """Return a fault's result: failed if it did harm, inconclusive if the evidence is unclear, otherwise passed."""
     later = _later(fault)
     if fault.is_test and not (fault.stuck or fault.ending.is_forced):
-        return _tests_result(fault)
+        return with_writes(_tests_result(fault), fault.report)
     for word, problems in _PROBLEMS:
         for state, reason in problems(fault):
             return result(word, reason, state, later)

@@ -32,6 +32,8 @@ _NEVER_COVERED = ("background threads", "simultaneous failures")
 def untested_named(report: ResilienceReport) -> Iterator[str]:
     """Yield each route, dependency and test that an option or annotation named, and that has no result."""
     yield from (f"route {path}" for path in report.unused_paths)
+    if report.writes and report.writes.problem:
+        yield "everything that needed more writes"
     yield from (test.title for test in report.tests if _is_missing(test) and test.source and test.source.is_named)
     tested = {test.name for test in report.tests if not _is_missing(test)}
     for title in report.selected:

@@ -62,6 +62,7 @@ class Process:
         self.server, self.tasks, self.writers, self.pool = None, set(), set(), []
         self.began = self.last_call = self.loop.time()
         self.responses = self.busy = self.failures = self.refusals = 0
+        self.received = []
         self.is_terminating = self.is_broken = self.has_failed = False
         self.slots = asyncio.Semaphore(app.pool_size)
         self._spawn(self._start())
@@ -136,6 +137,7 @@ class Process:
         with closing(writer), suppress(OSError, EOFError):
             while self.app.speaks_http:
                 path = (await reader.readuntil(b"\r\n\r\n")).split()[1].decode()
+                self.received.append(path)
                 self.busy += 1
                 try:
                     if not self.app.body_has_length:

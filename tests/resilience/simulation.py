@@ -12,10 +12,12 @@ from unittest.mock import patch
 
 from simian_army.core import values
 from simian_army.core.resilience import ResilienceReport, ResilienceSettings, VerifiedPatch
+from simian_army.core.routes import HttpRequest
 from simian_army.resilience import fixes
 from simian_army.resilience.harness import clock
-from simian_army.resilience.harness.messages import Forward, Spec, encode
+from simian_army.resilience.harness.messages import Forward, encode
 from simian_army.resilience.harness.sidecar import Sidecar
+from simian_army.resilience.harness_spec import harness_spec
 from simian_army.resilience.overlaps import Overlaps
 from simian_army.resilience.plan import Dependency, Endpoint, Plan
 from simian_army.resilience.replica import HookFailure, Lifecycle, Replica, Termination
@@ -66,8 +68,9 @@ class SimulatedReplica(Replica):
         self.step, self.log, self.history, self.processes = setup.step, [], [], []
         self.failures, self.is_ready, self.is_gone = {"/ready": 0, "/alive": 0}, False, False
         forwards = [Forward(HOST, world.proxy_port, HOST, world.store_port)] if setup.dependency else []
-        heads = [f"GET {path} HTTP/1.1\r\n\r\n" for path in world.plan.endpoint.possible_paths]
-        spec = Spec(world.port, heads, False, world.plan.settings.request_timeout, forwards, world.secret_headers)
+        plan = world.plan
+        endpoint = values.replace(plan.endpoint, port=world.port)
+        spec = harness_spec(endpoint, plan.settings, HOST, {}, forwards, secret_headers=world.secret_headers)
         self.sidecar = Sidecar(HOST, spec, lambda: encode(self.step), self.log.append, self)
         if not world.can_fail_over:
             self.sidecar.unsupported = ["fail over", "unreachable"]
@@ -194,7 +197,7 @@ class World:
         self.lock = threading.Lock()
         self.discovery, self.secret_headers = None, ()
         self.plan = Plan(
-            Endpoint(8080, tuple(paths), protocol, ("/ready",)),
+            Endpoint(8080, tuple(paths), protocol, ("/ready",), requests=tuple(map(HttpRequest.parse, paths))),
             dependencies=[Dependency("cache", need, (6379,))],
             settings=ResilienceSettings(**settings),
             exempt=dict.fromkeys(exempt, "exempt"),

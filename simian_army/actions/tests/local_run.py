@@ -25,6 +25,7 @@ from simian_army.resilience.local.service import SCOPE
 from simian_army.resilience.subject import Subject, run_tests
 from simian_army.results.model import Result, result
 from simian_army.results.resilience import report_result
+from simian_army.results.writes import with_writes
 
 _DRY_RUN = replace(result("not tested", "dry run: nothing was started. To run the tests, omit --dry-run"), exit_code=0)
 
@@ -53,6 +54,7 @@ def run_locally(
         if not options.dry_run:
             tests = replace(tests, notes=(*tests.notes, f"The service's output goes to {log}"))
             tests, found = _run(replace(subject, report=tests), clock, show)
+    found = with_writes(found, tests)
     report = build_report(f"{SCOPE}-{secrets.token_hex(4)}", tests, found, started, clock.now())
     return LocalRun(tests, found, replace(report, dry_run=options.dry_run))
 

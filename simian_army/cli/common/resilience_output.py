@@ -152,6 +152,7 @@ def as_document(name: str, record: RunRecord, found: Result, today: date) -> dic
             if test.dependency
         ],
         "discovery": discovery_json(report),
+        "writes": structs.asdict(report.writes) if report.writes else None,
     }
 
 
