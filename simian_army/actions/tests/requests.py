@@ -39,8 +39,8 @@ def read_requests(options: TestOptions) -> tuple[HttpRequest, ...]:
 
 def _parse(text: str) -> HttpRequest:
     request = HttpRequest.parse(text)
-    is_bare_path = len(text.split()) == 1 and request.method == GET
-    if is_bare_path:
+    is_bare_path = len(text.split()) == 1 and not text[:1].isupper()
+    if is_bare_path:  # its error may quote it
         return request
     has_body_in_path = '"' in request.path  # the space before the body is missing
     if not request.is_valid or has_body_in_path:
