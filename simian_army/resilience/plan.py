@@ -30,6 +30,9 @@ CLUSTER_ONLY = "this depends on the pod's manifest, so test the Deployment in a 
 NOT_RUN = "the test has not run"
 MAX_ROUTES = MAX_DEPENDENCIES = 10
 
+UNKNOWN_PORT = -1
+"""The port of a local process whose replicas get or choose theirs only when they start."""
+
 Need: TypeAlias = Literal["", "optional", "required"]
 """How the owner has declared a dependency, if at all."""
 
@@ -66,6 +69,11 @@ class Endpoint(Value):
     source: Source = Source("option", "--request")
     candidates: tuple[RequestPath, ...] = ()
     requests: tuple[HttpRequest, ...] = ()
+
+    @property
+    def port_name(self) -> str:
+        """The port, as messages name it."""
+        return "the service's port" if self.port == UNKNOWN_PORT else f"port {self.port}"
 
     @property
     def given(self) -> tuple[RequestPath, ...]:
@@ -250,9 +258,9 @@ class Plan(Value):
             )
         if self.endpoint.candidates:
             paths = ", then ".join(self.endpoint.possible_paths)
-            yield f"No URL path was given, so the tests try {paths}, if port {self.endpoint.port} serves HTTP."
+            yield f"No URL path was given, so the tests try {paths}, if {self.endpoint.port_name} serves HTTP."
         elif not self.endpoint.paths or self.endpoint.protocol == "other":
-            yield f"The tests request no URL path; they only open connections to port {self.endpoint.port}."
+            yield f"The tests request no URL path; they only open connections to {self.endpoint.port_name}."
         if self.watches_connections:
             yield (
                 f"More dependencies may be found in the {self.nouns.test_replica}'s connections, and are then tested "

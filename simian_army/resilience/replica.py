@@ -72,6 +72,17 @@ class HookFailure(Value):
     only_sleeps: bool
 
 
+class Launcher(Value):
+    """A program that exited on the stop signal, and left its ``server`` running.
+
+    ``direct_test`` says how to test that server without the launcher.
+    """
+
+    name: str
+    server: str
+    direct_test: str
+
+
 class Termination(Value):
     """How a replica ended after it was asked to stop, with ``grace`` seconds to do so.
 
@@ -81,6 +92,7 @@ class Termination(Value):
     - ``began``: when the platform began to stop the containers, or 0 if that is not known.
     - ``may_lack_handler``: True if the stop signal itself ended the process, which it cannot do to a container's PID 1.
     - ``unverified_hook``: a container whose preStop hook may have failed without the platform reporting it.
+    - ``launcher``: the started process, if it exited before the server that it had launched.
     """
 
     grace: int
@@ -91,6 +103,7 @@ class Termination(Value):
     began: float = 0.0
     may_lack_handler: bool = False
     unverified_hook: str = ""
+    launcher: Launcher | None = None
 
 
 class Lifecycle(Value):

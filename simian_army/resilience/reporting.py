@@ -52,7 +52,7 @@ class BenchReporter(Struct):
         elif endpoint.possible_paths and bench.has_searched and not route.path:
             report = replace(report, unused_paths=endpoint.paths)
             why = "No path worked" if bench.lacks_path else "The port does not serve HTTP"
-            notes.append(f"{why}, so the tests only open connections to port {endpoint.port}.")
+            notes.append(f"{why}, so the tests only open connections to {endpoint.port_name}.")
         return with_notes(report, *notes)
 
     def _add_dependencies(self, report: ResilienceReport, discovery: Discovery) -> ResilienceReport:

@@ -5,23 +5,28 @@ from __future__ import annotations
 import os
 import signal
 from collections.abc import Iterator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from pathlib import Path
+from random import SystemRandom
 from shutil import which
 
+from simian_army.actions.tests.connections import describe_connections
 from simian_army.actions.tests.options import TestOptions, check_params
 from simian_army.actions.tests.requests import read_requests
 from simian_army.actions.tests.settings import read_exemptions, read_settings
 from simian_army.core.errors import UsageError
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP
 from simian_army.core.text import quoted, whole_number
+from simian_army.resilience.local import ports
 from simian_army.resilience.local.addresses import LOOPBACK, Address, Command
 from simian_army.resilience.local.env_files import read_env_files
+from simian_army.resilience.local.launchers import DOCKER_WARNING, is_docker
 from simian_army.resilience.local.planning import Choices, plan_tests
 from simian_army.resilience.local.probes import Probe
-from simian_army.resilience.local.replica import Host, Processes
+from simian_army.resilience.local.processes import ProcessFactory
+from simian_army.resilience.local.replica import Host
 from simian_army.resilience.local.service import KIND, Service
-from simian_army.resilience.plan import Need
+from simian_army.resilience.plan import UNKNOWN_PORT, Need
 from simian_army.resilience.subject import Subject
 
 
@@ -36,12 +41,20 @@ def prepare_process(options: TestOptions, host: Host) -> Iterator[Subject]:
     settings = read_settings(options)
     exempt = read_exemptions(options, settings, KIND, service.name, host.clock.now().date())
     choices = Choices(options.tests or (STARTUP, SHUTDOWN, DEPENDENCY), _needs(options, service), settings, exempt)
-    if service.is_port_in_use():
-        raise UsageError(
-            f"port {service.port} is already in use; stop the process that listens there, or change --port"
-        )
+    if ports.is_in_use(service.port):
+        owner = ports.describe_owner(service.port)
+        raise UsageError(f"port {service.port} is already in use by {owner}; stop it, or change --port")
+    factory = ProcessFactory(service, choices, host, SystemRandom())
+    if is_docker(options.command):
+        if service.port == UNKNOWN_PORT and not ports.takes_port(service.command):
+            raise UsageError(
+                "a container's port cannot be detected; use `simian test --compose SERVICE`, or add --port"
+            )
+        factory.warn(DOCKER_WARNING)
     with plan_tests(service, choices) as planned:
-        yield Subject(planned.plan, planned.report, lambda progress: closing(Processes(planned, host, progress)))
+        yield Subject(planned.plan, planned.report, factory.open, factory.parallel_problem)
+    for message in describe_connections(factory.contacted, choices.dependencies, service.command, options):
+        host.notify(message)
 
 
 def _service(options: TestOptions) -> Service:
@@ -50,11 +63,7 @@ def _service(options: TestOptions) -> Service:
     Raises:
         UsageError: an option is invalid, or the program does not exist.
     """
-    if not 0 < (port := whole_number(options.port) or 0) < 65536:
-        given = (
-            f"--port {quoted(options.port)} is not a number from 1 to 65535" if options.port else "--port is missing"
-        )
-        raise UsageError(f"{given}; specify the port on which the command listens, such as --port 8000")
+    port = _port(options)
     requests = read_requests(options)
     probes = (options.liveness, options.readiness)
     check_params(requests=list(filter(None, probes)))
@@ -64,6 +73,19 @@ def _service(options: TestOptions) -> Service:
     loaded = read_env_files(Path(), options.env_file, options.command, os.environ)
     command = Command(options.command, dict(os.environ), loaded)
     return Service(command, port, requests, options.parse_headers(), liveness, readiness, _signal(options.stop_signal))
+
+
+def _port(options: TestOptions) -> int:
+    if options.job:
+        return 0
+    if not options.port:
+        return UNKNOWN_PORT
+    if not 0 < (port := whole_number(options.port) or 0) < 65536:
+        raise UsageError(
+            f"--port {quoted(options.port)} is not a number from 1 to 65535; specify the port on which the command "
+            "listens, or omit the option"
+        )
+    return port
 
 
 def _needs(options: TestOptions, service: Service) -> Mapping[Address, Need]:

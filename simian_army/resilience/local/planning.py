@@ -103,6 +103,8 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
 
 
 def _endpoint(service: Service) -> Endpoint:
+    if not service.port:
+        return Endpoint(0, protocol="other")
     given = {"readiness probe": service.readiness, "liveness probe": service.liveness}
     probes = [RequestPath(probe.path, Source("probe", name)) for name, probe in given.items() if probe]
     candidates = () if service.requests else candidate_paths(probes)
@@ -130,7 +132,7 @@ def _unobservable(service: Service) -> Iterator[tuple[str, str]]:
 
 def _replacements(redirects: Collection[Redirect]) -> Iterator[str]:
     for each in (each for each in redirects if each.places):
-        yield f"For its test, {each.dependency} is replaced with the proxy {each.proxy} in {', '.join(each.places)}."
+        yield f"For its test, {each.dependency} is replaced with a proxy's address in {', '.join(each.places)}."
         if each.loses_tls_name:
             yield (
                 f"The TLS certificate of {each.dependency} will not match the proxy's address. If the service verifies "

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from urllib.parse import urljoin, urlsplit, urlunsplit
 
 from msgspec import Struct
@@ -15,6 +15,7 @@ from simian_army.resilience.harness.messages import CONNECT, Spec
 from simian_army.resilience.harness.proxy import Proxy
 from simian_army.resilience.harness.response import Response
 from simian_army.resilience.local.addresses import LOOPBACK
+from simian_army.resilience.local.sockets import LOOPBACKS
 
 _PORT_POLL = 0.1
 _STARTUP_POLL = 0.5
@@ -23,6 +24,7 @@ _STARTUP_POLL = 0.5
 _MAX_REQUESTS = 10
 """The kubelet fails a probe whose tenth response is still a redirect."""
 
+_PASSING = range(200, 400)
 _BROKEN_REDIRECT = -1
 _REJECTIONS = (400, 401, 403, 404, 421, _BROKEN_REDIRECT)
 """How servers reject a request that lacks credentials, the right Host, or X-Forwarded-Proto."""
@@ -58,6 +60,8 @@ class Prober(Struct):
 
     - ``headers``: those of the routes. As in a cluster, probes do not get them, except for the paths in
       ``needs_headers``, which the service rejects otherwise. In a cluster, those probes would have ``httpHeaders``.
+    - ``hosts``: the addresses on which the port may open. ``host`` is the one on which it did.
+    - ``readiness_status``: the HTTP status of the latest readiness probe, if that is positive.
     - ``first_ready``: the Unix time at which the process first became ready, or 0.
     - ``is_dead``: True once the liveness probe has reached its failure threshold.
     """
@@ -65,6 +69,9 @@ class Prober(Struct):
     port: int
     headers: Mapping[str, str] = {}
     needs_headers: list[str] = []
+    hosts: Sequence[str] = LOOPBACKS
+    host: str = LOOPBACK
+    readiness_status: int = 0
     is_listening: bool = False
     is_ready: bool = False
     first_ready: float = 0.0
@@ -73,7 +80,7 @@ class Prober(Struct):
     _uses_tls: dict[int, bool] = {}
 
     async def watch_readiness(self, probe: Probe | None) -> None:
-        """Follow the readiness probe. Without one, the process is ready once its port is open."""
+        """Follow the readiness probe. Without one, the process is ready once its port, if any, is open."""
         if probe is None:
             await self.watch_port()
             self.is_ready, self.first_ready = True, clock.now()
@@ -93,12 +100,15 @@ class Prober(Struct):
                 return
 
     async def watch_port(self) -> None:
-        """Return once the port accepts a connection."""
-        client = Client(LOOPBACK, Spec(self.port), Proxy(()))
-        while (await client.start(CONNECT)).has_failed:
-            client.finished.clear()
+        """Return once the port accepts a connection, or immediately if there is no port."""
+        while self.port and not self.is_listening:
+            for host in self.hosts:
+                attempt = await Client(host, Spec(self.port), Proxy(())).start(CONNECT)
+                if not attempt.has_failed:
+                    self.host = host
+                    self.is_listening = True
+                    return
             await asyncio.sleep(_PORT_POLL)
-        self.is_listening = True
 
     async def _failures(self, probe: Probe, *, is_readiness: bool = False) -> AsyncIterator[int]:
         """Probe once in every period, and yield how many times in a row that has failed."""
@@ -108,20 +118,23 @@ class Prober(Struct):
             period = min(_STARTUP_POLL, probe.period) if is_readiness and not self.first_ready else probe.period
             await asyncio.sleep(began + period - clock.now())
             began = clock.now()
-            failures = 0 if await self._passes(probe) else failures + 1
+            status = await self._status(probe) if self.hosts else 0
+            if is_readiness:
+                self.readiness_status = status
+            failures = 0 if status in _PASSING else failures + 1
             yield failures
 
-    async def _passes(self, probe: Probe) -> bool:
+    async def _status(self, probe: Probe) -> int:
         status = await self._final_status(probe, self.headers if probe.path in self.needs_headers else {})
         may_need_headers = self.headers and status in _REJECTIONS and probe.path not in self._has_passed
         if may_need_headers:
             status = await self._final_status(probe, self.headers)
-        if not 200 <= status < 400:
-            return False
+        if status not in _PASSING:
+            return status
         if may_need_headers and probe.path not in self.needs_headers:
             self.needs_headers.append(probe.path)
         self._has_passed.add(probe.path)
-        return True
+        return status
 
     async def _final_status(self, probe: Probe, headers: Mapping[str, str]) -> int:
         """Follow redirects to the same host, and return the last status, ``_BROKEN_REDIRECT``, or 0 after an error."""
@@ -133,7 +146,7 @@ class Prober(Struct):
                 if redirects and not response.status:
                     break
                 url = urljoin(url, response.location)
-                if not response.location or urlsplit(url).hostname not in ("localhost", LOOPBACK):
+                if not response.location or urlsplit(url).hostname not in ("localhost", *LOOPBACKS):
                     return response.status
             except ValueError:  # the redirect's target is not a valid URL
                 break
@@ -146,7 +159,7 @@ class Prober(Struct):
         port = parts.port or (443 if is_https else 80)
         path = urlunsplit(("", "", parts.path or "/", parts.query, ""))
         head = request_head(port, path, headers if port == self.port else {})
-        client = Client(LOOPBACK, Spec(port, [head], is_https or self._uses_tls.get(port, False), seconds), Proxy(()))
+        client = Client(self.host, Spec(port, [head], is_https or self._uses_tls.get(port, False), seconds), Proxy(()))
         client.has_responded = port in self._uses_tls
         task = client.start(0)
         attempt = client.pending[task]

@@ -1,73 +1,83 @@
-"""Start a command in its own process group, and make sure that nothing of that group outlives it."""
+"""Start a command under a supervisor, so that none of its descendants outlives it or us."""
 
 from __future__ import annotations
 
+import errno
+import json
 import os
+import secrets
 import signal
 import subprocess
+import sys
 from concurrent.futures import wait
 from contextlib import suppress
 from pathlib import Path
+from typing import IO, cast
 
 from simian_army.core.clock import Clock
 from simian_army.core.threads import in_background
-from simian_army.core.values import Value
+from simian_army.resilience.local import supervisor
 from simian_army.resilience.local.addresses import Command
+from simian_army.resilience.local.supervisor import Exit, Launch, Start
+from simian_army.resilience.local.tree import KILL_LIMIT, ProcessTree
 
 LAST_LINES = 15
 _LAST_BYTES = 4096
-_KILL_LIMIT = 10.0  # seconds
-
-
-class Exit(Value):
-    """How a process ended, at the Unix time ``at``: with an exit ``code``, or by a ``signal`` (otherwise 0)."""
-
-    at: float
-    code: int
-    signal: int = 0
-
-    def __str__(self) -> str:
-        return f"was ended by signal {self.signal}" if self.signal else f"exited with code {self.code}"
+_START_LIMIT = 60.0
+"""The seconds that the supervisor may take to start. It needs a fraction of one, unless the machine is overloaded."""
 
 
 class Process:
-    """A running command, whose output is appended to a file.
+    """A running command, whose output is appended to a file. Call ``kill`` in any case afterwards.
 
-    When the process exits, the rest of its group is killed, as the rest of a container is. The group has no terminal,
-    so Ctrl-C does not reach it.
+    When the process exits, its descendants are killed, as the rest of a container is. They have no terminal, so Ctrl-C
+    does not reach them. ``adopts_orphans`` is the surest way to find them, but only Linux supports it.
 
     Raises:
         OSError: the command cannot be started.
     """
 
-    def __init__(self, command: Command, output: Path, clock: Clock) -> None:
-        self._output, self._clock = output, clock
+    def __init__(
+        self, command: Command, output: Path, clock: Clock, *, adopts_orphans: bool = sys.platform == "linux"
+    ) -> None:
+        self._output = output
+        self._clock = clock
         with output.open("ab") as file:
             self._first_byte = file.tell()
-            self._popen = subprocess.Popen(
-                command.words,
-                env=command.environment,
-                stdin=subprocess.DEVNULL,
-                stdout=file,
-                stderr=subprocess.STDOUT,
+            self._supervisor = subprocess.Popen(
+                [sys.executable, "-P", "-m", supervisor.__name__],  # -P: import nothing from the user's project
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=file,
                 start_new_session=True,
             )
+        self._requests = cast(IO[bytes], self._supervisor.stdin)
+        self._reports = cast(IO[bytes], self._supervisor.stdout)
+        marker = "" if adopts_orphans else secrets.token_hex(16)
+        self.tree = ProcessTree(self._supervisor.pid, marker)
+        self._start = in_background(lambda: self._launch(Launch(command.words, dict(command.environment), marker)))
         self._exit = in_background(self._wait_for_exit)
+        try:
+            self.pid = self._start.result(_START_LIMIT)
+        except OSError:
+            self.kill()
+            raise
 
     @property
     def exit(self) -> Exit | None:
-        """How the process ended, or None while it is running."""
+        """How the process ended, or None while it or a descendant is running."""
         return self._exit.result() if self._exit.done() else None
 
     def send(self, number: int) -> None:
         """Send a signal to the started process only, unless it has exited."""
-        self._popen.send_signal(number)
+        self._request(number)
 
     def kill(self, after: float = 0.0) -> None:
-        """Kill the process and its group, unless they are gone within ``after`` seconds."""
-        if not wait([self._exit], after).done:
-            self._popen.kill()
-            wait([self._exit], _KILL_LIMIT)
+        """Kill the process and its descendants, unless they are gone within ``after`` seconds."""
+        wait([self._exit], after)
+        with suppress(BrokenPipeError):
+            self._requests.close()
+        wait([self._exit], 2 * KILL_LIMIT)
 
     def last_lines(self) -> list[str]:
         """Return the end of the process's output."""
@@ -76,9 +86,26 @@ class Process:
             return file.read(_LAST_BYTES).decode(errors="replace").splitlines()[-LAST_LINES:]
         return []
 
+    def _request(self, message: Launch | int) -> None:
+        if not self._requests.closed:
+            with suppress(BrokenPipeError):
+                self._requests.write(f"{json.dumps(message)}\n".encode())
+                self._requests.flush()
+
+    def _launch(self, launch: Launch) -> int:
+        self._request(launch)
+        line = self._reports.readline()
+        start = Start(*json.loads(line)) if line else Start(0, errno.ECHILD)
+        if not start.pid:
+            raise OSError(start.errno, os.strerror(start.errno))
+        return start.pid
+
     def _wait_for_exit(self) -> Exit:
-        code = self._popen.wait()
-        at = self._clock.now().timestamp()
-        with suppress(ProcessLookupError, PermissionError):  # macOS raises the latter if only zombies are left
-            os.killpg(self._popen.pid, signal.SIGKILL)
-        return Exit(at, code) if code >= 0 else Exit(at, 128 - code, -code)
+        wait([self._start])
+        with self._reports:
+            line = self._reports.readline()
+        self._supervisor.wait()
+        if line:
+            return Exit(*json.loads(line))
+        # The supervisor itself was killed.
+        return Exit(self._clock.now().timestamp(), 128 + signal.SIGKILL, signal.SIGKILL, self.tree.kill(self._clock))

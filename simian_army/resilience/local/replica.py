@@ -14,22 +14,26 @@ from concurrent.futures import wait
 from contextlib import suppress
 from pathlib import Path
 
-from msgspec import Struct
-
 from simian_army.core.clock import Clock, wait_until
 from simian_army.core.nouns import PROCESS
 from simian_army.core.resilience import Progress
 from simian_army.core.threads import in_background
-from simian_army.core.values import Value
-from simian_army.resilience.fixes import Fix, NoLivenessProbes, StartupProbe
-from simian_army.resilience.harness.messages import FORWARD, TICK, Step, encode
+from simian_army.core.values import Value, replace
+from simian_army.resilience.fixes import NoLivenessProbes, StartupProbe
+from simian_army.resilience.harness.messages import FORWARD, TICK, Network, Spec, Step, encode
 from simian_army.resilience.harness.sidecar import Sidecar
 from simian_army.resilience.harness_spec import harness_spec
+from simian_army.resilience.local import ports
 from simian_army.resilience.local.addresses import LOOPBACK
+from simian_army.resilience.local.launchers import Server, has_own_handler, server_behind
+from simian_army.resilience.local.mistakes import only_port
 from simian_army.resilience.local.planning import LocalPlan
 from simian_army.resilience.local.probes import Prober
-from simian_army.resilience.local.process import Exit, Process
+from simian_army.resilience.local.process import Process
 from simian_army.resilience.local.proxy_ports import forwards_of
+from simian_army.resilience.local.supervisor import Exit
+from simian_army.resilience.local.watcher import Watcher, describe_output
+from simian_army.resilience.plan import UNKNOWN_PORT
 from simian_army.resilience.replica import POLL_EVERY, Lifecycle, NotTested, Replica, Setup, Termination
 from simian_army.resilience.timeline import Restart
 
@@ -40,7 +44,9 @@ CLEANUP_GRACE = 3.0
 """The seconds that a process gets to exit after a test. This does not apply to the shutdown test."""
 
 _THREAD_LIMIT = 30.0
-_SLOW_START = 15.0
+_LOOK_EVERY = 1.0
+"""The seconds between snapshots of a process tree whose port is known. Each one reads the whole process table."""
+
 _FROM_OUTSIDE = (signal.SIGKILL, signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
 
@@ -57,23 +63,22 @@ class RunningProcess(Replica):
 
     nouns = PROCESS
 
-    def __init__(self, planned: LocalPlan, setup: Setup, host: Host, progress: Progress) -> None:
+    def __init__(self, planned: LocalPlan, setup: Setup, host: Host, progress: Progress, watcher: Watcher) -> None:
         super().__init__(host.clock, progress)
         self._planned, self._service, self._setup, self._host = planned, planned.service, setup, host
         self._redirect = planned.redirects.get(setup.dependency)
         self._liveness = None if NoLivenessProbes() in setup.fixes else self._service.liveness
         self._prober = Prober(self._service.port, self._service.headers)
+        if self.port == UNKNOWN_PORT:
+            self._prober.hosts = ()
+        self.watcher = watcher
+        self._next_look = 0.0
         self._lines = deque[str]()
         self._process: Process | None = None
         self._restart: Restart | None = None
-        self._is_stopping = self._has_seen_failure = self._is_slow = False
+        self._is_stopping = self._has_seen_failure = False
         self._write_step(setup.step)
-        forwards = forwards_of(self._redirect) if self._redirect else []
-        plan = planned.plan
-        spec = harness_spec(
-            plan.endpoint, plan.settings, f"localhost:{self._service.port}", self._service.headers, forwards
-        )
-        self._sidecar = Sidecar(LOOPBACK, spec, lambda: self._step_json, self._lines.append)
+        self._sidecar = Sidecar(LOOPBACK, self._spec(), lambda: self._step_json, self._lines.append)
         self._has_proxy = threading.Event()
         self._thread = in_background(lambda: asyncio.run(self._measure()))
 
@@ -93,7 +98,7 @@ class RunningProcess(Replica):
         self.started, self.unready = self.now(), [CONTAINER]
 
     def remove(self) -> None:
-        """End the process, its group and the sidecar."""
+        """End the process, its descendants and the sidecar."""
         self._is_stopping = True
         self._write_step(Step(number=self._step + 1, abandons=True))
         if self._process:
@@ -101,6 +106,11 @@ class RunningProcess(Replica):
             self._process.kill(after=CLEANUP_GRACE)
         self._sidecar.stops_at = 0.0
         wait([self._thread], _THREAD_LIMIT)
+
+    @property
+    def port(self) -> int:
+        """The port that gets the requests: 0 for a worker, and ``UNKNOWN_PORT`` until it has been found."""
+        return self._prober.port
 
     @property
     def probes_need_headers(self) -> bool:
@@ -124,14 +134,14 @@ class RunningProcess(Replica):
         return self._restart or Restart(CONTAINER, "unknown")
 
     def waiting_reason(self) -> str:
-        if self._prober.is_listening:
-            return "the readiness probe is failing"
-        return f"nothing listens on {LOOPBACK}:{self._service.port}"
+        return self.watcher.waiting_reason(self._prober)
 
     def stop(self, grace: int) -> Termination:
         if not (process := self._process):
             return Termination(grace)
         self._is_stopping = True
+        server = self._server_behind(process)
+        has_handler = has_own_handler(process.pid, self._service.stop_signal)
         process.send(self._service.stop_signal)
         is_killed = not self.wait_until(lambda: process.exit, grace, POLL_EVERY)
         process.kill()
@@ -139,11 +149,27 @@ class RunningProcess(Replica):
             return Termination(grace)
         # The requests that ended with the process are in the next reports.
         self.wait_until(lambda: self.tick.time > end.at + 2 * TICK and not self.tick.waiting, _THREAD_LIMIT / 3)
+        if ports.is_in_use(self.port):
+            raise NotTested(ports.describe_leftover(self.port))
         if is_killed:
             return Termination(grace, end.at, (CONTAINER,))
+        if server and server.pid in end.survivors:
+            return Termination(grace, end.at, launcher=server.launcher)
         if end.signal == self._service.stop_signal:
-            return Termination(grace, end.at, may_lack_handler=True)
+            return Termination(grace, end.at, may_lack_handler=not has_handler)
         return Termination(grace, end.at, exit_code=end.code)
+
+    def _spec(self) -> Spec:
+        plan = self._planned.plan
+        port = max(self.port, 0)  # until the port is known, requests go to port 0, which is always closed
+        forwards = forwards_of(self._redirect) if self._redirect else []
+        endpoint = replace(plan.endpoint, port=port)
+        return harness_spec(endpoint, plan.settings, f"localhost:{port}", self._service.headers, forwards)
+
+    def _server_behind(self, process: Process) -> Server | None:
+        sockets = self.watcher.sockets
+        own = sockets.on_port(self.port) if self.port else sockets.outgoing
+        return server_behind(self._service.name, process.pid, [each.process for each in own])
 
     def _write_step(self, step: Step) -> None:
         self._has_seen_failure = self._has_seen_failure or step.mode != FORWARD
@@ -160,10 +186,32 @@ class RunningProcess(Replica):
         elif prober.is_dead:
             self._restart = Restart(CONTAINER, "probe")
             self._process.send(self._service.stop_signal)
-        elif not (prober.is_listening or self._redirect or self._is_slow) and self.now() > self.started + _SLOW_START:
-            self._is_slow = True
-            self._host.notify(f"still waiting: {self.waiting_reason()}; check that --port is correct")
+        elif self.port == UNKNOWN_PORT or (not self._has_seen_failure and self.now() >= self._next_look):
+            self._examine(self._process)
         self.ready, self.unready = prober.first_ready, [] if prober.is_ready and not self._restart else [CONTAINER]
+
+    def _examine(self, process: Process) -> None:
+        """Find the process's port and peers, and check its set-up.
+
+        Raises:
+            NotTested: the set-up cannot work.
+        """
+        watcher = self.watcher
+        watcher.look(process)
+        self._next_look = self.now() + _LOOK_EVERY
+        self._sidecar.network = Network(contacted=sorted(watcher.contacted))
+        if self._service.port == UNKNOWN_PORT:
+            port = only_port(watcher.sockets)  # also later, since a debugger's port opens before the server's
+            if port != UNKNOWN_PORT and not self._prober.is_listening:
+                self._prober.port = port
+                self._prober.hosts = watcher.sockets.loopbacks(port)
+        if self._has_seen_failure:
+            return
+        if self._prober.first_ready:
+            watcher.check_proxy()
+            watcher.check_responses(self.requests(self._prober.first_ready), process, self.now())
+        else:
+            watcher.check_start(self._prober, self.started, self.now())
 
     def _note_exit(self, end: Exit, last_lines: Sequence[str]) -> None:
         """Show an unexpected exit, and record it as a restart.
@@ -171,11 +219,12 @@ class RunningProcess(Replica):
         Raises:
             NotTested: nothing had been done to the process yet.
         """
-        shown = "".join(f"\n  {line}" for line in last_lines)
-        self._host.notify(f"{self._service.name} {end}{'; its last output:' if shown else ', without output'}{shown}")
+        self._host.notify(f"{self._service.name} {end}{describe_output(last_lines) or ', without output'}")
         self._restart = Restart(CONTAINER, "unknown" if end.signal in _FROM_OUTSIDE else "exit", end.code)
         if self._has_seen_failure:
             return
+        if self.watcher.stopped:
+            raise NotTested(f"the process {end}, and {self.watcher.stopped}")
         if self._redirect:
             remedy = self._planned.plan.remedies.fails_when_proxied
             raise NotTested(f"the process {end} while the proxy was forwarding normally; {remedy}")
@@ -186,16 +235,23 @@ class RunningProcess(Replica):
         if self._thread.done():
             raise NotTested(f"the proxy has stopped: {self._thread.exception()}")
 
+    async def _watch_start(self) -> None:
+        """Direct the requests to the address on which the port opens, and only then let the process become ready."""
+        if self.port:
+            await self._prober.watch_port()
+            self._sidecar.client.host = self._prober.host
+            self._sidecar.client.spec = self._spec()
+        await self._prober.watch_readiness(self._service.readiness)
+
     async def _measure(self) -> None:
         # asyncio would log every connection that a test breaks on purpose.
         asyncio.get_running_loop().set_exception_handler(lambda _loop, _context: None)
         await self._sidecar.follow_step()
         self._has_proxy.set()
-        prober, readiness = self._prober, self._service.readiness
-        probes = [prober.watch_readiness(readiness), *([prober.watch_port()] if readiness else [])]
+        probes = [self._watch_start()]
         if self._liveness:
             has_startup_probe = StartupProbe(CONTAINER) in self._setup.fixes
-            probes.append(prober.watch_liveness(self._liveness, has_startup_probe=has_startup_probe))
+            probes.append(self._prober.watch_liveness(self._liveness, has_startup_probe=has_startup_probe))
         probing = asyncio.gather(*probes)
         try:
             await self._sidecar.run()
@@ -203,37 +259,3 @@ class RunningProcess(Replica):
             probing.cancel()
             with suppress(asyncio.CancelledError):
                 await probing
-
-
-class Processes(Struct):
-    """Implements ``Replicas``. Call ``close`` to remove the last replica."""
-
-    planned: LocalPlan
-    host: Host
-    progress: Progress
-    _current: RunningProcess | None = None
-    _has_warned: bool = False
-
-    def start(self, setup: Setup) -> RunningProcess:
-        self.close()
-        service = self.planned.service
-        if not wait_until(self.host.clock, lambda: not service.is_port_in_use(), CLEANUP_GRACE):
-            raise NotTested(f"port {service.port} is still in use, perhaps by a child that left the process group")
-        self._current = RunningProcess(self.planned, setup, self.host, self.progress)
-        self._current.launch()
-        return self._current
-
-    def patch(self, fixes: Sequence[Fix]) -> None:
-        """Return None, because a process has no manifest to change."""
-
-    def close(self) -> None:
-        """End the current process and its group."""
-        if self._current:
-            self._current.remove()
-            if self._current.probes_need_headers and not self._has_warned:
-                self._has_warned = True
-                self.host.notify(
-                    "a probe passes only with the --header values, so it was sent with them; "
-                    "in a cluster, set them in the probe's httpHeaders"
-                )
-        self._current = None

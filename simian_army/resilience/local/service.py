@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import signal
-import socket
 from collections.abc import Mapping
-from contextlib import suppress
 from pathlib import PurePath
 
 from simian_army.core.resilience import ResilienceReport
 from simian_army.core.routes import HttpRequest
 from simian_army.core.values import Value
-from simian_army.resilience.local.addresses import LOOPBACK, Command
+from simian_army.resilience.local.addresses import Command
 from simian_army.resilience.local.probes import Probe
 
 SCOPE, KIND = "local", "Process"
@@ -19,7 +17,10 @@ SCOPE, KIND = "local", "Process"
 
 
 class Service(Value):
-    """A command that serves ``requests`` on a loopback ``port``. ``grace`` is the seconds that it gets to shut down."""
+    """A command that serves ``requests`` on a loopback ``port``. ``grace`` is the seconds that it gets to shut down.
+
+    The port is 0 for a worker, and ``UNKNOWN_PORT`` if the user has not given it.
+    """
 
     command: Command
     port: int
@@ -34,12 +35,6 @@ class Service(Value):
     def name(self) -> str:
         """The name of the program. Its arguments may contain credentials."""
         return PurePath(self.command.words[0]).name
-
-    def is_port_in_use(self) -> bool:
-        """Return whether any process accepts connections on the port."""
-        with suppress(OSError), socket.create_connection((LOOPBACK, self.port), timeout=2):
-            return True
-        return False
 
 
 def is_local(report: ResilienceReport) -> bool:

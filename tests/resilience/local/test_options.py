@@ -1,6 +1,7 @@
 """What `simian test -- COMMAND` does before it starts anything."""
 
 import json
+import os
 import socket
 import sys
 
@@ -53,13 +54,13 @@ def test_two_ports_of_one_host_can_be_declared_differently(simian):
 def test_a_port_in_use_is_refused(simian):
     with socket.create_server(("127.0.0.1", 0)) as other:
         done = simian("--port", str(other.getsockname()[1]), *COMMAND)
-    assert (done.returncode, "already in use" in done.stderr) == (2, True)
+    assert (done.returncode, f"(PID {os.getpid()})" in done.stderr) == (2, True)
 
 
 @pytest.mark.parametrize(
     ("words", "error"),
     [
-        (("--port", "", *COMMAND), "--port is missing"),
+        (("--port", "", "--", "sh", "-c", "false && docker compose up"), "--compose"),
         (("--port", "http", *COMMAND), "from 1 to 65535"),
         (("--context", "staging", *COMMAND), "--context applies to a workload"),
         (("--secret-header", "Token=login/token", *COMMAND), "--secret-header applies to a workload"),

@@ -1,0 +1,89 @@
+"""Recognise the commands that only start the server: launchers such as ``npm start``, and Docker's clients."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path, PurePath
+
+import psutil
+
+from simian_army.core.values import Value
+from simian_army.resilience.replica import Launcher
+
+DOCKER_WARNING = (
+    "Signals reach only Docker's client, so a container may be left running; check with `docker ps`. "
+    "To test a container, use `simian test --compose SERVICE`."
+)
+
+_DOCKER = re.compile(
+    r"(?:^|[\s/;&|])(?:(?:docker|podman)(?:-compose)?|nerdctl)\s(?:.*\s)?(?:run|up|start|exec)(?:\s|$)"
+)
+_INTERPRETER = re.compile(r"(?:python|pypy)[\d.]*", re.IGNORECASE)
+_OPTION = re.compile(r"-[A-Za-z]|-jar|--[a-z-]+")
+_LISTEN_ADDRESS = re.compile(r"(?:localhost|127\.0\.0\.1|0\.0\.0\.0)(?::\d{1,5})?|:\d{1,5}")
+_APPLICATION = re.compile(r"[\w.]+:(?:app|application)")
+
+
+class Server(Value):
+    """A descendant that does the work. ``launcher`` is the finding if the started process exits before it."""
+
+    pid: int
+    launcher: Launcher
+
+
+def is_docker(words: Sequence[str]) -> bool:
+    """Return whether a command starts a container, perhaps through ``sudo`` or a shell."""
+    return bool(_DOCKER.search(" ".join(words)))
+
+
+def server_behind(name: str, pid: int, holders: Sequence[psutil.Process]) -> Server | None:
+    """Return the server that the process ``name`` has launched, or None if that process is the server itself.
+
+    ``holders`` are the processes that have the service's sockets, parents first.
+    """
+    if not holders or any(each.pid == pid for each in holders):
+        return None
+    with suppress(psutil.Error):
+        server = holders[0]
+        return Server(server.pid, Launcher(name, server.name(), direct_test(server.cmdline(), server.cwd())))
+    return None
+
+
+def direct_test(words: Sequence[str], folder: str) -> str:
+    """Return how to test a server without its launcher, given its command line and working directory."""
+    if words and any(part.startswith("go-build") for part in PurePath(words[0]).parts):  # a temporary file
+        return "build it with `go build -o server`, and end the command with `-- ./server`"
+    is_title = not words or " " in words[0]  # the server has overwritten its command line
+    if is_title:
+        return "put its own command after `--`"
+    if _INTERPRETER.fullmatch(PurePath(words[0]).name) and words[1:] and Path(words[1]).parent.name == "bin":
+        words = words[1:]  # an installed script, such as gunicorn
+    shown = [words[0], *_public_arguments(words[1:], folder)]
+    place = "" if folder == str(Path.cwd()) else f", and run it in {folder}"
+    rest = ", followed by its other arguments" if len(shown) < len(words) else ""
+    return f"end the command with `-- {shlex.join(shown)}`{rest}{place}"
+
+
+def has_own_handler(pid: int, number: int) -> bool:
+    """Return whether a process is known to handle a signal, even if it raises the signal again, as Uvicorn does.
+
+    Only Linux lists the handlers. They prove nothing for Node.js or Go, whose runtimes always install one.
+    """
+    with suppress(psutil.Error, OSError):
+        is_python = _INTERPRETER.fullmatch(PurePath(psutil.Process(pid).exe()).name)
+        caught = re.search(rb"^SigCgt:\s*(\w+)", Path(f"/proc/{pid}/status").read_bytes(), re.MULTILINE)
+        return bool(is_python and caught and int(caught[1], 16) & 1 << (number - 1))
+    return False
+
+
+def _public_arguments(arguments: Sequence[str], folder: str) -> Iterator[str]:
+    """Yield the arguments up to the first that could be a credential, since reports store them."""
+    for word in arguments:
+        is_known = any(each.fullmatch(word) for each in (_OPTION, _LISTEN_ADDRESS, _APPLICATION))
+        if not (is_known or os.path.lexists(Path(folder, word))):
+            return
+        yield word

@@ -1,0 +1,76 @@
+"""Check who uses a local port, and give a free one to a command that contains ``{port}``."""
+
+from __future__ import annotations
+
+import re
+import socket
+from collections.abc import Iterator
+from contextlib import suppress
+from random import Random
+
+import psutil
+
+from simian_army.core.values import replace
+from simian_army.resilience.local.addresses import Command
+from simian_army.resilience.local.sockets import IPV4, LOOPBACKS, sockets_of
+
+_PLACEHOLDER = re.compile(r"(?<![${])\{port\}")
+"""Matches neither a shell's ``${port}``, nor the ``{{port}}`` that code-server puts in every environment."""
+
+_ASSIGNABLE = range(20000, 30000)
+"""Below the ephemeral ports, any of which an outgoing connection could take while the service is starting."""
+
+_CONNECT_LIMIT = 2.0
+"""In seconds. A loopback port responds immediately, unless its backlog is full."""
+
+
+def is_in_use(port: int) -> bool:
+    """Return whether any process accepts connections on a loopback port, over IPv4 or IPv6."""
+    if port <= 0:  # the service has no port, or it is not known yet
+        return False
+    for host in LOOPBACKS:
+        with suppress(OSError), socket.create_connection((host, port), _CONNECT_LIMIT):
+            return True
+    return False
+
+
+def describe_owner(port: int) -> str:
+    """Return the name and PID of the process that listens on a port. Its arguments may contain credentials."""
+    for each in sockets_of(psutil.process_iter()).on_port(port):
+        with suppress(psutil.Error):
+            return f"{each.process.name()} (PID {each.process.pid})"
+    return "a container or another user's process"
+
+
+def describe_leftover(port: int) -> str:
+    """Return the problem with a port that has outlived the command."""
+    return (
+        f"port {port} still accepts connections after the command has ended, and is held by {describe_owner(port)}; "
+        "stop that server, and test it by its own command, or with --compose if it runs in a container"
+    )
+
+
+def takes_port(command: Command) -> bool:
+    """Return whether an argument or a variable contains ``{port}``."""
+    return any(map(_PLACEHOLDER.search, (*command.words, *command.environment.values())))
+
+
+def with_port(command: Command, port: int) -> Command:
+    """Return the command with each ``{port}`` replaced."""
+    return replace(
+        command,
+        words=[_PLACEHOLDER.sub(str(port), word) for word in command.words],
+        environment={name: _PLACEHOLDER.sub(str(port), value) for name, value in command.environment.items()},
+    )
+
+
+def free_ports(random: Random) -> Iterator[int]:
+    """Return distinct unused ports. The order is random, so that simultaneous runs do not compete."""
+    return filter(_can_bind, random.sample(_ASSIGNABLE, len(_ASSIGNABLE)))
+
+
+def _can_bind(port: int) -> bool:
+    with suppress(OSError), socket.socket() as trial:
+        trial.bind((IPV4, port))
+        return True
+    return False

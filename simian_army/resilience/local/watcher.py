@@ -1,0 +1,94 @@
+"""Watch the sockets and responses of a healthy process, and point out what is wrong with its set-up."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
+
+import psutil
+from msgspec import Struct
+
+from simian_army.resilience.discovery import Peer
+from simian_army.resilience.harness.messages import CONNECT, Request
+from simian_army.resilience.local.launchers import DOCKER_WARNING, is_docker
+from simian_army.resilience.local.mistakes import PATIENCE, describe_bypass, why_not_listening
+from simian_army.resilience.local.probes import Prober
+from simian_army.resilience.local.process import Process
+from simian_army.resilience.local.sockets import Sockets, sockets_of
+from simian_army.resilience.replica import NotTested
+from simian_army.resilience.traffic import finished, usual_error
+
+
+class Watcher(Struct):
+    """Examines one process until a failure is simulated. Times are Unix times.
+
+    - ``warn``: shows a hint, unless the run has already shown it.
+    - ``stopped``: the problem with a named dependency that was not reachable at the start, if any.
+    - ``proxied``, ``direct_peers``: the label of the dependency under test, and its addresses without the proxy.
+    - ``sockets``: the latest snapshot. ``contacted``: the servers in all snapshots.
+    """
+
+    warn: Callable[[str], None]
+    stopped: str = ""
+    proxied: str = ""
+    direct_peers: Collection[Peer] = ()
+    sockets: Sockets = Sockets()
+    contacted: set[Peer] = set()
+    _listening_since: float = math.inf
+    _has_shown_output: bool = False
+
+    def look(self, process: Process) -> None:
+        """Take a snapshot of the process tree."""
+        members = process.tree.members()
+        self.sockets = sockets_of(members)
+        self.contacted |= self.sockets.peers
+        for member in members:
+            with suppress(psutil.Error):
+                if is_docker(member.cmdline()):  # perhaps behind make or a script
+                    self.warn(DOCKER_WARNING)
+
+    def check_proxy(self) -> None:
+        """Raise ``NotTested`` if the process is connected to the dependency under test directly."""
+        if self.sockets.peers.intersection(self.direct_peers):
+            raise NotTested(describe_bypass(self.proxied))
+
+    def check_start(self, prober: Prober, started: float, now: float) -> None:
+        """Explain why the process is not ready. These are only hints, since it may just be slow to start."""
+        if prober.is_listening:
+            self._listening_since = min(self._listening_since, now)
+        if now > self._listening_since + PATIENCE:
+            self.warn(f"still waiting: {self.waiting_reason(prober)}; check --readiness and the service's dependencies")
+        elif now > started + PATIENCE and not prober.is_listening:
+            self.warn(f"still waiting: {self.waiting_reason(prober)}")
+
+    def check_responses(self, requests: Sequence[Request], process: Process, now: float) -> None:
+        """Explain a route that has only failed or waited so far. Client errors are left to the baseline check.
+
+        Raises:
+            NotTested: a named dependency is not running.
+        """
+        working = {each.route for each in requests if 0 < each.status < 500}
+        failing = [each for each in requests if each.route not in (CONNECT, *working)]
+        if not failing or now < failing[0].start + PATIENCE:
+            return
+        if self.stopped:
+            raise NotTested(f"requests are failing, and {self.stopped}")
+        if not self._has_shown_output:
+            self._has_shown_output = True
+            errors = finished(failing)
+            symptom = f"requests keep failing ({usual_error(errors)})" if errors else "a request has no response yet"
+            output = describe_output(process.last_lines())
+            self.warn(f"still waiting: {symptom}; check that the service's dependencies are running{output}")
+
+    def waiting_reason(self, prober: Prober) -> str:
+        """Return why the process is not ready."""
+        if not prober.is_listening:
+            return why_not_listening(prober.port, self.sockets)
+        status = f" (HTTP {prober.readiness_status})" if prober.readiness_status > 0 else ""
+        return f"the readiness probe is failing{status}"
+
+
+def describe_output(lines: Sequence[str]) -> str:
+    """Return a process's last lines, as the end of a message; empty if there are none."""
+    return "\n  ".join(["; its last output:", *lines]) if lines else ""
