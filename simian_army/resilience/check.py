@@ -26,6 +26,7 @@ class Verdict(Value):
     - ``needs_repeat``: True for a finding that counts only if it repeats on a fresh replica.
     - ``routes``: the paths that it is about, if not all. ``after``: earlier experiments that may have contributed.
     - ``weight``: among equal verdicts on several experiments, the first with the highest weight is reported.
+    - ``advice``: replaces the check's advice, if the cause is known to be something else.
     """
 
     result: Literal["passed", "failed", "not tested"]
@@ -37,6 +38,7 @@ class Verdict(Value):
     routes: tuple[str, ...] = ()
     after: tuple[Experiment, ...] = ()
     weight: float = 0.0
+    advice: str = ""
 
     @property
     def is_missing(self) -> bool:

@@ -151,7 +151,7 @@ def _weakness(name: str, verdict: Verdict, plan: Plan, outcomes: Sequence[Outcom
         if own := failures_in(each.verdicts).get(name):
             experiments += [*own.after, each.behind(own)]
     server = next((each.observed.usage.server for each in outcomes if isinstance(each.observed, Outage)), None)
-    advice = all_checks()[name].advice_for(plan.language, server)
+    advice = verdict.advice or all_checks()[name].advice_for(plan.language, server)
     exempt = plan.exempt.get(name, "")
     return Weakness(name, verdict.evidence, advice, exempt=exempt, experiments=tuple(dict.fromkeys(experiments)))
 

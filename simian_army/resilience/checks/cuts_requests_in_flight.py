@@ -10,6 +10,7 @@ from simian_army.core.values import replace
 from simian_army.resilience.advice import Setting
 from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, not_applicable, not_tested, passed
 from simian_army.resilience.fixes import LongerGracePeriod
+from simian_army.resilience.launcher import launcher_verdict
 from simian_army.resilience.observations import Shutdown
 from simian_army.resilience.traffic import Route, has_error_status, usual_error
 
@@ -24,7 +25,11 @@ def verdict(shutdown: Shutdown) -> Verdict:
                 f"requests were still in flight when the test stopped waiting for the {shutdown.nouns.replica}"
             )
         routes = [route for route in shutdown.routes if route.own(cut)]
+        if launcher := shutdown.termination.launcher:
+            return launcher_verdict(launcher, f"{counted(len(cut), 'request')} in flight", routes)
         return failed(f"{_describe_loss(shutdown, routes)}{delay}", routes, needs_repeat=has_error_status(cut))
+    if shutdown.termination.launcher:
+        return not_applicable("the launcher exited before the server could shut down")
     if answered := shutdown.finished_in_flight:
         if any(route.is_short(each) for route in shutdown.routes for each in route.own(answered)):
             return not_tested("a response was shorter than usual, but without a Content-Length it may have been whole")

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from simian_army.core.resilience import SHUTDOWN
 from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
+from simian_army.resilience.launcher import launcher_verdict
 from simian_army.resilience.observations import Shutdown
-from simian_army.resilience.replica import Termination
 
 
 def verdict(shutdown: Shutdown) -> Verdict:
@@ -15,7 +15,7 @@ def verdict(shutdown: Shutdown) -> Verdict:
     if not end.ended:
         return not_tested(f"the {nouns.replica}'s exit was not observed")
     if not end.killed:
-        return _judge_exit(end)
+        return _judge_exit(shutdown)
     if shutdown.is_capped:
         return not_tested(f"was still running after {end.grace} s; the test did not wait for the full grace period")
     if longer and longer.ended and not longer.killed:
@@ -31,11 +31,19 @@ def verdict(shutdown: Shutdown) -> Verdict:
     return failed(shutdown.describe_kill())
 
 
-def _judge_exit(end: Termination) -> Verdict:
-    if end.may_lack_handler:
+def _judge_exit(shutdown: Shutdown) -> Verdict:
+    end = shutdown.termination
+    under_load = shutdown.slowed or shutdown
+    if end.launcher and under_load.cut_in_flight:  # one cause gets one finding
+        return not_applicable("the launcher exited before the server could shut down")
+    if end.launcher:
+        return launcher_verdict(end.launcher)
+    # Some servers, such as Uvicorn, drain and then raise the signal again.
+    has_drained = under_load.finished_in_flight and not under_load.cut_in_flight
+    if end.may_lack_handler and not has_drained:
         return not_applicable(
-            "not tested here, but the process seems to have no handler for the stop signal. As PID 1 of a container, "
-            "it would ignore that signal"
+            "not tested here, because the stop signal itself ended the process. Without a handler, it would ignore "
+            "that signal as PID 1 of a container"
         )
     return passed(f"exited with code {end.exit_code}" if end.exit_code else "exited cleanly", is_shown=True)
 
@@ -49,7 +57,8 @@ CHECK = Check(
     shown_by=("shutdown",),
     why="Every rollout and node drain waits for the whole grace period, and then kills the process in the middle of "
     "its work.",
-    evidence="A container is killed at the end of the grace period, and also with a longer one",
+    evidence="A container is killed at the end of the grace period, and also with a longer one. Locally, a "
+    "launcher exits and leaves its server running",
     verdict=verdict,
     advice="Handle SIGTERM: finish in-flight requests, close connections, cancel timers, and exit. If the program is "
     "started from a shell, use `exec` so that it receives the signal.",

@@ -75,6 +75,12 @@ class Client:
         self.finished: list[Request] = []
         self.pending: dict[asyncio.Task[Request], Attempt] = {}
 
+    def retarget(self, host: str, spec: Spec) -> None:
+        """Send all further requests to another address."""
+        self.host = host
+        self.spec = spec
+        self.outgoing.load(spec)
+
     def start(self, route: int) -> asyncio.Task[Request]:
         """Send one request on a new connection, in a background task."""
         attempt = Attempt(route, 0, self.proxy)

@@ -19,6 +19,10 @@ class Outgoing:
         self.max_writes = 0
         self.is_exhausted = False
         self.is_closed = False
+        self.load(spec)
+
+    def load(self, spec: Spec) -> None:
+        """Take the requests from this configuration. The count of writes continues."""
         self._write_routes = spec.writes
         self._templates = [
             head.encode() + binascii.a2b_base64(body)

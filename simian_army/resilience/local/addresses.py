@@ -43,6 +43,9 @@ _MYSQL = re.compile(r"mysql|mariadb", re.IGNORECASE)
 _TLS = re.compile(r"\b(?:https|rediss|amqps)://|ssl-?mode=(?:require|verify)|\b(?:ssl|tls)=true", re.IGNORECASE)
 _PLAIN_HOST = re.compile(rf"{_HOST}|::1")
 _PLAIN_PORT = re.compile(r"[0-9]{1,5}")
+_PORT_NAME = re.compile(r"(?i:(?<![a-z])(?:pg|db|mysql|redis|mongo|smtp)?port(?![a-z]))|Port(?![a-z])")
+"""Matches ``PGPORT``, ``redisPort`` and ``PORT_REDIS``, but neither ``REPORT_TIMEOUT_MS`` nor ``MAX_EXPORT``."""
+
 _NAMED_ARGUMENT = re.compile(r"((?:--|-D)?\w[\w.-]{0,100})=")
 _LONG_OPTION = re.compile(r"--[\w.-]{1,100}")
 _HOST_WORDS = ("hostname", "host", "address", "addr", "server")
@@ -255,6 +258,7 @@ def _in_pairs(settings: Sequence[_Setting]) -> Iterator[_Mention]:
         host = next((by_name[name] for name in names if name in by_name), None)
         edit = _Edit(port, 0, len(port.value), "{port}")
         if host is None:
-            yield _Mention(Address(LOOPBACK, int(port.value)), [edit], is_certain=False)
+            if _PORT_NAME.search(port.name):
+                yield _Mention(Address(LOOPBACK, int(port.value)), [edit], is_certain=False)
         elif _PLAIN_HOST.fullmatch(host.value):
             yield _Mention(Address(host.value, int(port.value)), [_Edit(host, 0, len(host.value), "{host}"), edit])

@@ -237,10 +237,8 @@ class RunningProcess(Replica):
 
     async def _watch_start(self) -> None:
         """Direct the requests to the address on which the port opens, and only then let the process become ready."""
-        if self.port:
-            await self._prober.watch_port()
-            self._sidecar.client.host = self._prober.host
-            self._sidecar.client.spec = self._spec()
+        await self._prober.watch_port()
+        self._sidecar.client.retarget(self._prober.host, self._spec())
         await self._prober.watch_readiness(self._service.readiness)
 
     async def _measure(self) -> None:

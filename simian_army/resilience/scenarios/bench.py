@@ -15,6 +15,7 @@ from simian_army.resilience.discovery import Peer
 from simian_army.resilience.fixes import Fix
 from simian_army.resilience.harness.messages import CONNECT, FORWARD, UNFINISHED, Request, Step
 from simian_army.resilience.plan import Dependency, Plan
+from simian_army.resilience.rejections import rejection_remedy
 from simian_army.resilience.replica import NotTested, Replica, Replicas, Setup
 from simian_army.resilience.timeline import Period
 from simian_army.resilience.traffic import ENOUGH, Route, failed_share, finished, usual_error
@@ -24,7 +25,9 @@ RATE = 20
 """Requests per second in the startup and shutdown scenarios. Each route has only one in flight."""
 
 PENDING_LIMIT, START_LIMIT = 120.0, 300.0
-CLIENT_ERROR_LIMIT = 15.0
+CLIENT_ERROR_LIMIT = 12.0
+"""A server may return 404 while it deploys its routes. With the next poll, a mistake is still named within 15 s."""
+
 CANDIDATE_LIMIT = 30.0
 """How long a path that no user has chosen may take to work. A pod that is ready too early fails it at first."""
 
@@ -308,9 +311,11 @@ class Bench(Struct):
         for route in unserved():
             requests = finished(route.own(replica.requests(since)))
             failed = f"{failed_share(requests, route.noun)} ({usual_error([r for r in requests if r.has_failed])})"
-            place = f"{route.path} on port" if route.path else "port"
-            port = self.plan.endpoint.port
-            raise NotServing(f"the baseline check failed for {place} {port}: {failed}; {self._remedy()}")
+            port = self.plan.endpoint.port_name
+            place = f"{route.path} on {port}" if route.path else port
+            # If another replica has served the route, the request is not at fault.
+            remedy = "" if self.has_served else rejection_remedy(route, requests)
+            raise NotServing(f"the baseline check failed for {place}: {failed}; {remedy or self._remedy()}")
         self.routes = [_measured(route, route.streak(replica.requests(since))) for route in routes]
 
     def _finds_paths(self, replica: Replica) -> bool:
