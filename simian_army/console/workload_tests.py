@@ -12,7 +12,15 @@ from simian_army.app.context import Context
 from simian_army.core.request_plots import Plot
 from simian_army.core.resilience import ResilienceReport, ResilienceTest, Weakness
 from simian_army.core.values import Value, replace
-from simian_army.report.resilience.content import Results, Row, ShownTest, show_test, show_weakness, title_of
+from simian_army.report.resilience.content import (
+    Results,
+    Row,
+    ShownTest,
+    show_test,
+    show_weakness,
+    title_of,
+    without_repeats,
+)
 from simian_army.results import coverage
 from simian_army.results.coverage import TESTS, WorkloadCoverage
 from simian_army.results.record import read_record
@@ -44,14 +52,16 @@ def latest_tests(workload: WorkloadCoverage, plots: Plots, today: date) -> Lates
     def report_of(run: str) -> ResilienceReport:
         return ResilienceReport(workload.id, plots=plots(run, workload.id))
 
+    labels = {each.test.title: each.test.label for each in workload.tests}
     weaknesses, origins = [], {}
     for each in filter(is_from_test, (*workload.weaknesses, *workload.exempt_weaknesses)):
         found = Weakness(each.name, each.evidence, each.advice, each.patch, each.exempt)
-        weaknesses.append(show_weakness(report_of(each.run), _test_of(each), found, today, patch_yaml))
+        test = replace(_test_of(each), label=labels.get(each.test, ""))
+        weaknesses.append(show_weakness(report_of(each.run), test, found, today, patch_yaml))
         origins[weaknesses[-1].anchor] = each
     past = sorted(workload.tests, key=lambda each: (TESTS.index(each.test.name), each.test.dependency))
     shown = [_as_of_today(show_test(report_of(each.run), each.test), each, workload, origins) for each in past]
-    results = Results(shown, [each.test.facts for each in past if each.test.facts], weaknesses)
+    results = Results(shown, [each.test.facts for each in past if each.test.facts], without_repeats(weaknesses))
     return LatestTests(results, {each.test.title: each for each in past}, origins)
 
 

@@ -259,6 +259,20 @@ class TestedWorkload(Value):
     result: Result
 
 
+class Project(Value):
+    """The source code that a test outside a cluster ran. ``is_modified`` is True if it differs from the ``commit``."""
+
+    name: str
+    commit: str = ""
+    is_modified: bool = False
+
+    @property
+    def version(self) -> str:
+        """The commit in words; empty if it is unknown."""
+        changes = " with uncommitted changes" if self.is_modified else ""
+        return f"commit {self.commit}{changes}" if self.commit else ""
+
+
 class Report(Value):
     """The report for a run or a game day.
 
@@ -280,6 +294,7 @@ class Report(Value):
     evidence: LedgerRows
     verdict: Json = field(default_factory=dict)
     resilience: tuple[TestedWorkload, ...] | None = None
+    project: Project | None = None
 
     @property
     def advice(self) -> tuple[Advice, ...]:

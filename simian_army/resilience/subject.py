@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 from contextlib import AbstractContextManager
+from pathlib import Path
 
 from msgspec import Struct
 
@@ -21,12 +22,15 @@ class Subject(Value):
 
     - ``open_replicas``: returns an independent source of replicas, whose last replica is removed on exit.
     - ``parallel_problem``: why only one replica can run at a time; empty if several can.
+    - ``project``, ``directory``: the project's name and location, if not those of the working directory.
     """
 
     plan: Plan
     report: ResilienceReport
     open_replicas: Callable[[Progress], AbstractContextManager[Replicas]]
     parallel_problem: str = ""
+    project: str = ""
+    directory: Path | None = None
 
 
 def run_tests(

@@ -12,6 +12,7 @@ from simian_army.core.routes import route_json
 from simian_army.core.text import counted
 from simian_army.core.values import Value
 
+AT_STARTUP = "AT STARTUP"
 NOT_MEASURED = "not measured"
 _NOTICEABLE = 1.0  # seconds
 _KINDS = {"works": "copes", "recovers": "copes", "serves": "copes", "hangs": "suffers", "stalls": "suffers"}
@@ -21,11 +22,12 @@ class Entry(Value):
     """A cell of the table.
 
     Its ``kind`` is ``name``, ``route``, ``unknown``, or how the workload fared: it ``copes``, ``fails`` promptly, or
-    ``suffers``, which means that it hangs or does not recover.
+    ``suffers``, which means that it hangs or does not recover. ``word`` is its term in the legend, if not the text.
     """
 
     text: str
     kind: str = "unknown"
+    word: str = ""
 
 
 def measured_dependencies(report: ResilienceReport) -> list[DependencyFacts]:
@@ -42,7 +44,7 @@ def merge_columns(tables: Iterable[Sequence[Column]]) -> list[Column]:
 def heads(dependencies: Sequence[DependencyFacts]) -> tuple[str, ...]:
     """Return the table's column headings."""
     columns = merge_columns(each.columns for each in dependencies)
-    return ("DEPENDENCY", "ROUTE", *(column.heading for column in columns), "AT STARTUP")
+    return ("DEPENDENCY", "ROUTE", *(column.heading for column in columns), AT_STARTUP)
 
 
 def rows(dependencies: Sequence[DependencyFacts]) -> Iterator[tuple[str, ...]]:
@@ -54,11 +56,12 @@ def entries(dependencies: Sequence[DependencyFacts]) -> Iterator[tuple[Entry, ..
     """Yield the table's rows. A dependency's name and its effect on startup appear only in its first row."""
     columns = merge_columns(each.columns for each in dependencies)
     for each in dependencies:
-        name = Entry(f"{each.heading} ({each.declared})" if each.declared else each.heading, "name")
+        name = Entry(f"{each.heading} ({each.declared})" if each.declared else each.heading, "name", each.declared)
         at_start = Entry(each.at_start, _KINDS.get(each.at_start, "fails")) if each.at_start else Entry(NOT_MEASURED)
         for route in each.routes or (RouteFacts("none"),):
             own = dict(_cells(route, each.columns))
-            cells = (own.get(column.key, Entry("")) for column in columns)
+            absent = Entry("" if route.uses is False else "n/a")
+            cells = (own.get(column.key, absent) for column in columns)
             yield (name, Entry(route.path, "route"), *cells, at_start)
             name = at_start = Entry("")
 
@@ -109,16 +112,13 @@ def _cells(route: RouteFacts, columns: Sequence[Column]) -> Iterator[tuple[str, 
 
 
 def _entry(cell: Cell | None, *, is_recovery: bool = False) -> Entry:
-    kind = _KINDS.get(cell.outcome, "suffers" if is_recovery else "fails") if cell else "unknown"
-    return Entry(_text(cell, is_recovery=is_recovery), kind)
-
-
-def _text(cell: Cell | None, *, is_recovery: bool = False) -> str:
     if cell is None:
-        return NOT_MEASURED
-    if cell.outcome == "hangs":
-        return "hangs"
+        return Entry(NOT_MEASURED)
+    kind = _KINDS.get(cell.outcome, "suffers" if is_recovery else "fails")
     if is_recovery and cell.outcome == "fails":
-        return "keeps failing"
+        return Entry("keeps failing", kind)
+    has_time = cell.outcome != "hangs" and (is_recovery or cell.seconds >= _NOTICEABLE)
+    if not has_time:
+        return Entry(cell.outcome, kind)
     seconds = f"{cell.seconds:.0f}" if cell.seconds >= 10 else f"{cell.seconds:.1f}"
-    return f"{cell.outcome} in {seconds} s" if is_recovery or cell.seconds >= _NOTICEABLE else cell.outcome
+    return Entry(f"{cell.outcome} in {seconds} s", kind, cell.outcome)

@@ -126,9 +126,9 @@ def test_table_has_any_column_and_the_pool(show):
         assert words in text
 
 
-def test_dependency_without_a_column_has_an_empty_cell():
+def test_dependency_without_a_column_is_marked():
     rows = dependency_table.rows([DependencyFacts("cache"), FACTS])
-    assert [row[4:6] for row in rows] == [("not measured", ""), ("not measured", "fails in 5.0 s")]
+    assert [row[4:6] for row in rows] == [("not measured", "n/a"), ("not measured", "fails in 5.0 s")]
 
 
 @pytest.mark.parametrize("width", [80, 100])
@@ -145,7 +145,7 @@ def test_json_has_cells_pool_and_experiments():
     refusal = ExperimentResult(Experiment("refusal", ("/products",), "db", Conditions(outage=45)))
     printed = document(ran(replace(DB, experiments=(refusal,))))
     (facts,) = printed["dependencies"]
-    assert facts["routes"][0].keys() == {"path", "uses", "refused", "hang", "failover", "throttled"}
+    assert facts["routes"][0].keys() == {"method", "path", "uses", "refused", "hang", "failover", "throttled"}
     assert (facts["pool"]["connections"], facts["outage_seconds"]) == (19, 45.2)
     assert printed["tests"][0]["experiments"][0]["conditions"]["outage"] == 45
 

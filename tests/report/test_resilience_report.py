@@ -37,17 +37,16 @@ def cases(report) -> dict[str, str]:
 
 def test_page_leads_from_the_verdict_to_the_fix():
     page = write(report_of(TESTS), Format.HTML)
-    assert headings(page)[:8] == [
+    assert headings(page)[:6] == [
         "shop/web revision 7",
-        "Checks",
-        "Dependencies",
         "Weaknesses",
         all_checks()[DROPS].title,
         "Why it matters",
         "Evidence",
         "How to fix it",
     ]
-    assert text_of(page).index("Failed") < text_of(page).index("Checks")
+    assert re.findall("<h2>(.*)</h2>", page)[:4] == ["Weaknesses", "Dependencies", "Not tested", "Passed"]
+    assert text_of(page).index("Failed") < text_of(page).index("Weaknesses")
     assert not re.search(r"(?i)fault|revert|monkey|run", " ".join(headings(page)))
     assert set(re.findall(r'href="#([^"]*)"', page)) == set(re.findall(r'<article id="([^"]*)"', page))
 
@@ -57,7 +56,7 @@ def test_weakness_has_its_reason_evidence_plots_and_fix(form):
     page = write(report_of(TESTS), form)
     for words in (
         all_checks()[DROPS].why,
-        "refuses connections 0.07 s after deletion",
+        "Refuses connections 0.07 s after deletion",
         "Before the fix",
         "9 failed (connection refused)",
         "After the fix",
@@ -72,10 +71,8 @@ def test_weakness_has_its_reason_evidence_plots_and_fix(form):
 def test_every_format_has_the_same_rows():
     report = report_of(TESTS)
     in_page = re.findall(r'<td><span class="badge.*?</span>([a-z ]+)</span></td>', write(report, Format.HTML))
-    in_markdown = re.findall(r"(?m)^\| (passed|FAILED|exempt|not tested) \|", write(report, Format.MARKDOWN))
-    assert (
-        in_page == [word.lower() for word in in_markdown] == ["passed", "failed", "not tested", "exempt", "not tested"]
-    )
+    in_markdown = re.findall(r"(?m)^\| (passed|not tested) \|", write(report, Format.MARKDOWN))
+    assert in_page == in_markdown == ["not tested", "not tested", "passed"]
     assert cases(report) == {
         "startup of shop/web: ready-too-early": "passed",
         f"shutdown of shop/web: {DROPS}": "failure",
@@ -97,10 +94,10 @@ def test_report_of_an_earlier_version_needs_no_checks_or_plots():
 
 @pytest.mark.parametrize("form", FORMATS, ids=str)
 def test_weakness_of_a_later_version_is_shown(form):
-    checks, found = (CheckResult("new-one", "failed", "it broke"),), (Weakness("new-one", "it broke", "Repair it."),)
+    checks, found = (CheckResult("new-one", "failed", "It broke"),), (Weakness("new-one", "It broke", "Repair it."),)
     tests = (ResilienceTest("shutdown", weaknesses=found, checks=checks),)
     page = write(report_of(ResilienceReport("shop/Deployment/web", tests=tests)), form)
-    assert all(words in page for words in ("new-one", "it broke", "Repair it."))
+    assert all(words in page for words in ("new-one", "It broke", "Repair it."))
 
 
 def test_several_workloads_each_have_a_section():

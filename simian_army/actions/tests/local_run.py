@@ -14,6 +14,7 @@ from pathlib import Path
 from simian_army.actions.tests.local_report import build_report
 from simian_army.actions.tests.options import TestOptions
 from simian_army.actions.tests.process import prepare_process
+from simian_army.actions.tests.project import read_project
 from simian_army.actions.tests.selection import apply_selection
 from simian_army.core.clock import Clock
 from simian_army.core.resilience import ResilienceReport
@@ -50,13 +51,14 @@ def run_locally(
     with _log_file() as log, prepare_process(options, Host(clock, log, notify)) as whole:
         subject = apply_selection(whole, options)
         tests = subject.report
+        project = read_project(subject.directory or Path.cwd(), subject.project)
         found = _DRY_RUN
         if not options.dry_run:
             tests = replace(tests, notes=(*tests.notes, f"The service's output goes to {log}"))
             tests, found = _run(replace(subject, report=tests), clock, show)
     found = with_writes(found, tests)
     report = build_report(f"{SCOPE}-{secrets.token_hex(4)}", tests, found, started, clock.now())
-    return LocalRun(tests, found, replace(report, dry_run=options.dry_run))
+    return LocalRun(tests, found, replace(report, dry_run=options.dry_run, project=project))
 
 
 @contextmanager

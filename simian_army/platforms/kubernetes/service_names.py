@@ -44,6 +44,14 @@ def services_in(text: str, namespace: str) -> Iterator[ServiceName]:
     return (name for host in _hosts(text[:MAX_TEXT]) for name in _meanings(host, namespace))
 
 
+def schemes_in(text: str, namespace: str) -> Iterator[tuple[ServiceName, str]]:
+    """Yield each Service that a URL in the text may refer to, with that URL's scheme."""
+    for word in _WORD.findall(text[:MAX_TEXT]):
+        scheme, separator, _ = _KEYS.sub("", word).partition("://")
+        if separator:
+            yield from ((name, scheme) for name in services_in(word, namespace))
+
+
 def selecting_services(services: Iterable[Json], labels: Mapping[str, str]) -> list[Json]:
     """Return the Services that select pods with these labels. Pass only Services in the pods' namespace."""
     return [

@@ -17,7 +17,7 @@ from simian_army.core.resilience import (
     VerifiedPatch,
     Weakness,
 )
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
 from simian_army.report.model import Status
 from simian_army.report.resilience.figures import Figure, figure_of, plots_showing
 from simian_army.resilience.local.service import is_local
@@ -25,6 +25,7 @@ from simian_army.resilience.registry import advice_of, all_checks, all_failures
 from simian_army.results.dependency_table import measured_dependencies
 from simian_army.results.exemptions import accept_command
 from simian_army.results.resilience import patch_command
+from simian_army.results.skipped_checks import skipped_checks
 from simian_army.results.untested import DOES_NOT_APPLY, shown_result
 
 ToYaml: TypeAlias = Callable[[VerifiedPatch], str]
@@ -83,6 +84,7 @@ class ShownWeakness(Value):
     - ``advice``, ``settings``: what to change, and the settings that have been shown to work, by library.
     - ``yaml``, ``command``: its tested patch in both forms, if it has one.
     - ``accept``: the command that exempts it; for a local process, the option that does.
+    - ``same_as``: an earlier weakness that has the same reason and advice, which are shown only there.
     """
 
     weakness: Weakness
@@ -98,19 +100,34 @@ class ShownWeakness(Value):
     command: str
     accept: str
     is_local: bool
+    same_as: ShownWeakness | None = None
 
     @property
     def fix_summary(self) -> str:
         """A few words on what is left to do."""
-        return "exempt" if self.weakness.exempt else "has a tested fix" if self.yaml else "has no tested fix"
+        if self.weakness.exempt:
+            return "exempt"
+        if self.is_local:  # fixes are tried only on a manifest
+            return ""
+        return "has a tested fix" if self.yaml else "has no tested fix"
 
 
 class Results(Value):
-    """Everything that is shown about one workload's tests. Exempt weaknesses come last."""
+    """Everything that is shown about one workload's tests. Exempt weaknesses come last.
+
+    ``untested`` has one row for each reason why something has no result.
+    """
 
     tests: Sequence[ShownTest]
     dependencies: Sequence[DependencyFacts]
     weaknesses: Sequence[ShownWeakness]
+    untested: Sequence[Row] = ()
+
+    @property
+    def passed(self) -> list[ShownTest]:
+        """The tests in which a check passed, with only those rows."""
+        tests = (replace(each, rows=[row for row in each.rows if row.result == "passed"]) for each in self.tests)
+        return [each for each in tests if each.rows]
 
     @property
     def counts(self) -> Mapping[str, int]:
@@ -130,7 +147,19 @@ def results_of(report: ResilienceReport, today: date, to_yaml: ToYaml) -> Result
         show_weakness(report, test, weakness, today, to_yaml) for test in report.tests for weakness in test.weaknesses
     ]
     found.sort(key=lambda each: bool(each.weakness.exempt))
-    return Results([show_test(report, test) for test in report.tests], measured_dependencies(report), found)
+    tests = [show_test(report, test) for test in report.tests]
+    return Results(tests, measured_dependencies(report), without_repeats(found), list(_untested(report)))
+
+
+def without_repeats(weaknesses: Sequence[ShownWeakness]) -> list[ShownWeakness]:
+    """Refer each weakness to the first one with the same advice, and keep only the settings that it adds."""
+    firsts: dict[tuple[str, str], ShownWeakness] = {}
+    shown = []
+    for each in weaknesses:
+        first = firsts.setdefault((each.weakness.id, each.advice), each)
+        added = {library: text for library, text in each.settings.items() if library not in first.settings}
+        shown.append(each if each is first else replace(each, same_as=first, why="", advice="", settings=added))
+    return shown
 
 
 def show_test(report: ResilienceReport, test: ResilienceTest) -> ShownTest:
@@ -146,14 +175,14 @@ def rows_of(report: ResilienceReport, test: ResilienceTest) -> Iterator[Row]:
     """Yield a row for each check, or a single one if the whole test could not run."""
     found = {weakness.id: weakness for weakness in test.weaknesses}
     checks = test.checks or _derived_checks(test)
-    if all((shown_result(each), each.evidence) == ("not tested", test.evidence) for each in checks):
+    if _has_one_row(test):
         yield Row("All checks", test.result, test.evidence)
         return
     if not test.checks and not found:
         yield Row("The whole test", test.result, test.evidence)
     for check in checks:
         name, evidence = check.id, check.evidence
-        goal = known.goal if (known := all_checks().get(name)) and known.goal else name
+        goal = _goal_of(name)
         if not (weakness := found.get(name)):
             yield Row(goal, shown_result(check), evidence, name)
         elif weakness.exempt:
@@ -194,6 +223,30 @@ def title_of(weakness_id: str, dependency: str) -> str:
     """Return a weakness as a headline, or its ID if this version does not know it."""
     check = all_checks().get(weakness_id)
     return check.title.format(dependency=dependency or "its dependency") if check and check.title else weakness_id
+
+
+def _untested(report: ResilienceReport) -> Iterator[Row]:
+    for path in report.unused_paths:
+        yield Row(f"Route {path}", "not tested", "the port does not serve HTTP")
+    for test in report.tests:
+        if test.result == "not tested" and (_has_one_row(test) or not test.checks):
+            yield Row(f"All checks ({test.heading})", test.result, test.evidence)
+    others = [test for test in report.tests if not _has_one_row(test)]
+    for result, applies in (("not tested", True), (DOES_NOT_APPLY, False)):
+        for skipped in skipped_checks(others, applies=applies):
+            scope = f" ({', '.join(skipped.tests)})" if skipped.tests else ""
+            yield Row(" · ".join(map(_goal_of, skipped.ids)) + scope, result, skipped.reason, ", ".join(skipped.ids))
+
+
+def _has_one_row(test: ResilienceTest) -> bool:
+    """Return whether the test's own evidence says all that its checks do."""
+    checks = test.checks or _derived_checks(test)
+    return all((shown_result(each), each.evidence) == ("not tested", test.evidence) for each in checks)
+
+
+def _goal_of(check_id: str) -> str:
+    check = all_checks().get(check_id)
+    return check.goal if check and check.goal else check_id
 
 
 def _derived_checks(test: ResilienceTest) -> list[CheckResult]:

@@ -12,25 +12,38 @@ from simian_army.resilience.local.service import is_local
 from simian_army.results.model import STUCK
 
 DEPENDENCY_HINT = (
-    "What each route did while a dependency was failing. Failing quickly without a required dependency is normal, "
+    "What the service did while a dependency was failing. Failing quickly without a required dependency is normal, "
     "and is not a weakness."
 )
 
 
 def name_of(report: Report) -> str:
-    """Return the name of the tested workload, or the number of workloads if there are several."""
+    """Return the name of the tested project or workload, or the number of workloads if there are several."""
+    if report.project and report.project.name:
+        return report.project.name
     workloads = report.resilience or ()
     if len(workloads) > 1:
         return counted(len(workloads), "workload")
     return workloads[0].report.name if workloads else "Nothing was tested"
 
 
+def version_of(report: Report) -> str:
+    """Return the project's commit or the only workload's revision, in words; empty if it is unknown."""
+    if report.project:
+        return report.project.version
+    revisions = [each.report.revision for each in report.resilience or ()]
+    return f"revision {revisions[0]}" if len(revisions) == 1 and revisions[0] else ""
+
+
 def method_of(report: Report) -> str:
     """Tell a reader who has never seen such a report how its results were measured; empty if nothing was."""
     if report.dry_run or not report.resilience:
         return ""
-    if is_local(report.resilience[0].report):
-        return "Simian Army ran the service as a local process, and sent it test requests."
+    if is_local(tests := report.resilience[0].report):
+        return (
+            f"Simian Army, a chaos engineering tool, ran these tests {tests.nouns.place}. It simulated each outage in "
+            "a proxy, so the real dependencies kept running."
+        )
     return (
         "Simian Army, a chaos engineering tool, sent test requests to an extra copy of the pod. It simulated each "
         "outage inside that pod, so the real dependencies kept running."
@@ -41,6 +54,7 @@ def facts_of(report: Report, workload: TestedWorkload | None) -> Mapping[str, st
     """Return a workload's image, and when, where and by whom it was tested. An empty value is unknown."""
     subject = next((each for each in report.tested if workload and each.name == workload.report.workload), None)
     return {
+        "Service": workload.report.name if workload and report.project else "",
         "Image": words.images_text(subject) if subject and subject.images else "",
         "Where": ", ".join(filter(None, (each.name or each.id for each in report.locations))),
         "When": words.period_text(report.started, report.ended),

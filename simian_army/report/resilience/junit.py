@@ -1,4 +1,4 @@
-"""Write the results of resilience tests as JUnit XML, with a test case for each row of the HTML page."""
+"""Write the results of resilience tests as JUnit XML, with a test case for each check."""
 
 from __future__ import annotations
 
@@ -39,4 +39,4 @@ def _cases(workload: TestedWorkload, results: Results) -> Iterator[CheckResult]:
 
 def _advice(shown: ShownWeakness) -> str:
     tested = f"Tested fix: {shown.command}" if shown.command else ""
-    return " ".join(filter(None, (shown.why, shown.weakness.advice, tested)))
+    return " ".join(filter(None, ((shown.same_as or shown).why, shown.weakness.advice, tested)))

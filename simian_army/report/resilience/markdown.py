@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
-from simian_army.core.text import printable
+from simian_army.core.resilience import DependencyFacts
+from simian_army.core.text import counted, printable
 from simian_army.report import words
 from simian_army.report.markdown import advice_list, bullets, evidence_line, join, status_line, table, text
 from simian_army.report.model import Report, TestedWorkload
 from simian_army.report.resilience import heading
 from simian_army.report.resilience.content import Results, ShownWeakness, ToYaml, results_of
-from simian_army.results import dependency_table
+from simian_army.results import dependency_legend, dependency_table
 from simian_army.results.model import sentence
 
 
@@ -19,18 +20,22 @@ def write_report(report: Report, to_yaml: ToYaml) -> str:
     """Render the report, for a pull request comment or a CI job summary."""
     workloads, today = report.resilience or (), heading.day_of(report)
     only = workloads[0] if len(workloads) == 1 else None
+    name = heading.name_of(report)
+    version = heading.version_of(report)
     parts = [
-        f"# {_name(only) if only else heading.name_of(report)}",
+        "# " + text(f"{name} ({version})" if version else name),
         status_line(report),
         bullets(*(text(f"{name}: {value}") for name, value in heading.facts_of(report, only).items() if value)),
         heading.method_of(report),
         advice_list(heading.next_steps(report)),
     ]
+    level = "##" if only else "###"
     for workload in workloads:
         if not only:
             parts += [f"## {_name(workload)}", f"**{workload.result.label.capitalize()}.** {text(workload.result)}"]
-        parts += _results(results_of(workload.report, today, to_yaml), "##" if only else "###")
-        parts.append(bullets(*map(text, workload.report.notes)))
+        parts += _results(results_of(workload.report, today, to_yaml), level)
+        if workload.report.notes:
+            parts += [f"{level} About this test", bullets(*map(text, workload.report.notes))]
     parts.append(
         bullets(*(text(f"{row.target}, {row.guard}: {row.reason}") for row in words.unsaid_denials(report.runs[0])))
     )
@@ -45,22 +50,37 @@ def _name(workload: TestedWorkload) -> str:
 
 
 def _results(results: Results, level: str) -> Iterator[str]:
-    yield f"{level} Checks"
-    rows = (
-        ("FAILED" if row.result == "failed" else row.result, each.test.title, row.name, row.evidence, row.id)
-        for each in results.tests
-        for row in each.rows
-    )
-    yield table(("result", "test", "check", "evidence", "ID"), rows)
-    if results.dependencies:
-        yield f"{level} Dependencies"
-        yield heading.DEPENDENCY_HINT
-        heads = [head.lower() for head in dependency_table.heads(results.dependencies)]
-        yield table(heads, dependency_table.rows(results.dependencies))
-        yield from map(text, dependency_table.remarks(results.dependencies))
     for shown in results.weaknesses:
         yield f"{level} {'Exempt' if shown.weakness.exempt else 'Weakness'}: {text(shown.title)}"
         yield from _weakness(shown)
+    if results.dependencies:
+        yield f"{level} Dependencies"
+        yield from _dependencies(results.dependencies)
+    if results.untested:
+        yield f"{level} Not tested"
+        untested = ((row.result, row.name, row.evidence, row.id) for row in results.untested)
+        yield table(("result", "check", "reason", "ID"), untested)
+    if results.passed:
+        yield f"{level} Passed"
+        yield from _passed(results)
+
+
+def _dependencies(dependencies: Sequence[DependencyFacts]) -> Iterator[str]:
+    yield heading.DEPENDENCY_HINT
+    heads = [head.lower() for head in dependency_table.heads(dependencies)]
+    yield table(heads, dependency_table.rows(dependencies))
+    legend = {**dependency_legend.explain_columns(dependencies), **dependency_legend.explain_words(dependencies)}
+    yield bullets(*(f"**{term.lower()}:** {meaning}" for term, meaning in legend.items()))
+    yield from map(text, dependency_table.remarks(dependencies))
+
+
+def _passed(results: Results) -> Iterator[str]:
+    rows = [
+        (row.result, each.test.heading, row.name, row.evidence, row.id) for each in results.passed for row in each.rows
+    ]
+    yield f"<details><summary>{counted(len(rows), 'check')} passed</summary>"
+    yield table(("result", "test", "check", "evidence", "ID"), rows)
+    yield "</details>"
 
 
 def _weakness(shown: ShownWeakness) -> Iterator[str]:
@@ -77,7 +97,8 @@ def _weakness(shown: ShownWeakness) -> Iterator[str]:
             for chart in figure.charts
         )
     )
-    yield f"**Fix:** {_prose(shown.advice)}"
+    advice = text(f"See “{shown.same_as.title}” above.") if shown.same_as else _prose(shown.advice)
+    yield f"**Fix:** {advice}"
     yield bullets(*(f"{text(library)}: {_prose(setting)}" for library, setting in shown.settings.items()))
     if patch:
         remaining = f" Still open: {', '.join(patch.remaining)}." if patch.remaining else ""

@@ -9,12 +9,13 @@ from simian_army.report.model import STATUS_OF_WORD, Report
 from simian_army.report.resilience import heading
 from simian_army.report.resilience.content import STATUS_OF_ROW, ToYaml, results_of
 from simian_army.report.templating import hash_of, render
-from simian_army.results import dependency_table
+from simian_army.results import dependency_legend, dependency_table
 from simian_army.results.model import sentence
 
 HELPERS: Mapping[str, object] = {
     "sentence": sentence,
     "status_of": STATUS_OF_ROW,
+    "table_legend": dependency_legend,
     "table": dependency_table,
     "dependency_hint": heading.DEPENDENCY_HINT,
 }

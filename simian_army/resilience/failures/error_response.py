@@ -85,6 +85,7 @@ FAILURE = Failure(
     verb="return HTTP 503",
     activity="returns HTTP 503",
     caption="While {} returns HTTP 503",
+    explanation="A load balancer answers every call with HTTP 503.",
     observe=observe,
     column=Column("returns_503", "IF IT RETURNS 503"),
 )

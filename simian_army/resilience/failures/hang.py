@@ -49,6 +49,7 @@ FAILURE = Failure(
     verb="hang",
     activity="hangs",
     caption="While {} hangs, with one request at a time",
+    explanation="The dependency accepts connections, but never replies.",
     observe=observe,
     column=Column("hang", "IF IT HANGS"),
     plot="hangs",

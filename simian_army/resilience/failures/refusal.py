@@ -43,6 +43,7 @@ FAILURE = Failure(
     verb="refuse connections",
     activity="refuses connections",
     caption="While {} refuses connections",
+    explanation="The dependency is stopped, so connections fail immediately.",
     observe=observe,
     column=Column("refused", "IF IT REFUSES"),
     add_facts=add_facts,

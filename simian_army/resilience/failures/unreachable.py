@@ -50,6 +50,7 @@ FAILURE = Failure(
     verb="drop all packets",
     activity="is unreachable",
     caption="While {} is unreachable, with one request at a time",
+    explanation="Its host is gone, so even attempts to connect get no reply.",
     observe=observe,
     column=Column("unreachable", "IF UNREACHABLE"),
 )

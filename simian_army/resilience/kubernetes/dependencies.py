@@ -103,7 +103,7 @@ def _merged(first: Redirect, other: Redirect) -> Redirect:
     ports, named = (
         tuple(sorted({*pair})) for pair in (first.ports + other.ports, first.named_ports + other.named_ports)
     )
-    return replace(first, ports=ports, named_ports=named)
+    return replace(first, ports=ports, named_ports=named, scheme=first.scheme or other.scheme)
 
 
 class Finder(Value):
@@ -138,7 +138,7 @@ class Finder(Value):
         for name in ranked[:MAX_LOOKUPS]:
             with suppress(Forbidden):  # any word with a dot looks like a Service in another namespace
                 if (service := self._service(name)) and (found := self.unnamed(service, names[name])):
-                    yield found
+                    yield replace(found, scheme=references.schemes.get(name, ""))
 
     def unnamed(self, service: Json, source: Source) -> Redirect | None:
         """Return a Service that no user has named as a dependency; None if it is the workload's own."""

@@ -18,6 +18,7 @@ from simian_army.platforms.kubernetes.service_address import REQUEST, annotated_
 from simian_army.platforms.kubernetes.workload_facts import is_for_clients
 from simian_army.resilience.kubernetes.secret_headers import SecretHeader, find_secret_headers
 from simian_army.resilience.kubernetes.workload import Workload
+from simian_army.resilience.languages import Language, infer_language
 from simian_army.resilience.plan import MAX_ROUTES, Endpoint, candidate_paths
 
 REQUESTS = "simian-army/requests"
@@ -129,6 +130,18 @@ def used_ports(template: Json, endpoint: Endpoint) -> set[int]:
     kinds = ("httpGet", "tcpSocket", "grpc")
     probed = [at(each, f"{probe}.{kind}.port") for each in containers for probe in PROBES for kind in kinds]
     return {port for port in (endpoint.port, *declared, *probed) if isinstance(port, int)}
+
+
+def serving_language(template: Json, endpoint: Endpoint) -> Language:
+    """Return the language of the container that serves the endpoint, if the manifest shows both."""
+    containers = items_at(template, "spec.containers")
+    for container in containers:
+        ports = [each.get("containerPort") for each in items_at(container, "ports")]
+        if endpoint.port in ports or len(containers) == 1:
+            words = (*(container.get("command") or ()), *(container.get("args") or ()))
+            variables = (str(each.get("name")) for each in items_at(container, "env"))
+            return infer_language(map(str, words), variables)
+    return ""
 
 
 def tcp_ports(service: Json) -> list[Json]:

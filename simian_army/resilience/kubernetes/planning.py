@@ -17,7 +17,7 @@ from simian_army.core.values import Value, replace
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.resilience.kubernetes.annotations import matching_annotations
 from simian_army.resilience.kubernetes.dependencies import Redirect, check_mesh, find_dependencies
-from simian_army.resilience.kubernetes.endpoint import find_target
+from simian_army.resilience.kubernetes.endpoint import find_target, serving_language
 from simian_army.resilience.kubernetes.environment import annotated_variables
 from simian_army.resilience.kubernetes.isolation import Isolation, isolate
 from simian_army.resilience.kubernetes.likeness import likeness_to
@@ -138,6 +138,7 @@ def plan_tests(
         exempt,
         watches_connections=searches,
         delayable=delayable,
+        language=serving_language(workload.template, requests.endpoint),
     )
     if plan.is_empty and around.mesh_proxy:
         raise Refused(describe_interception(around.mesh_proxy))

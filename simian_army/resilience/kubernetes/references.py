@@ -11,7 +11,7 @@ from simian_army.core.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.text import join_first
 from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.facts import at, items_at
-from simian_army.platforms.kubernetes.service_names import ServiceName, services_in
+from simian_army.platforms.kubernetes.service_names import ServiceName, schemes_in, services_in
 from simian_army.resilience.kubernetes.workload import Workload
 
 MAX_CONFIG_MAPS = 50
@@ -20,11 +20,13 @@ MAX_CONFIG_MAPS = 50
 class References(Value):
     """The names that may be Services, each with the first place that mentions it.
 
-    ``forbidden`` has the names of the ConfigMaps that could not be searched.
+    ``forbidden`` has the names of the ConfigMaps that could not be searched, and ``schemes`` the scheme of each
+    name that occurs in a URL.
     """
 
     services: Mapping[ServiceName, Source] = {}
     forbidden: Sequence[str] = ()
+    schemes: Mapping[ServiceName, str] = {}
 
     def notes(self) -> Iterator[str]:
         """Yield a note if a ConfigMap could not be searched."""
@@ -57,10 +59,14 @@ def find_references(template: Json, namespace: str, config_maps: Mapping[str, Js
         if not isinstance(data := config_maps.get(name, {}), Forbidden):
             texts += [(Source("configmap", name), data.get(key)) for key in keys or data]
     services: dict[ServiceName, Source] = {}
+    schemes: dict[ServiceName, str] = {}
     for source, text in texts:
-        for service in services_in(text, namespace) if isinstance(text, str) else ():
-            services.setdefault(service, source)
-    return References(services, [name for name, data in config_maps.items() if isinstance(data, Forbidden)])
+        if isinstance(text, str):
+            schemes.update(schemes_in(text, namespace))
+            for service in services_in(text, namespace):
+                services.setdefault(service, source)
+    forbidden = [name for name, data in config_maps.items() if isinstance(data, Forbidden)]
+    return References(services, forbidden, schemes)
 
 
 def _containers(template: Json) -> Sequence[Json]:

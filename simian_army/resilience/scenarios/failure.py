@@ -50,6 +50,7 @@ class Failure(Value):
     - ``caption``, ``plot``: the caption of its plots, with ``{}`` for the dependency, and their stage if not the name.
     - ``observe``: begins and watches the failure. If the dependency is down then, a recovery follows.
     - ``column``: where its cells appear in the dependency table. ``add_facts`` adds any other facts.
+    - ``explanation``: a sentence about its column, for the table's legend.
     - ``protocol``: the protocol that a dependency must speak to fail in this way; empty for any.
     """
 
@@ -64,6 +65,7 @@ class Failure(Value):
     column: Column | None = None
     add_facts: Callable[[DependencyFacts, Outage], DependencyFacts] | None = None
     plot: str = ""
+    explanation: str = ""
     protocol: str = ""
 
     @property
