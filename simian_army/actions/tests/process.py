@@ -40,7 +40,9 @@ def prepare_process(options: TestOptions, host: Host) -> Iterator[Subject]:
     service = _service(options)
     settings = read_settings(options)
     exempt = read_exemptions(options, settings, KIND, service.name, host.clock.now().date())
-    choices = Choices(options.tests or (STARTUP, SHUTDOWN, DEPENDENCY), _needs(options, service), settings, exempt)
+    choices = Choices(
+        options.tests or (STARTUP, SHUTDOWN, DEPENDENCY), _needs(options, service), settings, exempt, options.schemes
+    )
     if ports.is_in_use(service.port):
         owner = ports.describe_owner(service.port)
         raise UsageError(f"port {service.port} is already in use by {owner}; stop it, or change --port")

@@ -13,10 +13,11 @@ from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, Resilienc
 from simian_army.core.routes import names_of
 from simian_army.core.text import join_first
 from simian_army.core.values import Value, replace
+from simian_army.resilience.languages import infer_language
 from simian_army.resilience.local.addresses import LOOPBACK, Address, Redirect, addresses_in, redirect
 from simian_army.resilience.local.proxy_ports import reserve_proxy_address
 from simian_army.resilience.local.service import KIND, SCOPE, Service
-from simian_army.resilience.plan import Dependency, Endpoint, Need, Plan, Remedies, candidate_paths
+from simian_army.resilience.plan import CLUSTER_ONLY, Dependency, Endpoint, Need, Plan, Remedies, candidate_paths
 
 DRAIN = timedelta(seconds=0.1)
 """In a cluster, a preStop hook can cover the drain. Here the signal comes at its end, with requests in flight."""
@@ -47,6 +48,7 @@ class Choices(Value):
     dependencies: Mapping[Address, Need] = {}
     settings: ResilienceSettings = ResilienceSettings()
     exempt: Mapping[str, str] = {}
+    schemes: Mapping[str, str] = {}
 
 
 class LocalPlan(Value):
@@ -72,7 +74,13 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
             str(each): redirect(service.command, each, ports.enter_context(reserve_proxy_address())) for each in needs
         }
         dependencies = [
-            Dependency(name, needs[each.dependency], (each.dependency.port,), "" if each.places else _NOT_FOUND)
+            Dependency(
+                name,
+                needs[each.dependency],
+                (each.dependency.port,),
+                "" if each.places else _NOT_FOUND,
+                scheme=each.scheme or choices.schemes.get(name, ""),
+            )
             for name, each in redirects.items()
         ]
         plan = Plan(
@@ -85,6 +93,7 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
             has_manifest=False,
             remedies=REMEDIES,
             nouns=PROCESS,
+            language=infer_language(service.command.words),
             delayable=() if is_tested else dependencies,
         )
         if not plan.tests:
@@ -118,8 +127,8 @@ def _endpoint(service: Service) -> Endpoint:
 
 
 def _unobservable(service: Service) -> Iterator[tuple[str, str]]:
-    yield "drops-requests-on-shutdown", f"{NOT_HERE}, because a preStop sleep can prevent it; test the Deployment"
-    yield "prestop-hook-fails", f"{NOT_HERE}, because hooks run only in a cluster"
+    yield "drops-requests-on-shutdown", CLUSTER_ONLY
+    yield "prestop-hook-fails", CLUSTER_ONLY
     lacking = [f"--{probe} PATH" for probe in ("liveness", "readiness") if not getattr(service, probe)]
     reason = f"{NOT_HERE} without probes; add {' and '.join(lacking)}"
     if not service.liveness:
