@@ -1,0 +1,81 @@
+"""The values of `--request`, and the commands that repeat them."""
+
+import os
+import shlex
+
+import pytest
+
+from simian_army.actions.retests import plan_retests
+from simian_army.actions.tests.options import TestOptions
+from simian_army.actions.tests.requests import read_requests
+from simian_army.actions.tests.workload import fault_params, invocation_of
+from simian_army.core.errors import UsageError
+from simian_army.core.experiments import Experiment
+from simian_army.core.resilience import ResilienceSettings, ResilienceTest
+from simian_army.core.routes import MAX_BODY_BYTES, names_of
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    return tmp_path
+
+
+def read(*requests):
+    return read_requests(TestOptions(request=requests))
+
+
+def test_only_a_get_keeps_its_query_in_its_name():
+    requests = read("/a?q=1", "GET /a?q=1", "post /a?q=1&czNjcmV0== {}", "PURGE /a")
+    assert names_of(requests) == ("/a?q=1", "POST /a?q=***&***", "PURGE /a")
+    assert [each.is_write for each in requests] == [False, True, True]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_json_file_is_sent_as_utf_8(folder, encoding):
+    (folder / "my cart.json").write_text('{"name": "Zoë"}', encoding)
+    assert read("PUT /cart @my cart.json")[0].body == '{"name": "Zoë"}'.encode()
+
+
+def test_binary_file_is_sent_unchanged(folder):
+    (folder / "image").write_bytes(bytes(range(256)))
+    assert read("PUT /avatar @image")[0].body == bytes(range(256))
+
+
+@pytest.mark.parametrize(
+    "requests",
+    [
+        ["POST orders s3cret"],
+        ["/orders s3cret"],
+        ["POST/orders?key=s3cret"],
+        ['POST /orders{"a":"s3cret"}'],
+        ["POST /orders {a: s3cret}"],
+        ["GET /orders s3cret"],
+        ["POST /orders?key=s3cret @missing"],
+        ["POST /orders @pipe"],
+        ["POST /orders @large"],
+        ["POST /a " + "s3cret" * 6000, "POST /b " + "s3cret" * 6000],
+        ["POST /orders s3cret", "POST /orders other"],
+        ["POST /orders BODY"],
+        ["POST /orders?key=***"],
+    ],
+)
+def test_invalid_request_is_refused_without_being_quoted(folder, requests):
+    os.mkfifo("pipe")
+    (folder / "large").write_bytes(bytes(MAX_BODY_BYTES + 1))
+    with pytest.raises(UsageError) as error:
+        read(*requests)
+    assert "s3cret" not in str(error.value)
+
+
+def test_retests_have_placeholders_and_keep_file_names():
+    options = TestOptions(workload="shop/web", request=["POST /a?k=s3cret s3cret", "PUT /b @b.json"], max_writes=99)
+    unsettled = [Experiment("stop", ("POST /a?k=***", "PUT /b"))]
+    (retest,) = plan_retests(ResilienceTest("shutdown"), unsettled, invocation_of(options), ResilienceSettings())
+    for command in (options.command_line(), retest.command):
+        assert {"POST /a?k=*** BODY", "PUT /b @b.json", "99"} <= {*shlex.split(command)}
+
+
+def test_write_can_have_a_successor():
+    options = TestOptions(request=["PUT /basket {}"], successor=["POST /cart=PUT /basket"])
+    assert fault_params(options)["successors"] == {"POST /cart": "PUT /basket"}
