@@ -147,7 +147,7 @@ def test_ctrl_c_kills_the_group(laptop):
 def test_without_a_path_the_root_is_requested(laptop):
     server = [sys.executable, "-m", "http.server", "--bind", "127.0.0.1", laptop.port]
     document, _ = laptop.run("--only", "startup", "--readiness", "/?ready", "--", *server)
-    assert document["discovery"]["paths"] == [{"path": "/", "source": {"kind": "default", "name": ""}}]
+    assert document["discovery"]["paths"] == [{"method": "GET", "path": "/", "source": {"kind": "default", "name": ""}}]
     assert "ready-too-early" in having(document, "passed")
 
 
