@@ -7,6 +7,9 @@ from simian_army.core.values import Value
 START, STOP = "start", "stop"
 """The events that involve no failure. Every other event is the name of a file in ``resilience/failures/``."""
 
+STOP_BUSY = "stop_busy"
+"""The stop of a queue worker, whose failures are listed in ``resilience/workers/events.py`` instead."""
+
 
 class Conditions(Value, omit_defaults=True):
     """How harsh an experiment is. A condition that cannot affect it is None.

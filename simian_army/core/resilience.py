@@ -151,7 +151,7 @@ class Cell(Value):
     """A route's behaviour during one failure of a dependency.
 
     ``outcome`` is ``works``, ``fails``, ``hangs``, ``stalls`` or ``recovers``. ``seconds`` is the longest that a
-    request waited, or the time until the route recovered.
+    request waited, or the time until the route recovered. A worker ``resumes``, ``exits`` or is ``stuck``.
     """
 
     outcome: str
@@ -235,6 +235,7 @@ class DependencyFacts(Value):
     - ``pool``: the connections that were open when the dependency failed after a burst.
     - ``label``: the dependency as people name it. Earlier versions stored none.
     - ``outage_seconds``: how long connections were refused.
+    - ``is_worker``: the rows are a queue worker's states, ``idle`` and ``busy``, and it has no ``at_start``.
     - ``protocol``: the dependency's protocol, if the proxy has recognised it and can send its error replies.
     """
 
@@ -255,6 +256,8 @@ class DependencyFacts(Value):
     def heading(self) -> str:
         """The dependency's name in text for people."""
         return self.label or self.name
+
+    is_worker: bool = False
 
 
 class ResilienceTest(Value, omit_defaults=True):
@@ -339,6 +342,7 @@ class ResilienceReport(Value, omit_defaults=True):
     - ``successors``: for each route that the owner has declared gone, the route that replaces it.
     - ``selected``: the tests that ``--only`` names, and the titles of the named dependencies that it excludes.
     - ``overlap``: describes one of our faults that has kept the tests from finishing; otherwise empty.
+    - ``is_worker``: the service is a queue worker, which was tested with jobs instead of requests.
     - ``writes``: None unless the run has begun, and has a route that writes.
     - ``nouns``: the terms for the kind of replica that was tested.
     """
@@ -362,6 +366,7 @@ class ResilienceReport(Value, omit_defaults=True):
     successors: Mapping[str, str] = {}
     selected: tuple[str, ...] = ()
     overlap: str = ""
+    is_worker: bool = False
     writes: WriteCount | None = None
     nouns: Nouns = POD
 

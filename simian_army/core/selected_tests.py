@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from simian_army.core.experiments import START, STOP
+from simian_army.core.experiments import START, STOP, STOP_BUSY
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP
+
+_TESTS = {START: STARTUP, STOP: SHUTDOWN, STOP_BUSY: SHUTDOWN}
 
 
 def tests_with(events: Iterable[str]) -> list[str]:
     """Return the names of the tests that have experiments with these events."""
-    return list(dict.fromkeys({START: STARTUP, STOP: SHUTDOWN}.get(event, DEPENDENCY) for event in events))
+    return list(dict.fromkeys(_TESTS.get(event, DEPENDENCY) for event in events))
 
 
 def selected_tests(
@@ -20,6 +22,6 @@ def selected_tests(
     if not only:
         return ()
     # The retest of a stop names dependencies so that their replies can be delayed.
-    excluded = () if DEPENDENCY in only or STOP in events else dependencies
+    excluded = () if DEPENDENCY in only or SHUTDOWN in tests_with(events) else dependencies
     titles = (f"{DEPENDENCY} {name}" for names in excluded for name in names or ())
     return tuple(dict.fromkeys((*only, *titles)))

@@ -91,6 +91,7 @@ class Check(Value, Generic[Observed]):
     - ``fix``: proposes a change to the manifest, which the runner tries. ``fix_summary`` names it in the manual, and
       ``caveat`` says when it may not be enough.
     - ``split_from``: the weakness that earlier versions reported instead. Its exemptions also cover this one.
+    - ``is_for_workers``: True if the check reads a queue worker's experiments, and no others.
     """
 
     id: str
@@ -109,6 +110,7 @@ class Check(Value, Generic[Observed]):
     goal: str = ""
     title: str = ""
     shown_by: tuple[str, ...] = ()
+    is_for_workers: bool = False
 
     def advice_for(self, language: Language = "", server: Software | None = None) -> str:
         """Return the advice, followed by the settings that fit the service's language and its dependency."""

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from simian_army.core.experiments import START, STOP
+from simian_army.core.experiments import START, STOP, STOP_BUSY
 from simian_army.core.resilience import OUTAGE, STARTUP, ResilienceTest
 from simian_army.resilience.harness.messages import HTTP
 from simian_army.resilience.outage import Trait
 from simian_army.resilience.plan import Plan
 from simian_army.resilience.registry import all_failures
 from simian_army.resilience.scenarios.failure import Failure
+from simian_army.resilience.workers.planning import COMMAND_CHECK, JOB, worker_seconds
 
 # These are typical measurements. They are only shown, and limit nothing.
 SURVEY = 10.0
@@ -26,12 +27,15 @@ _PROBE_CHECKS = ("liveness-follows-dependency", "readiness-follows-dependency")
 
 def failure_seconds(plan: Plan) -> Mapping[str, float]:
     """Return the duration of each failure that a dependency test can try, by event."""
+    if plan.jobs:
+        return worker_seconds(plan)
     return {name: _seconds_of(failure, plan) for name, failure in all_failures().items()}
 
 
 def event_seconds(plan: Plan) -> Mapping[str, float]:
     """Return the duration of each experiment that this kind of service has, by event."""
-    return {START: _START, STOP: _STOP, **failure_seconds(plan)}
+    lifecycle = {STOP_BUSY: JOB} if plan.jobs else {START: _START, STOP: _STOP}
+    return {**lifecycle, **failure_seconds(plan)}
 
 
 def failures_for(plan: Plan, protocol: str) -> list[str]:
@@ -43,7 +47,8 @@ def failures_for(plan: Plan, protocol: str) -> list[str]:
 def expected_events(plan: Plan, test: ResilienceTest) -> list[str]:
     """Return the event of each experiment that a test will have, if every route uses its dependency."""
     if not test.dependency:
-        return [START if test.name == STARTUP else STOP]
+        stop = STOP_BUSY if plan.jobs else STOP
+        return [START if test.name == STARTUP else stop]
     dependency = next((each for each in plan.testable if each.name == test.dependency), None)
     if dependency is None:
         return []
@@ -57,7 +62,8 @@ def expected_seconds(plan: Plan) -> int:
     """Return how long all experiments take, one after another."""
     seconds = event_seconds(plan)
     experiments = sum(seconds[event] for test in plan.tests for event in expected_events(plan, test))
-    return round(experiments + SURVEY * len(plan.testable))
+    preparation = COMMAND_CHECK if plan.jobs else SURVEY * len(plan.testable)
+    return round(experiments + preparation)
 
 
 def _seconds_of(failure: Failure, plan: Plan) -> float:

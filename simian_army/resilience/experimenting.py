@@ -16,6 +16,7 @@ from simian_army.resilience.replica import NotApplicable, NotTested, WritesEnded
 from simian_army.resilience.scenarios.bench import Bench
 from simian_army.resilience.scenarios.dependency import DependencyScenario
 from simian_army.resilience.scenarios.lifecycle import LifecycleScenario
+from simian_army.resilience.workers.scenario import WorkerScenario
 
 CANNOT_TEST = (NotTested, WritesEnded, Refused, PlatformError)
 
@@ -53,6 +54,8 @@ def scenario_of(test: ResilienceTest, bench: Bench) -> Scenario:
     Raises:
         NotTested: that replica does not serve requests through the proxy.
     """
+    if jobs := bench.plan.jobs:
+        return WorkerScenario.prepare(bench, jobs, test.dependency)
     if not test.dependency:
         return LifecycleScenario(bench, START if test.name == STARTUP else STOP)
     plan = bench.plan

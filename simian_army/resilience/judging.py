@@ -24,8 +24,10 @@ from simian_army.resilience.outage import Outage
 from simian_army.resilience.plan import Plan
 from simian_army.resilience.registry import all_checks, all_failures, checks_of
 from simian_army.resilience.selection import omitted_failures
+from simian_army.resilience.workers.events import WORKER_EVENTS
+from simian_army.resilience.workers.observations import WorkerOutage, WorkerShutdown, worker_facts
 
-Observations: TypeAlias = Startup | Shutdown | Outage
+Observations: TypeAlias = Startup | Shutdown | Outage | WorkerShutdown | WorkerOutage
 Verdicts: TypeAlias = Mapping[str, Verdict]
 
 UNFINISHED = "the test was stopped before it finished"
@@ -74,6 +76,8 @@ class Outcome(Value):
 
 def checks_for(event: str) -> list[Check[Any]]:
     """Return the checks that read the experiments with this event."""
+    if event in WORKER_EVENTS:
+        return checks_of(WORKER_EVENTS[event], is_worker=True)
     if event in _TESTS:
         return checks_of(_TESTS[event])
     return [check for check in checks_of(DEPENDENCY) if check.needs & all_failures()[event].traits]
@@ -105,7 +109,8 @@ def failures_in(verdicts: Verdicts) -> dict[str, Verdict]:
 
 def result_of(planned: ResilienceTest, plan: Plan, outcomes: Sequence[Outcome], problem: str = "") -> ResilienceTest:
     """Return a test's result so far. ``problem`` says why it has no experiments."""
-    verdicts = combine(outcomes) or {check.id: not_tested(problem) for check in checks_of(planned.name)}
+    checks = checks_of(planned.name, is_worker=plan.jobs is not None)
+    verdicts = combine(outcomes) or {check.id: not_tested(problem) for check in checks}
     found = failures_in(verdicts)
     missing = [each for each in verdicts.values() if each.is_missing]
     passes = [each for each in verdicts.values() if each.result == "passed"]
@@ -122,7 +127,7 @@ def result_of(planned: ResilienceTest, plan: Plan, outcomes: Sequence[Outcome], 
         ruled_out=() if omitted else _ruled_out(verdicts),
         is_complete=not missing and bool(found or passes),
         checks=tuple(CheckResult(name, each.result, each.evidence, each.is_needed) for name, each in verdicts.items()),
-        facts=_facts(outages),
+        facts=worker_facts(planned, [each.observed for each in outcomes]) if plan.jobs else _facts(outages),
         experiments=tuple(result for each in ended for result in each.results()),
     )
 

@@ -19,6 +19,7 @@ from simian_army.core.resilience import (
 from simian_army.core.routes import GET, HttpRequest
 from simian_army.core.text import counted
 from simian_army.core.values import Value
+from simian_army.resilience.jobs import Jobs
 from simian_army.resilience.languages import Language
 from simian_army.resilience.registry import all_failures
 from simian_army.resilience.software import Software, identify
@@ -171,6 +172,7 @@ class Plan(Value):
     - ``delayable``: if the shutdown test runs without dependency tests, the dependencies whose replies it may delay.
     - ``failures``: the names of the only failures to try; empty for all.
     - ``nouns``: the terms that messages use for a replica. ``language``: the service's programming language.
+    - ``jobs``: submits the jobs with which a queue worker is tested; None for a service that gets requests.
     """
 
     endpoint: Endpoint
@@ -186,6 +188,7 @@ class Plan(Value):
     failures: Sequence[str] = ()
     nouns: Nouns = POD
     language: Language = ""
+    jobs: Jobs | None = None
 
     @property
     def tests(self) -> tuple[ResilienceTest, ...]:
@@ -251,6 +254,10 @@ class Plan(Value):
 
     def notes(self) -> Iterator[str]:
         """Yield what a user should know about the plan before it runs."""
+        if not self.jobs:
+            yield from self._notes_on_requests()
+
+    def _notes_on_requests(self) -> Iterator[str]:
         if self.has_writes:
             yield (
                 f"Writes are real, and are not undone: the tests send at most {self.max_writes:,} (--max-writes), "

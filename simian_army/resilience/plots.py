@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from simian_army.core.request_plots import MAX_BUCKETS, MAX_LANES, Lane, Mark, Plot
 from simian_army.resilience.harness.messages import CONNECT, TIMEOUT, WAITING, Request
+from simian_army.resilience.judging import Observations
 from simian_army.resilience.observations import Shutdown, Startup
 from simian_army.resilience.outage import ColdStart, Outage
 from simian_army.resilience.registry import all_failures
@@ -23,14 +24,16 @@ _STEPS = (0.1, 0.2, 0.25, 0.5, 1.0, 2.0, 3.0, 5.0, 10.0)
 _BEFORE_DELETION = 2.0
 
 
-def plots_of(observed: Startup | Shutdown | Outage) -> list[Plot]:
+def plots_of(observed: Observations) -> list[Plot]:
     """Return a plot for each replica that was observed, unless it saw no requests."""
     if isinstance(observed, Startup):
         plots = list(_startup(observed))
     elif isinstance(observed, Shutdown):
         plots = [_shutdown(each) for each in (observed, observed.slowed) if each]
-    else:
+    elif isinstance(observed, Outage):
         plots = list(_outage(observed))
+    else:  # a worker gets no requests
+        plots = []
     return [plot for plot in plots if plot.lanes]
 
 

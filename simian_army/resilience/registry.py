@@ -32,9 +32,9 @@ def advice_of(weakness: Weakness) -> Advice:
     return check.split_advice(weakness.advice) if check else Advice(weakness.advice)
 
 
-def checks_of(test: str) -> list[Check[Any]]:
-    """Return the checks of one test."""
-    return [check for check in all_checks().values() if check.test == test]
+def checks_of(test: str, *, is_worker: bool = False) -> list[Check[Any]]:
+    """Return the checks of one test, for a service that gets requests or for a queue worker."""
+    return [check for check in all_checks().values() if check.test == test and check.is_for_workers == is_worker]
 
 
 @cache

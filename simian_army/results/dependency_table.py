@@ -15,7 +15,16 @@ from simian_army.core.values import Value
 AT_STARTUP = "AT STARTUP"
 NOT_MEASURED = "not measured"
 _NOTICEABLE = 1.0  # seconds
-_KINDS = {"works": "copes", "recovers": "copes", "serves": "copes", "hangs": "suffers", "stalls": "suffers"}
+_KINDS = {
+    "works": "copes",
+    "recovers": "copes",
+    "serves": "copes",
+    "resumes": "copes",
+    "exits": "fails",
+    "hangs": "suffers",
+    "stalls": "suffers",
+}
+_WITHOUT_TIME = ("hangs", "exits", "stuck")
 
 
 class Entry(Value):
@@ -44,6 +53,8 @@ def merge_columns(tables: Iterable[Sequence[Column]]) -> list[Column]:
 def heads(dependencies: Sequence[DependencyFacts]) -> tuple[str, ...]:
     """Return the table's column headings."""
     columns = merge_columns(each.columns for each in dependencies)
+    if any(each.is_worker for each in dependencies):
+        return ("DEPENDENCY", "WORKER", *(column.heading for column in columns))
     return ("DEPENDENCY", "ROUTE", *(column.heading for column in columns), AT_STARTUP)
 
 
@@ -62,7 +73,8 @@ def entries(dependencies: Sequence[DependencyFacts]) -> Iterator[tuple[Entry, ..
             own = dict(_cells(route, each.columns))
             absent = Entry("" if route.uses is False else "n/a")
             cells = (own.get(column.key, absent) for column in columns)
-            yield (name, Entry(route.path, "route"), *cells, at_start)
+            row = (name, Entry(route.path, "route"), *cells)
+            yield row if each.is_worker else (*row, at_start)
             name = at_start = Entry("")
 
 
@@ -77,6 +89,8 @@ def facts_json(facts: DependencyFacts) -> dict[str, Any]:
     """Return a dependency's facts for JSON output, in which each cell is a key of its route."""
     unmeasured = dict.fromkeys(column.key for column in facts.columns)
     routes = [{**route_json(route.path), "uses": route.uses, **unmeasured, **route.cells} for route in facts.routes]
+    if facts.is_worker:
+        routes = [{**row, "method": None} for row in routes]
     return {**to_builtins(facts), "routes": to_builtins(routes), "columns": list(map(structs.asdict, facts.columns))}
 
 
@@ -117,7 +131,7 @@ def _entry(cell: Cell | None, *, is_recovery: bool = False) -> Entry:
     kind = _KINDS.get(cell.outcome, "suffers" if is_recovery else "fails")
     if is_recovery and cell.outcome == "fails":
         return Entry("keeps failing", kind)
-    has_time = cell.outcome != "hangs" and (is_recovery or cell.seconds >= _NOTICEABLE)
+    has_time = cell.outcome not in _WITHOUT_TIME and (is_recovery or cell.seconds >= _NOTICEABLE)
     if not has_time:
         return Entry(cell.outcome, kind)
     seconds = f"{cell.seconds:.0f}" if cell.seconds >= 10 else f"{cell.seconds:.1f}"

@@ -27,6 +27,7 @@ _TOPICS = {
 """The topics that a reader expects a pass to cover, each with the checks that cover it."""
 
 _NEVER_COVERED = ("background threads", "simultaneous failures")
+_NEVER_COVERED_ON_WORKER = ("hangs", "jobs that an outage loses or repeats", "simultaneous failures")
 
 
 def untested_named(report: ResilienceReport) -> Iterator[str]:
@@ -63,10 +64,10 @@ def not_covered(report: ResilienceReport) -> Iterator[str]:
     if omitted := dict.fromkeys(event for test in passed for event in test.omitted):
         yield f"the other experiments ({', '.join(omitted)})"
     for facts in (test.facts for test in passed if test.facts and not test.omitted):
-        yield from _unmeasured(facts)
+        yield from _unmeasured_on_worker(facts) if facts.is_worker else _unmeasured(facts)
     if dependencies := [test.facts for test in passed if test.dependency]:
         yield "other error replies" if all(each and each.protocol for each in dependencies) else "error replies"
-        yield from _NEVER_COVERED
+        yield from _NEVER_COVERED_ON_WORKER if report.is_worker else _NEVER_COVERED
 
 
 def shown_result(check: CheckResult) -> str:
@@ -88,6 +89,15 @@ def _unchecked(checks: Sequence[CheckResult]) -> Iterator[str]:
             yield topic
     if skipped:
         yield counted(len(skipped), "untested check")
+
+
+def _unmeasured_on_worker(facts: DependencyFacts) -> Iterator[str]:
+    for row in facts.routes:
+        missing = [column.heading.lower() for column in facts.columns if row.cells.get(column.key) is None]
+        if len(missing) == len(facts.columns):
+            yield f"failures of {facts.heading} while the worker is {row.path}"
+        else:
+            yield from (f"the {row.path} worker {failure} of {facts.heading}" for failure in missing)
 
 
 def _unmeasured(facts: DependencyFacts) -> Iterator[str]:

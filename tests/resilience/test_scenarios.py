@@ -87,7 +87,9 @@ def test_pod_that_never_catches_up_after_starting_alone_is_weak():
 def test_sound_service_rules_out_every_weakness():
     tests = World(App(), LIVE, paths=BOTH).run()
     assert [test.result for test in tests] == ["passed"] * 3
-    assert {weakness for test in tests for weakness in test.ruled_out} == set(all_checks())
+    assert {weakness for test in tests for weakness in test.ruled_out} == {
+        check.id for check in all_checks().values() if not check.is_for_workers
+    }
 
 
 SOUND = {

@@ -16,6 +16,7 @@ from simian_army.actions.tests.options import TestOptions
 from simian_army.actions.tests.process import prepare_process
 from simian_army.actions.tests.project import read_project
 from simian_army.actions.tests.selection import apply_selection
+from simian_army.actions.tests.worker import as_worker, read_jobs
 from simian_army.core.clock import Clock
 from simian_army.core.resilience import ResilienceReport
 from simian_army.core.threads import stop_on_signals
@@ -48,8 +49,9 @@ def run_locally(
         UsageError: an option is invalid, or the service cannot be tested as it is set up.
     """
     started = clock.now()
+    jobs = read_jobs(options, clock, notify)
     with _log_file() as log, prepare_process(options, Host(clock, log, notify)) as whole:
-        subject = apply_selection(whole, options)
+        subject = apply_selection(as_worker(whole, jobs) if jobs else whole, options)
         tests = subject.report
         project = read_project(subject.directory or Path.cwd(), subject.project)
         found = _DRY_RUN

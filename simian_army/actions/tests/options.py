@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -38,6 +39,7 @@ class TestOptions(Value, kw_only=True):
     command: Sequence[str] = ()
     compose: str = ""
     job: str = ""
+    job_timeout: str | None = None
 
     request: Sequence[str] = ()
     max_writes: int | None = None
@@ -107,6 +109,8 @@ class TestOptions(Value, kw_only=True):
         if not with_outputs:
             shown = replace(shown, report=(), as_json=False, dry_run=False, fail_on=None)
         shown = replace(shown, request=tuple(map(mask_request, self.request)))
+        with suppress(ValueError):  # an unclosed quote is reported later
+            shown = replace(shown, job=shlex.join(without_passwords(shlex.split(self.job))))
         words = ["simian", "test", *filter(None, [self.workload]), *_option_words(shown)]
         if self.command:
             words += ["--", *self.command]
@@ -121,14 +125,19 @@ def parse_outage(text: str | None) -> float | None:
     """
     if text is None:
         return None
-    try:
-        seconds = float(text) if text[-1:].isdigit() else parse_duration(text).total_seconds()
-    except ValueError as error:
-        raise UsageError(
-            f"--outage {quoted(text)} is not valid; use seconds or a duration, such as 180 or 3m"
-        ) from error
+    seconds = parse_seconds("--outage", text)
     check_params(outage=seconds)
     return seconds
+
+
+def parse_seconds(option: str, text: str) -> float:
+    """Return an option's value, a number or a duration, in seconds, or raise ``UsageError``."""
+    try:
+        return float(text) if text[-1:].isdigit() else parse_duration(text).total_seconds()
+    except ValueError as error:
+        raise UsageError(
+            f"{option} {quoted(text)} is not valid; use seconds or a duration, such as 180 or 3m"
+        ) from error
 
 
 def check_params(**params: Any) -> None:

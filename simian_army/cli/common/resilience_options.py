@@ -136,6 +136,28 @@ class Local:
     ] = None
 
 
+class Worker:
+    """For a queue worker, as a command or a Compose service."""
+
+    job: Annotated[
+        str,
+        typer.Option(
+            "--job",
+            metavar="COMMAND",
+            help="Test a worker with this command, which submits one job to the broker, and exits with 0 when that "
+            "job is done. Quote it if it has arguments.",
+        ),
+    ] = ""
+    job_timeout: Annotated[
+        str | None,
+        typer.Option(
+            "--job-timeout",
+            metavar="DURATION",
+            help="How long to wait for a job to be done or redelivered. Defaults to 300 (seconds).",
+        ),
+    ] = None
+
+
 class Process:
     """For a command."""
 
@@ -214,6 +236,7 @@ GROUPS: dict[type, tuple[Place, ...]] = {
     Selection: tuple(Place),
     Results: tuple(Place),
     Local: (Place.PROCESS, Place.COMPOSE),
+    Worker: (Place.PROCESS, Place.COMPOSE),
     Process: (Place.PROCESS,),
     Containers: (Place.COMPOSE, Place.CLUSTER),
     Cluster: (Place.CLUSTER,),

@@ -36,7 +36,8 @@ def _narrow_tables(dependency: DependencyFacts) -> Iterator[list[tuple[str, ...]
             columns.append(route)
         else:
             yield _transpose(columns)
-            columns = [heads, (first[0], *route[1:-1], first[-1])]  # repeats the name and the startup
+            last = route[-1] if dependency.is_worker else first[-1]
+            columns = [heads, (first[0], *route[1:-1], last)]  # repeats the name and the startup
     yield _transpose(columns)
 
 

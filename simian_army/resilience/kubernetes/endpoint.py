@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from simian_army.core.discovery import RequestPath, Source
 from simian_army.core.errors import Refused
+from simian_army.core.manual_pages import manual_page
 from simian_army.core.masking import PAYLOADS
 from simian_army.core.model import Json
 from simian_army.core.routes import GET, MAX_BODY_BYTES, PATH, HttpRequest, unpack_requests
@@ -56,7 +57,9 @@ def find_target(workload: Workload, services: Iterable[Json], params: Json) -> R
     ports = [(each, port) for each in selecting for port in tcp_ports(each)]
     if not ports:
         raise Refused(
-            "the workload has no Service with a TCP port, so it cannot be tested; queue workers are not supported"
+            "the workload has no Service with a TCP port, so it cannot be tested in a cluster, where a queue worker "
+            "would take real jobs; test a worker locally or in Compose with --job, as described in "
+            f"{manual_page('guides/test-a-worker.md')}"
         )
     ports.sort(key=lambda pair: (_is_for_metrics(pair[1]), not _protocol(pair[1]).startswith("http")))
     service, port = ports[0]

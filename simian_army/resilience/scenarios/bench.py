@@ -14,6 +14,7 @@ from simian_army.core.values import replace
 from simian_army.resilience.discovery import Peer
 from simian_army.resilience.fixes import Fix
 from simian_army.resilience.harness.messages import CONNECT, FORWARD, UNFINISHED, Request, Step
+from simian_army.resilience.jobs import JobTiming
 from simian_army.resilience.plan import Dependency, Plan
 from simian_army.resilience.rejections import rejection_remedy
 from simian_army.resilience.replica import NotTested, Replica, Replicas, Setup
@@ -80,6 +81,7 @@ class Bench(Struct):
     - ``speaks_http``: whether the port answers HTTP, once that is known.
     - ``breakdown``: how the service stopped working without a simulated failure, if it did.
     - ``has_searched``: True once a replica without a path has been examined for one.
+    - ``has_tried_jobs``: True once a worker's job command has been tried. If it works, ``job_timing`` is set.
     - ``writes``: counts the writes to all replicas.
     """
 
@@ -92,6 +94,8 @@ class Bench(Struct):
     speaks_http: bool | None = None
     breakdown: str = ""
     has_searched: bool = False
+    has_tried_jobs: bool = False
+    job_timing: JobTiming | None = None
     writes: WriteBudget = field(default_factory=WriteBudget)
     _latest: Replica | None = None
     _setup: Setup = Setup(Step())
@@ -112,8 +116,8 @@ class Bench(Struct):
 
     @property
     def has_served(self) -> bool:
-        """True once any replica has served its routes."""
-        return bool(self._served)
+        """True once any replica has served its routes, or a worker has been shown to complete jobs."""
+        return bool(self._served or self.job_timing)
 
     @property
     def has_seen_all_peers(self) -> bool:

@@ -1,0 +1,77 @@
+"""Plan the tests of ``simian test --job``, for a process or a Compose service."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Callable, Sequence
+from shutil import which
+
+from simian_army.actions.tests.options import TestOptions, parse_seconds
+from simian_army.core.clock import Clock
+from simian_army.core.errors import UsageError
+from simian_army.core.resilience import STARTUP
+from simian_army.core.text import quoted
+from simian_army.core.values import replace
+from simian_army.resilience.jobs import JOB_TIMEOUT, Jobs
+from simian_army.resilience.local.addresses import Command
+from simian_army.resilience.local.job_command import JobCommand
+from simian_army.resilience.subject import Subject
+from simian_army.resilience.workers.planning import plan_for_worker
+
+_HTTP_OPTIONS = ("request", "port", "header", "liveness", "readiness", "optional", "max_writes")
+_SHELL_OPERATORS = frozenset({"&&", "||", "|", ";", "&", "<", ">", ">>", "2>&1"})
+
+_LONGEST_TIMEOUT = 7200
+"""In seconds. This leaves room for Celery, which redelivers a job from Redis after an hour."""
+
+
+def read_jobs(options: TestOptions, clock: Clock, notify: Callable[[str], None]) -> Jobs | None:
+    """Return the job command, or None if the service is not a worker.
+
+    Raises:
+        UsageError: the command cannot be run, or an option does not apply to this kind of service.
+    """
+    if not options.job:
+        if options.job_timeout is not None:
+            raise UsageError("--job-timeout applies only to a worker; add --job COMMAND")
+        return None
+    for name in _HTTP_OPTIONS:
+        if getattr(options, name):
+            option = f"--{name.replace('_', '-')}"
+            raise UsageError(f"{option} does not apply to a worker, which gets no requests; remove it or --job")
+    if STARTUP in options.tests:
+        raise UsageError("a worker has no startup test; use --only shutdown or --only dependency")
+    command = Command(_split(options.job), dict(os.environ))
+    return JobCommand(command, _timeout(options.job_timeout), clock, notify)
+
+
+def as_worker(subject: Subject, jobs: Jobs) -> Subject:
+    """Return the subject with the tests of a worker."""
+    plan, report = plan_for_worker(subject.plan, subject.report, jobs)
+    return replace(subject, plan=plan, report=report, parallel_problem="workers would take each other's jobs")
+
+
+def _split(text: str) -> Sequence[str]:
+    """Return the command's words. Errors name only the program, since the rest may contain credentials."""
+    try:
+        words = shlex.split(text)
+    except ValueError as error:
+        raise UsageError("--job has an unclosed quote or ends with a backslash; quote it as in a shell") from error
+    if not words:
+        raise UsageError("--job is empty; name a command that submits one job, and waits until that is done")
+    if "=" in words[0] or _SHELL_OPERATORS.intersection(words):
+        raise UsageError("""--job does not run in a shell; for variables and operators, use --job "sh -c '...'\"""")
+    if not which(words[0]):
+        raise UsageError(
+            f"the job command {quoted(words[0])} was not found, or is not executable; "
+            "give its path or its interpreter, as in --job 'python submit.py'"
+        )
+    return words
+
+
+def _timeout(text: str | None) -> float:
+    seconds = JOB_TIMEOUT if text is None else parse_seconds("--job-timeout", text)
+    if not 1 <= seconds <= _LONGEST_TIMEOUT:
+        raise UsageError(f"--job-timeout is {seconds:g} s; use a value from 1 to {_LONGEST_TIMEOUT} s")
+    return seconds

@@ -1,0 +1,42 @@
+"""The weakness ``abandons-jobs-on-shutdown``."""
+
+from __future__ import annotations
+
+from simian_army.core.resilience import SHUTDOWN
+from simian_army.resilience.check import Check, Verdict, failed, passed
+from simian_army.resilience.workers.observations import WorkerShutdown
+
+
+def verdict(shutdown: WorkerShutdown) -> Verdict:
+    """Report a job that neither the stopped worker nor its replacement completed."""
+    end = _describe_end(shutdown)
+    later = f"{shutdown.seconds:.0f} s after the stop signal"
+    if shutdown.fate == "finished":
+        return passed(f"finished its job {later}, and {end}", is_shown=True)
+    if shutdown.fate == "redelivered":
+        return passed(f"{end}; its job was redelivered, and was done {later}", is_shown=True)
+    fate = "failed" if shutdown.fate == "failed" else "was still undone"
+    return failed(f"{end}; its job {fate} {later}, while the replacement completed later jobs")
+
+
+def _describe_end(shutdown: WorkerShutdown) -> str:
+    end = shutdown.termination
+    if end.killed:
+        return f"was killed when the {end.grace} s grace period expired (a job takes {shutdown.job_seconds:.0f} s)"
+    return f"exited after {shutdown.exited_after:.1f} s"
+
+
+CHECK = Check(
+    id="abandons-jobs-on-shutdown",
+    test=SHUTDOWN,
+    order=100,
+    is_for_workers=True,
+    goal="Finishes or returns its job at shutdown",
+    title="Abandons its running job at shutdown",
+    why="Every deployment loses the jobs that are running, or delays them for a long time.",
+    evidence="A job that a queue worker was running at the stop signal fails, or is still undone after "
+    "`--job-timeout` (300 s), while the replacement completes later jobs",
+    verdict=verdict,
+    advice="On the stop signal, take no new jobs and finish the running ones, within a grace period that is longer "
+    "than the longest job. Acknowledge a job only when it is done, so that the broker redelivers an interrupted one.",
+)

@@ -1,0 +1,1 @@
+"""Test a queue worker with jobs instead of requests."""

@@ -1,0 +1,145 @@
+"""Start healthy workers, and show that the job command depends on them. Durations are in seconds."""
+
+from __future__ import annotations
+
+from simian_army.core.values import Value
+from simian_army.resilience.harness.messages import Step
+from simian_army.resilience.jobs import Job, Jobs, JobTiming, is_done
+from simian_army.resilience.replica import POLL_EVERY, NotTested, Replica
+from simian_army.resilience.scenarios.bench import Bench
+from simian_army.resilience.scenarios.periods import SETTLE
+
+_IDLE_GRACE = 3
+"""An idle worker has nothing to finish, so one that ignores the stop signal is killed early."""
+
+_SLOW_JOB = 30.0
+"""When to suggest that the first job will never be done. This covers a slow start and a job of the advised length."""
+
+_SAME_QUEUE = "check that the worker and --job use the same broker and queue"
+
+
+class Workers(Value):
+    """Gives a worker's experiments their replicas and jobs. Create it with ``prepare``."""
+
+    bench: Bench
+    jobs: Jobs
+    timing: JobTiming
+
+    @classmethod
+    def prepare(cls, bench: Bench, jobs: Jobs) -> Workers:
+        """Verify and time the job command, unless an earlier test has done so.
+
+        Raises:
+            NotTested: the command fails with the worker, or succeeds without it.
+        """
+        if not bench.has_tried_jobs:
+            bench.has_tried_jobs = True
+            bench.job_timing = _verify_command(bench, jobs)
+        if not bench.job_timing:
+            raise NotTested("the job command could not be verified; see the result of the first test")
+        return cls(bench, jobs, bench.job_timing)
+
+    def label(self, dependency: str) -> str:
+        """Return a dependency's name for messages."""
+        return next(each.label for each in self.bench.plan.dependencies if each.name == dependency)
+
+    def expect_proxied(self, dependency: str) -> None:
+        """Raise ``NotTested`` unless a worker completes a job, and reaches this dependency through the proxy."""
+        remedies = self.bench.plan.remedies
+        worker = self.bench.start(Step(), dependency)
+        _wait_for_job(worker, self.jobs.submit(), self.jobs.timeout, remedies.fails_when_proxied or _SAME_QUEUE)
+        if not worker.tick.opened:
+            raise NotTested(
+                f"the worker completed a job without connecting to {self.label(dependency)} through the proxy; "
+                f"make --job submit a job that uses this dependency, and {remedies.not_connected}"
+            )
+        self.bench.offer(worker)
+
+    def healthy(self, dependency: str = "", backlog: int = 0) -> Replica:
+        """Return a worker that has seen no failure, and has just completed a job. ``backlog`` jobs may precede that."""
+        if worker := self.bench.take(dependency):
+            return worker
+        worker = self.bench.start(Step(), dependency, will_stop=not dependency)
+        self.expect_working(worker, backlog)
+        return worker
+
+    def expect_working(self, worker: Replica, backlog: int = 0) -> None:
+        """Have a worker that has seen no failure complete a job.
+
+        Raises:
+            NotTested: the job stays undone, which makes the whole run inconclusive.
+        """
+        limit = self.jobs.timeout + (backlog + 1) * self.timing.usual  # an earlier experiment may have left a job
+        try:
+            _wait_for_job(worker, self.jobs.submit(), limit, "check the real dependencies, and run the test again")
+        except NotTested as error:
+            self.bench.breakdown = f"jobs were completed at first, but then not even by a fresh worker: {error}"
+            raise
+
+    def occupy(self, worker: Replica, seconds: float) -> Job:
+        """Submit a job, and return it once it has run for about ``seconds``.
+
+        Raises:
+            NotTested: the job command has already ended.
+        """
+        job = self.jobs.submit()
+        if worker.wait_until(lambda: job.end, self.timing.lead + seconds, POLL_EVERY):
+            job.show_output()
+            raise NotTested(
+                f"the job command ended after {job.age:.0f} s instead of {self.timing.usual:.0f} s, so no job was "
+                "running; make --job submit a job of constant length"
+            )
+        return job
+
+
+def wait_without_worker(stopped: Replica, job: Job, age: float) -> None:
+    """Wait until a job command has ended, or has run for ``age`` seconds. A stopped replica cannot be polled."""
+    while not job.end and job.age < age:
+        stopped.pause(POLL_EVERY)
+
+
+def _verify_command(bench: Bench, jobs: Jobs) -> JobTiming:
+    bench.announce("checking that the worker completes a job")
+    worker = bench.start(Step())
+    first = jobs.submit()
+    is_prompt = worker.wait_until(lambda: first.end or worker.timeline.exits, min(_SLOW_JOB, jobs.timeout), POLL_EVERY)
+    if not is_prompt:
+        bench.announce(f"still waiting for the first job; {_SAME_QUEUE}")
+    _wait_for_job(worker, first, jobs.timeout, _SAME_QUEUE)
+    usual = _wait_for_job(worker, jobs.submit(), jobs.timeout, _SAME_QUEUE)  # the first included the worker's start
+
+    bench.announce("checking that no job is completed without the worker")
+    worker.stop(_IDLE_GRACE)
+    queued = jobs.submit()
+    wait_without_worker(worker, queued, 2 * usual + SETTLE)  # another consumer may have to finish a job first
+    if is_done(queued):
+        raise NotTested(
+            "the job command succeeded while the worker was stopped, so either another consumer is running, or the "
+            "command does not wait for its job; use a queue that only this worker consumes, and wait for the result"
+        )
+    if queued.end:  # it has a short time limit, or refuses to submit without a worker
+        return JobTiming(usual, running=usual, patience=usual)
+
+    # This job is already in the queue, so its time excludes the command's start, which can take seconds.
+    waited = queued.age
+    worker = bench.start(Step())
+    worker.wait_until(lambda: queued.end or worker.timeline.exits, jobs.timeout, POLL_EVERY)
+    if not is_done(queued):
+        return JobTiming(usual, running=usual, patience=waited)
+    bench.offer(worker)
+    return JobTiming(usual, running=min(usual, queued.age - waited), patience=queued.age)
+
+
+def _wait_for_job(worker: Replica, job: Job, limit: float, remedy: str) -> float:
+    """Return how long a job command took, or show its output and raise ``NotTested``."""
+    worker.wait_until(lambda: job.end or worker.timeline.exits or worker.tick.unreachable, limit - job.age, POLL_EVERY)
+    if worker.tick.unreachable:
+        raise NotTested("the proxy cannot reach the dependency; check that the dependency is running")
+    if worker.timeline.exits:
+        raise NotTested("the worker exited although no dependency was failing; check its output")
+    if (end := job.end) and not end.code:
+        return end.seconds
+    job.show_output()
+    if end:
+        raise NotTested(f"the job command exited with code {end.code} while the worker was running; check its output")
+    raise NotTested(f"the job command did not finish within {limit:.0f} s (--job-timeout); {remedy}")

@@ -1,0 +1,45 @@
+"""The events of a worker's experiments.
+
+There is no hang: the proxy ends one with a reset, which breaks workers that survive a real freeze.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from simian_army.core.experiments import STOP_BUSY
+from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, Column
+from simian_army.core.values import Value
+from simian_army.resilience.harness.messages import FAIL_OVER, REFUSE
+
+IDLE, BUSY = "idle", "busy"
+
+SHORT_OUTAGE = 2.0
+"""In seconds. Celery 5.3 stops consuming after an outage this short, but not after a long one."""
+
+
+class Disruption(Value):
+    """A failure of a dependency, which begins while the worker's ``state`` is idle or busy.
+
+    ``mode`` is its behaviour in the proxy. A refusal lasts ``seconds``, or else as long as the configured outage.
+    """
+
+    state: str
+    mode: str
+    column: Column
+    seconds: float | None = None
+
+
+DISRUPTIONS: Mapping[str, Disruption] = {
+    f"{name}_{state}": Disruption(state, mode, Column(key, heading, is_recovery=True), seconds)
+    for name, mode, key, heading, seconds in (
+        ("short_outage", REFUSE, "short_outage", f"AFTER A {SHORT_OUTAGE:g} S OUTAGE", SHORT_OUTAGE),
+        ("outage", REFUSE, "refused", "AFTER A FULL OUTAGE", None),
+        ("failover", FAIL_OVER, "failover", "AFTER A FAILOVER", None),
+    )
+    for state in (IDLE, BUSY)
+}
+"""By event, in the order in which they are tried."""
+
+WORKER_EVENTS: Mapping[str, str] = {STOP_BUSY: SHUTDOWN, **dict.fromkeys(DISRUPTIONS, DEPENDENCY)}
+"""The test to which each event belongs."""

@@ -1,0 +1,96 @@
+"""Let a dependency fail under a worker, and see whether it completes new jobs afterwards. Durations are in seconds."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from simian_army.core.experiments import Experiment
+from simian_army.resilience.harness.messages import Step
+from simian_army.resilience.jobs import Job, has_failed, is_done
+from simian_army.resilience.replica import POLL_EVERY, NotApplicable, NotTested, Replica
+from simian_army.resilience.scenarios.periods import SETTLE
+from simian_army.resilience.workers.baseline import Workers
+from simian_army.resilience.workers.events import BUSY, DISRUPTIONS
+from simian_army.resilience.workers.observations import WorkerOutage
+
+_BECOMES_IDLE = 1.0
+"""How long a worker gets to acknowledge its last job, and to wait for the next one."""
+
+_MOST_WAITING = 5
+"""How many jobs are spread over the wait. One may be lost, but each costs a process and has to be worked off."""
+
+_AFTER_FAILURE = 3.0
+"""The shortest interval between failing jobs. Each dead connection in a pool may cost one."""
+
+
+def disrupt(workers: Workers, experiment: Experiment) -> WorkerOutage:
+    """Carry out an experiment on a fresh worker, so that no earlier failure can explain the result.
+
+    Raises:
+        NotApplicable: the failure cannot be imitated here, or the job is too short to keep the worker busy.
+        NotTested: something other than the worker could explain the result.
+    """
+    name = workers.label(experiment.dependency)
+    worker = _worker_for(workers, experiment)
+    began = worker.begin(Step(mode=DISRUPTIONS[experiment.event].mode))
+    if outage := experiment.conditions.outage:
+        worker.wait_until(lambda: worker.timeline.exits, began + outage - worker.now(), POLL_EVERY)
+        if not worker.timeline.exits:
+            worker.begin(Step())
+    jobs = _submit_until_done(workers, worker)
+    period = worker.period_since(began)
+    if period.unreachable:
+        raise NotTested(f"the proxy could not reach {name}; {workers.bench.plan.remedies.unreachable}")
+    if period.restart:
+        return WorkerOutage(experiment, "exits", period.seconds, period.restart.exit_code)
+    waited = jobs[0].age
+    if any(map(is_done, jobs)):
+        if not period.opened:
+            raise NotTested(
+                f"a job was completed, but the worker did not reconnect to {name}; make --job submit a job that uses "
+                "this dependency, and check that no other consumer has started"
+            )
+        return WorkerOutage(experiment, "resumes", max(0.0, waited - workers.timing.usual))
+    failed = list(filter(has_failed, jobs))
+    if failed:
+        failed[-1].show_output()
+    workers.bench.announce("checking that a fresh worker completes the jobs")
+    workers.bench.offer(workers.healthy(experiment.dependency, backlog=len(jobs)))
+    return WorkerOutage(experiment, "stuck", waited, failed_jobs=len(failed))
+
+
+def _worker_for(workers: Workers, experiment: Experiment) -> Replica:
+    """Return a worker that is idle, or halfway through a job, as the experiment requires."""
+    disruption = DISRUPTIONS[experiment.event]
+    if disruption.state == BUSY and workers.timing.problem:
+        raise NotApplicable(workers.timing.problem)
+    worker = workers.healthy(experiment.dependency)
+    if disruption.mode in worker.tick.unsupported:
+        workers.bench.offer(worker)
+        raise NotApplicable("this kernel does not let the proxy imitate a dead host")
+    if disruption.state == BUSY:
+        workers.occupy(worker, workers.timing.running / 2)
+    else:
+        worker.wait_until(lambda: False, _BECOMES_IDLE)
+    return worker
+
+
+def _submit_until_done(workers: Workers, worker: Replica) -> Sequence[Job]:
+    """Return the jobs that were submitted until one was done, the worker exited, or the time was up."""
+    timeout = workers.jobs.timeout
+    turn = 2 * workers.timing.usual + SETTLE  # the interrupted job may be repeated first
+    interval = max(turn, timeout / _MOST_WAITING)
+    jobs: list[Job] = []
+
+    def is_known() -> bool:
+        return bool(worker.timeline.exits) or any(map(is_done, jobs))
+
+    def needs_another() -> bool:
+        return jobs[-1].age >= (_AFTER_FAILURE if has_failed(jobs[-1]) else interval)
+
+    deadline = worker.now() + timeout
+    while not is_known() and (left := deadline - worker.now()) > 0:
+        jobs.append(workers.jobs.submit())
+        worker.wait_until(lambda: is_known() or needs_another(), left, POLL_EVERY)
+    worker.wait_until(is_known, turn, POLL_EVERY)  # a worker that resumed just in time must still run the job
+    return jobs
