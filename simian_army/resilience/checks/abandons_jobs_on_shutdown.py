@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from simian_army.core.resilience import SHUTDOWN
 from simian_army.resilience.check import Check, Verdict, failed, passed
+from simian_army.resilience.launcher import launcher_verdict
 from simian_army.resilience.workers.observations import WorkerShutdown
 
 
@@ -16,6 +17,8 @@ def verdict(shutdown: WorkerShutdown) -> Verdict:
     if shutdown.fate == "redelivered":
         return passed(f"{end}; its job was redelivered, and was done {later}", is_shown=True)
     fate = "failed" if shutdown.fate == "failed" else "was still undone"
+    if launcher := shutdown.termination.launcher:
+        return launcher_verdict(launcher, f"a job that {fate} {later}")
     return failed(f"{end}; its job {fate} {later}, while the replacement completed later jobs")
 
 
@@ -23,6 +26,8 @@ def _describe_end(shutdown: WorkerShutdown) -> str:
     end = shutdown.termination
     if end.killed:
         return f"was killed when the {end.grace} s grace period expired (a job takes {shutdown.job_seconds:.0f} s)"
+    if end.launcher:
+        return f"was killed when its launcher, {end.launcher.name}, exited"
     return f"exited after {shutdown.exited_after:.1f} s"
 
 

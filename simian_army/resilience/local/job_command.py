@@ -14,6 +14,7 @@ from simian_army.core.clock import Clock
 from simian_army.resilience.jobs import JobEnd
 from simian_army.resilience.local.addresses import Command
 from simian_army.resilience.local.process import Process
+from simian_army.resilience.local.watcher import describe_output
 from simian_army.resilience.replica import NotTested
 
 
@@ -39,8 +40,7 @@ class RunningJob(Struct):
     def show_output(self) -> None:
         """Show the command's state and its last lines."""
         state = self.process.exit or f"is still waiting after {self.age:.0f} s"
-        lines = "".join(f"\n  {line}" for line in self.process.last_lines())
-        self.notify(f"the job command {state}{'; its last output:' if lines else ', without output'}{lines}")
+        self.notify(f"the job command {state}{describe_output(self.process.last_lines()) or ', without output'}")
 
 
 class JobCommand(Struct):

@@ -14,7 +14,7 @@ from simian_army.core.resilience import ResilienceReport
 from simian_army.resilience.harness.messages import FAIL_OVER, FORWARD, REFUSE, TICK, Tick
 from simian_army.resilience.jobs import JOB_TIMEOUT, JobEnd
 from simian_army.resilience.plan import Dependency, Endpoint, Plan
-from simian_army.resilience.replica import Lifecycle, Replica, Termination
+from simian_army.resilience.replica import Launcher, Lifecycle, Replica, Termination
 from simian_army.resilience.subject import Subject, run_tests
 from simian_army.resilience.timeline import Restart
 from simian_army.resilience.workers.planning import plan_for_worker
@@ -34,6 +34,7 @@ class Queue:
     job_seconds: float = 12
     resumes: dict = field(default_factory=dict)
     on_signal: str = "finishes"  # or "exits", or "fails the job"
+    launcher: Launcher | None = None
     redelivery: float = NEVER
     loses_first_job: bool = False
     uses_proxy: bool = True
@@ -152,7 +153,7 @@ class ModelWorker(Replica):
         elif self.job:
             self.job.queued_at = queue.time + queue.redelivery
         self.job = None
-        return Termination(grace, queue.time, ("app",) * is_killed)
+        return Termination(grace, queue.time, ("app",) * is_killed, launcher=queue.launcher)
 
     def _write_step(self, step):
         if step.mode != FORWARD:

@@ -3,6 +3,7 @@
 import pytest
 
 from simian_army.resilience.harness.messages import FAIL_OVER
+from simian_army.resilience.replica import Launcher
 from simian_army.resilience.workers.events import DISRUPTIONS
 from simian_army.results import dependency_table
 from simian_army.results.resilience import report_result
@@ -110,6 +111,12 @@ def test_command_that_never_succeeds_shows_its_output_and_stops_the_run(mistake)
 )
 def test_interrupted_job(behaviour, result):
     assert results(Queue(**behaviour).run("shutdown")) == {ABANDONS: result}
+
+
+def test_launcher_is_blamed_instead_of_the_worker():
+    launcher = Launcher("npm", "node", "run node worker.js")
+    (test,) = Queue(on_signal="exits", launcher=launcher).run("shutdown").tests
+    assert launcher.direct_test in test.weaknesses[0].advice
 
 
 def test_kill_is_reported_with_both_durations():
