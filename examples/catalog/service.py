@@ -57,7 +57,8 @@ class Handler(BaseHTTPRequestHandler):
 
 def serve(server_class):
     """Serve requests until SIGTERM."""
-    with server_class(("127.0.0.1", int(os.environ.get("PORT", "8000"))), Handler) as server:
+    address = (os.environ.get("BIND_ADDRESS", "127.0.0.1"), int(os.environ.get("PORT", "8000")))
+    with server_class(address, Handler) as server:
         signal.signal(signal.SIGTERM, lambda *_: threading.Thread(target=server.shutdown).start())
         server.serve_forever()
 

@@ -11,6 +11,7 @@ _PHRASES = {
     "argument": "the arguments of container {}",
     "configmap": "ConfigMap {}",
     "connection": "a connection to {}",
+    "compose": "the Compose setting {}",
     "probe": "the {}",
     "default": "the default",
 }
@@ -21,7 +22,7 @@ class Source(Value):
 
     ``kind`` is ``option``, ``annotation``, ``environment``, ``argument``, ``configmap``, ``connection``, ``probe`` or,
     for the path ``/``, ``default``. ``name`` is the option, annotation, variable, container, ConfigMap or probe, or the
-    address to which the test pod connected.
+    address to which the test pod connected. For the kind ``compose``, it is a setting such as ``depends_on``.
     """
 
     kind: str

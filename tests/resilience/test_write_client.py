@@ -18,8 +18,8 @@ from simian_army.core.routes import HttpRequest
 from simian_army.resilience.harness.client import Client
 from simian_army.resilience.harness.messages import CLOSED, Step, Tick, encode
 from simian_army.resilience.harness.proxy import Proxy
+from simian_army.resilience.harness_command import harness_command
 from simian_army.resilience.harness_spec import harness_spec
-from simian_army.resilience.kubernetes.harness_command import harness_command
 from simian_army.resilience.plan import Endpoint
 from tests.cluster.policy import needs
 from tools.cluster.trust import Authority

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from simian_army.actions.tests.compose import prepare_compose
 from simian_army.actions.tests.local_report import build_report
 from simian_army.actions.tests.options import TestOptions
 from simian_army.actions.tests.process import prepare_process
@@ -50,7 +51,8 @@ def run_locally(
     """
     started = clock.now()
     jobs = read_jobs(options, clock, notify)
-    with _log_file() as log, prepare_process(options, Host(clock, log, notify)) as whole:
+    prepare = prepare_compose if options.compose else prepare_process
+    with _log_file() as log, prepare(options, Host(clock, log, notify)) as whole:
         subject = apply_selection(as_worker(whole, jobs) if jobs else whole, options)
         tests = subject.report
         project = read_project(subject.directory or Path.cwd(), subject.project)

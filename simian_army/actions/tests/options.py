@@ -60,6 +60,9 @@ class TestOptions(Value, kw_only=True):
     stop_signal: str = "SIGTERM"
     exempt: Sequence[str] = ()
 
+    build: bool = False
+    remote_engine: str = ""
+
     image: str = ""
     successor: Sequence[str] = ()
     secret_header: Sequence[str] = ()

@@ -17,12 +17,12 @@ from simian_army.actions.tests.settings import read_exemptions, read_settings
 from simian_army.core.errors import UsageError
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP
 from simian_army.core.text import quoted, whole_number
+from simian_army.resilience.harness.prober import Probe
 from simian_army.resilience.local import ports
 from simian_army.resilience.local.addresses import LOOPBACK, Address, Command
 from simian_army.resilience.local.env_files import read_env_files
 from simian_army.resilience.local.launchers import DOCKER_WARNING, is_docker
 from simian_army.resilience.local.planning import Choices, plan_tests
-from simian_army.resilience.local.probes import Probe
 from simian_army.resilience.local.processes import ProcessFactory
 from simian_army.resilience.local.replica import Host
 from simian_army.resilience.local.service import KIND, Service

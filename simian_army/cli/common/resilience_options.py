@@ -166,11 +166,32 @@ class Process:
     ] = "SIGTERM"
 
 
+class Compose:
+    """For a Compose service."""
+
+    compose: Annotated[
+        str,
+        typer.Option(
+            "--compose",
+            metavar="SERVICE",
+            help="Test this service. COMPOSE_FILE, COMPOSE_PROFILES and COMPOSE_PROJECT_NAME select the project.",
+        ),
+    ] = ""
+    build: Annotated[bool, typer.Option("--build", help="Build the service's image first.")] = False
+    remote_engine: Annotated[
+        str,
+        typer.Option("--remote-engine", metavar="HOST", help="Confirm that Docker may use the engine on this host."),
+    ] = ""
+
+
 class Containers:
     """For a Compose service or a workload."""
 
     image: Annotated[
-        str, typer.Option("--image", metavar="IMAGE", help="Without a configuration: the sidecar's Python image.")
+        str,
+        typer.Option(
+            "--image", metavar="IMAGE", help="The sidecar's Python image. For a workload, only without a configuration."
+        ),
     ] = ""
 
 
@@ -238,6 +259,7 @@ GROUPS: dict[type, tuple[Place, ...]] = {
     Local: (Place.PROCESS, Place.COMPOSE),
     Worker: (Place.PROCESS, Place.COMPOSE),
     Process: (Place.PROCESS,),
+    Compose: (Place.COMPOSE,),
     Containers: (Place.COMPOSE, Place.CLUSTER),
     Cluster: (Place.CLUSTER,),
 }

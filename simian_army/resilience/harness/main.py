@@ -27,12 +27,17 @@ _TLS_BUFFER = 4096
 
 def main() -> None:
     """Run the sidecar that the environment describes, until shortly after SIGTERM."""
+    adjust_limits()
+    asyncio.run(_run())
+
+
+def adjust_limits() -> None:
+    """Let this process hold hundreds of waiting requests."""
     asyncio.sslproto.SSLProtocol.max_size = _TLS_BUFFER
     # A waiting request takes two file descriptors, and a container may start with a soft limit of 1,024.
     _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     with contextlib.suppress(OSError, ValueError):
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
-    asyncio.run(_run())
 
 
 def add_secret_headers(spec: Spec, folder: str) -> Spec:

@@ -13,12 +13,12 @@ from simian_army.core.values import Value, replace
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.pod_states import containers_of
 from simian_army.resilience.harness.messages import HEADER_FOLDER, Forward, Step, encode
+from simian_army.resilience.harness_command import PYTHON, harness_command
 from simian_army.resilience.harness_spec import harness_spec
 from simian_army.resilience.kubernetes.dependencies import Redirect
 from simian_army.resilience.kubernetes.downward_api import keep_label_values
 from simian_army.resilience.kubernetes.endpoint import RequestTarget, used_ports
 from simian_army.resilience.kubernetes.environment import set_variables
-from simian_army.resilience.kubernetes.harness_command import PYTHON, harness_command
 from simian_army.resilience.kubernetes.isolation import Isolation
 from simian_army.resilience.kubernetes.likeness import Likeness
 from simian_army.resilience.kubernetes.scheduling import relax_anti_affinity

@@ -10,7 +10,7 @@ from simian_army.core.discovery import RequestPath, Source
 from simian_army.core.errors import Refused
 from simian_army.core.nouns import PROCESS
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, ResilienceReport, ResilienceSettings
-from simian_army.core.routes import names_of
+from simian_army.core.routes import HttpRequest, names_of
 from simian_army.core.text import join_first
 from simian_army.core.values import Value, replace
 from simian_army.resilience.languages import infer_language
@@ -83,13 +83,14 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
             )
             for name, each in redirects.items()
         ]
+        liveness, readiness = (probe.path if probe else "" for probe in (service.liveness, service.readiness))
         plan = Plan(
-            _endpoint(service),
+            plan_endpoint(service.port, service.requests, liveness, readiness),
             choices.names,
             dependencies if is_tested else (),
             replace(choices.settings, drain=DRAIN),
             choices.exempt,
-            unobservable=dict(_unobservable(service)),
+            unobservable=dict(unobservable_checks(liveness, readiness)),
             has_manifest=False,
             remedies=REMEDIES,
             nouns=PROCESS,
@@ -98,43 +99,43 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
         )
         if not plan.tests:
             raise Refused("there is no dependency to test; add --dependency HOST:PORT")
-        notes = (*_replacements(redirects.values()), *_others(service, choices.dependencies), *plan.notes())
-        report = ResilienceReport(
-            f"{SCOPE}/{KIND}/{service.name}",
-            tests=plan.tests,
-            notes=notes,
-            expected=plan.expected,
-            time_limit=plan.time_limit,
-            paths=plan.endpoint.given,
-            nouns=plan.nouns,
-        )
-        yield LocalPlan(service, plan, redirects, report)
+        notes = (*_replacements(redirects.values()), *_others(service, choices.dependencies))
+        yield LocalPlan(service, plan, redirects, empty_report(KIND, service.name, plan, notes))
 
 
-def _endpoint(service: Service) -> Endpoint:
-    if not service.port:
-        return Endpoint(0, protocol="other")
-    given = {"readiness probe": service.readiness, "liveness probe": service.liveness}
-    probes = [RequestPath(probe.path, Source("probe", name)) for name, probe in given.items() if probe]
-    candidates = () if service.requests else candidate_paths(probes)
-    return Endpoint(
-        service.port,
-        names_of(service.requests),
-        "http" if probes else "unknown",
-        candidates=candidates,
-        requests=service.requests,
+def empty_report(kind: str, name: str, plan: Plan, notes: Sequence[str]) -> ResilienceReport:
+    """Return the report of a process or a container before its tests. The ``notes`` precede the plan's own."""
+    return ResilienceReport(
+        f"{SCOPE}/{kind}/{name}",
+        tests=plan.tests,
+        notes=(*notes, *plan.notes()),
+        expected=plan.expected,
+        time_limit=plan.time_limit,
+        paths=plan.endpoint.given,
+        nouns=plan.nouns,
     )
 
 
-def _unobservable(service: Service) -> Iterator[tuple[str, str]]:
+def plan_endpoint(port: int, requests: tuple[HttpRequest, ...], liveness: str, readiness: str) -> Endpoint:
+    """Return what to request, given the paths of the probes. A worker's ``port`` is 0."""
+    if not port:
+        return Endpoint(0, protocol="other")
+    given = {"readiness probe": readiness, "liveness probe": liveness}
+    probes = [RequestPath(path, Source("probe", name)) for name, path in given.items() if path]
+    candidates = () if requests else candidate_paths(probes)
+    return Endpoint(port, names_of(requests), "http" if probes else "unknown", candidates=candidates, requests=requests)
+
+
+def unobservable_checks(liveness: str, readiness: str) -> Iterator[tuple[str, str]]:
+    """Yield each check that needs a cluster, or a probe whose path is missing, with the reason."""
     yield "drops-requests-on-shutdown", CLUSTER_ONLY
     yield "prestop-hook-fails", CLUSTER_ONLY
-    lacking = [f"--{probe} PATH" for probe in ("liveness", "readiness") if not getattr(service, probe)]
+    lacking = [f"--{probe} PATH" for probe, path in (("liveness", liveness), ("readiness", readiness)) if not path]
     reason = f"{NOT_HERE} without probes; add {' and '.join(lacking)}"
-    if not service.liveness:
+    if not liveness:
         for name in ("killed-while-starting", "liveness-follows-dependency", "liveness-starved"):
             yield name, reason
-    if not service.readiness:
+    if not readiness:
         for name in ("ready-too-early", "readiness-follows-dependency"):
             yield name, reason
 

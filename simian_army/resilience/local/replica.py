@@ -21,6 +21,7 @@ from simian_army.core.threads import in_background
 from simian_army.core.values import Value, replace
 from simian_army.resilience.fixes import NoLivenessProbes, StartupProbe
 from simian_army.resilience.harness.messages import FORWARD, TICK, Network, Spec, Step, encode
+from simian_army.resilience.harness.prober import Prober
 from simian_army.resilience.harness.sidecar import Sidecar
 from simian_army.resilience.harness_spec import harness_spec
 from simian_army.resilience.local import ports
@@ -28,7 +29,6 @@ from simian_army.resilience.local.addresses import LOOPBACK
 from simian_army.resilience.local.launchers import Server, has_own_handler, server_behind
 from simian_army.resilience.local.mistakes import only_port
 from simian_army.resilience.local.planning import LocalPlan
-from simian_army.resilience.local.probes import Prober
 from simian_army.resilience.local.process import Process
 from simian_army.resilience.local.proxy_ports import forwards_of
 from simian_army.resilience.local.supervisor import Exit

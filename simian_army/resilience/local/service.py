@@ -9,11 +9,13 @@ from pathlib import PurePath
 from simian_army.core.resilience import ResilienceReport
 from simian_army.core.routes import HttpRequest
 from simian_army.core.values import Value
+from simian_army.resilience.harness.prober import Probe
 from simian_army.resilience.local.addresses import Command
-from simian_army.resilience.local.probes import Probe
 
 SCOPE, KIND = "local", "Process"
 """The namespace and the kind of a local process in reports and exemptions."""
+
+COMPOSE_KIND = "Container"
 
 
 class Service(Value):
@@ -38,5 +40,5 @@ class Service(Value):
 
 
 def is_local(report: ResilienceReport) -> bool:
-    """Return whether a report is about a local process."""
-    return report.workload.startswith(f"{SCOPE}/{KIND}/")
+    """Return whether a report is about a local process or a Compose service."""
+    return report.workload.startswith((f"{SCOPE}/{KIND}/", f"{SCOPE}/{COMPOSE_KIND}/"))

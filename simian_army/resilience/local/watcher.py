@@ -11,9 +11,9 @@ from msgspec import Struct
 
 from simian_army.resilience.discovery import Peer
 from simian_army.resilience.harness.messages import CONNECT, Request
+from simian_army.resilience.harness.prober import Prober
 from simian_army.resilience.local.launchers import DOCKER_WARNING, is_docker
 from simian_army.resilience.local.mistakes import PATIENCE, describe_bypass, why_not_listening
-from simian_army.resilience.local.probes import Prober
 from simian_army.resilience.local.process import Process
 from simian_army.resilience.local.sockets import Sockets, sockets_of
 from simian_army.resilience.replica import NotTested

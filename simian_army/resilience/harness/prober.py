@@ -1,22 +1,19 @@
-"""Probe a local process as the kubelet would, with the sidecar's HTTP client. Durations are in seconds."""
+"""Probe a process or a container as the kubelet would, with the sidecar's HTTP client. Durations are in seconds."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
+from typing import NamedTuple
 from urllib.parse import urljoin, urlsplit, urlunsplit
 
-from msgspec import Struct
-
-from simian_army.core.values import Value
 from simian_army.resilience.harness import clock
 from simian_army.resilience.harness.client import Client
 from simian_army.resilience.harness.messages import CONNECT, Spec
 from simian_army.resilience.harness.proxy import Proxy
 from simian_army.resilience.harness.response import Response
-from simian_army.resilience.local.addresses import LOOPBACK
-from simian_army.resilience.local.sockets import LOOPBACKS
 
+_LOOPBACKS = ("127.0.0.1", "::1")
 _PORT_POLL = 0.1
 _STARTUP_POLL = 0.5
 """The kubelet also probes an unready container whenever it syncs the pod, so traffic can arrive within a period."""
@@ -33,7 +30,7 @@ _MARGIN = 4.0
 """How long a probe's effect may take to be noticed."""
 
 
-class Probe(Value):
+class Probe(NamedTuple):
     """An HTTP probe of a URL path. The defaults are those of Kubernetes."""
 
     path: str
@@ -55,7 +52,7 @@ def request_head(port: int, path: str, headers: Mapping[str, str]) -> str:
     return f"GET {path} HTTP/1.1\r\n{lines}\r\n"
 
 
-class Prober(Struct):
+class Prober:
     """Runs the probes of one process, and stores their effects.
 
     - ``headers``: those of the routes. As in a cluster, probes do not get them, except for the paths in
@@ -66,18 +63,17 @@ class Prober(Struct):
     - ``is_dead``: True once the liveness probe has reached its failure threshold.
     """
 
-    port: int
-    headers: Mapping[str, str] = {}
-    needs_headers: list[str] = []
-    hosts: Sequence[str] = LOOPBACKS
-    host: str = LOOPBACK
-    readiness_status: int = 0
-    is_listening: bool = False
-    is_ready: bool = False
-    first_ready: float = 0.0
-    is_dead: bool = False
-    _has_passed: set[str] = set()
-    _uses_tls: dict[int, bool] = {}
+    def __init__(self, port: int, headers: Mapping[str, str], hosts: Sequence[str] = _LOOPBACKS) -> None:
+        self.port = port
+        self.headers = headers
+        self.needs_headers: list[str] = []
+        self.hosts = hosts
+        self.host = hosts[0]
+        self.readiness_status = 0
+        self.is_listening = self.is_ready = self.is_dead = False
+        self.first_ready = 0.0
+        self._has_passed: set[str] = set()
+        self._uses_tls: dict[int, bool] = {}
 
     async def watch_readiness(self, probe: Probe | None) -> None:
         """Follow the readiness probe. Without one, the process is ready once its port, if any, is open."""
@@ -146,7 +142,7 @@ class Prober(Struct):
                 if redirects and not response.status:
                     break
                 url = urljoin(url, response.location)
-                if not response.location or urlsplit(url).hostname not in ("localhost", *LOOPBACKS):
+                if not response.location or urlsplit(url).hostname not in ("localhost", *_LOOPBACKS):
                     return response.status
             except ValueError:  # the redirect's target is not a valid URL
                 break

@@ -29,13 +29,16 @@ for name, source in zip(sys.argv[1::2], sys.argv[2::2]):
     module = types.ModuleType("{_PACKAGE}." + name)
     sys.modules[module.__name__] = vars(package)[name] = module
     exec(compile(source, name + ".py", "exec"), vars(module))
-package.main.main()
+module.main()
 """
 
 
-def harness_command() -> list[str]:
-    """Return the command: a loader, followed by the name and the source of each module."""
+def harness_command(*more: str) -> list[str]:
+    """Return the command: a loader, followed by the name and the source of each module.
+
+    It runs ``main`` of the last module, so ``more`` modules can provide another entry point.
+    """
     command = [*PYTHON, _LOADER]
-    for name in _MODULES:
+    for name in (*_MODULES, *more):
         command += [name, files(_PACKAGE).joinpath(f"{name}.py").read_text("utf-8")]
     return command

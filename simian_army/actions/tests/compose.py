@@ -1,0 +1,80 @@
+"""Plan the tests of ``simian test --compose SERVICE``."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+
+from simian_army.actions.tests.options import TestOptions, check_params
+from simian_army.actions.tests.requests import read_requests
+from simian_army.actions.tests.settings import read_exemptions, read_settings
+from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.values import replace
+from simian_army.resilience.compose.docker import Docker
+from simian_army.resilience.compose.engine import check_engine, read_inventory
+from simian_army.resilience.compose.images import prepare_service_image, prepare_sidecar_image, service_image
+from simian_army.resilience.compose.planning import Choices, ComposePlan, plan_tests
+from simian_army.resilience.compose.project import load_project
+from simian_army.resilience.compose.replica import Containers
+from simian_army.resilience.compose.service import Service, check_supported
+from simian_army.resilience.harness.attached import Probing
+from simian_army.resilience.local.planning import plan_endpoint
+from simian_army.resilience.local.replica import Host
+from simian_army.resilience.local.service import COMPOSE_KIND
+from simian_army.resilience.subject import Subject
+
+
+@contextmanager
+def prepare_compose(options: TestOptions, host: Host) -> Iterator[Subject]:
+    """Yield the Compose service as the subject of a test."""
+    docker = Docker(os.environ, options.env_file)
+    planned = plan_compose(options, docker, host)
+    yield Subject(
+        planned.plan,
+        planned.report,
+        lambda progress: closing(Containers(planned, docker, host, progress)),
+        planned.parallel_problem,
+        project=planned.service.project.name,
+    )
+
+
+def plan_compose(options: TestOptions, docker: Docker, host: Host) -> ComposePlan:
+    """Plan the tests. Unless this is a dry run, also build or pull their images.
+
+    Raises:
+        UsageError: an option is invalid, or the project cannot be tested in its current state.
+    """
+    requests = read_requests(options)
+    check_params(requests=list(filter(None, (options.liveness, options.readiness))))
+    for texts in options.dependencies.values():
+        # Unlike a DNS name, a service's name may contain underscores and capitals.
+        check_params(dependencies=[text.replace("_", "-").lower() for text in texts])
+    settings = read_settings(options)
+    exempt = read_exemptions(options, settings, COMPOSE_KIND, options.compose, host.clock.now().date())
+
+    service = _find_service(options, docker, host)
+    port = 0 if options.job else service.find_port(options.port)
+    choices = Choices(
+        options.tests or (STARTUP, SHUTDOWN, DEPENDENCY),
+        plan_endpoint(port, requests, options.liveness, options.readiness),
+        Probing(options.parse_headers(), options.liveness, options.readiness),
+        options.dependencies,
+        replace(settings, image=options.image or settings.image),
+        exempt,
+    )
+    planned = plan_tests(service, choices, docker)
+    if not options.dry_run:
+        prepare_sidecar_image(docker, choices.settings.image, host)
+    return planned
+
+
+def _find_service(options: TestOptions, docker: Docker, host: Host) -> Service:
+    name = options.compose
+    check_engine(docker, options.remote_engine)
+    project = load_project(docker, name)
+    check_supported(name, project.services[name])
+    inventory = read_inventory(docker, project.name)
+    if not options.dry_run:
+        prepare_service_image(docker, project, name, host, rebuild=options.build)
+    return Service(name, project, service_image(docker, project, name), inventory)

@@ -1,0 +1,20 @@
+# Added to the example's Compose file by test_compose_real.py.
+services:
+  web:
+    hostname: catalog
+    networks:
+      default: {aliases: [api]}
+    volumes: ["uploads:/uploads:ro", /scratch]
+
+  shell:
+    build: {dockerfile: shell.Dockerfile}
+    environment: {BIND_ADDRESS: 0.0.0.0, PASSWORD: hunter$$two}
+    expose: [8000]
+    healthcheck: {test: "test $$PASSWORD = 'hunter$$two'"}
+    stop_grace_period: 2s
+    networks: [unused]
+    volumes: ["unused:/data"]
+    profiles: [shell]
+
+networks: {unused: {}}
+volumes: {uploads: {}, unused: {}}

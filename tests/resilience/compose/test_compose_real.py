@@ -1,0 +1,111 @@
+"""`simian test --compose` on a real Docker engine, with the example's project."""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import pytest
+
+from simian_army.resilience.compose.documents import LABEL
+from tests.cluster.docker_engine import PYTHON, engine_with_python
+from tools.cluster.images import Archive, write_busybox
+from tools.cluster.waiting import until
+
+pytestmark = [pytest.mark.real, pytest.mark.weaknesses, pytest.mark.timeout(600, func_only=True)]
+HERE = Path(__file__).parent
+SHELL_AS_PID_1 = f"""FROM {PYTHON}
+COPY --from=busybox:1.37 /bin/busybox /bin/sh
+COPY *.py /
+CMD python3 fixed.py; echo stopped
+"""
+BOTH_FLAWS = "--request /export --request /products --experiment shutdown --experiment hang"
+
+
+class Project:
+    def __init__(self, engine):
+        self.engine = engine
+        self.folder = shutil.copytree(HERE.parents[2] / "examples/catalog", engine.folder / "catalog")
+        shutil.copy(HERE / "overrides.yaml", self.folder / "compose.override.yaml")
+        (self.folder / "shell.Dockerfile").write_text(SHELL_AS_PID_1)
+        (self.folder / ".env").write_text("COMPOSE_PROJECT_NAME=shop\nCOMPOSE_REMOVE_ORPHANS=true\n")
+
+    def docker(self, *words):
+        return self.engine.docker(*words, cwd=self.folder).split()
+
+    def everything(self):
+        """Return the engine's volumes, networks and containers, with their start and exit times."""
+        state = "--format={{.Id}},{{.State.StartedAt}},{{.State.FinishedAt}}"
+        containers = self.docker("inspect", state, *self.docker("ps", "--all", "--quiet"))
+        return {*containers, *self.docker("volume", "ls", "--quiet"), *self.docker("network", "ls", "--quiet")}
+
+    def ours(self, *options):
+        return self.docker("ps", "--quiet", f"--filter=label={LABEL}", *options)
+
+    @contextmanager
+    def testing(self, arguments):
+        with subprocess.Popen(
+            [sys.executable, "-m", "simian_army", "test", "--json", "--image", PYTHON, "--compose", *arguments.split()],
+            cwd=self.folder,
+            env=os.environ | self.engine.environment | {"TMPDIR": str(self.engine.folder)},
+            stdout=subprocess.PIPE,
+            start_new_session=True,
+        ) as process:
+            try:
+                yield process
+            finally:
+                process.terminate()
+
+
+@pytest.fixture(scope="module")
+def project():
+    with engine_with_python() as engine:
+        busybox = Archive("busybox:1.37", engine.folder / "busybox.tar")
+        write_busybox(busybox.path, [busybox.name])
+        engine.load(busybox)
+        project = Project(engine)
+        project.docker("compose", "up", "--detach")
+        yield project
+
+
+def test_flaws_are_found_and_the_project_is_untouched(project):
+    before = project.everything()
+    runs = {"web": BOTH_FLAWS, "fixed": f"{BOTH_FLAWS} --parallel 2", "shell": "--request /healthz --only shutdown"}
+
+    with ExitStack() as stack:  # side by side, since they mostly wait
+        processes = {name: stack.enter_context(project.testing(f"{name} {runs[name]}")) for name in runs}
+        results = {name: json.loads(process.communicate()[0]) for name, process in processes.items()}
+
+    found = {name: {each["id"] for each in result["weaknesses"]} for name, result in results.items()}
+    assert found == {"web": {"cuts-requests-in-flight", "no-timeout"}, "fixed": set(), "shell": {"ignores-sigterm"}}
+    assert [process.returncode for process in processes.values()] == [1, 0, 1], results
+    assert "hunter" not in json.dumps(results)
+    assert project.everything() == before
+
+
+def test_services_names_lead_only_to_the_users_container(project):
+    script = "import socket; print(*(ip for n in ('web', 'api', 'catalog') for ip in socket.gethostbyname_ex(n)[2]))"
+    lookup = ("compose", "exec", "-T", "prices", "python3", "-c", script)
+    before = project.docker(*lookup)
+
+    with project.testing("web --request /products --experiment hang"):
+        until("the test's containers", lambda: len(project.ours()) == 2, 180, every=1)
+        assert project.docker(*lookup) == before
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL], ids=["ctrl-c", "kill-9"])
+def test_containers_end_with_the_command(project, number):
+    before = project.everything()
+
+    with project.testing("web --request /products --experiment hang") as process:
+        until("the test's containers", lambda: len(project.ours("--all")) == 2, 180, every=0.5)
+        os.killpg(process.pid, number)
+        process.communicate()
+
+    if number == signal.SIGKILL:
+        until("their removal", lambda: not project.ours("--all") and project.everything() == before, 120, every=1)
+    assert project.everything() == before
