@@ -93,8 +93,8 @@ mutants: .venv/.ready ## flip each comparison in the guards and the calendar, an
 bench: .venv/.ready ## run all benchmarks
 	@for file in benchmarks/*.py; do echo "== $$file"; $(BIN)/python -m benchmarks.$$(basename $$file .py) || exit 1; done
 
-verdict: .venv/.ready ## measure how long `simian test` takes on a real node, compared with the waiting that it requires (as root)
-	@REAL=1 $(BIN)/python -m tests.resilience.time_to_verdict
+verdict: .venv/.ready ## measure how long `simian test` takes; ONLY selects from node (as root), retest and parallel
+	@REAL=1 $(BIN)/python -m tests.resilience.time_to_verdict $(ONLY)
 
 latency: .venv/.ready ## add latency to a Service on real nodes, and print its clients' response times (as root)
 	@REAL=1 $(BIN)/python -m tests.latency

@@ -1,17 +1,22 @@
-"""Measure the time to a verdict of `simian test` on a real node (as root), compared with the waiting that it requires.
+"""Measure how long `simian test` takes. The arguments select measurements: node (as root), retest and parallel.
 
-The service is a sound Go server with one route and one dependency, which starts at once. The baseline runs the same
-scenarios in virtual time on a scripted service with the same timeouts, probes and preStop sleep. There, computing,
-API requests, the kubelet and the container runtime take no time.
+On the node, the service is a sound Go server with one route, one dependency and probes with the default timing. The
+baseline runs the same experiments in virtual time on a scripted service with the same timeouts, probes and preStop
+sleep. There, computing, API requests, the kubelet and the container runtime take no time.
 """
 
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from unittest.mock import patch
 
+from simian_army.resilience.kubernetes.lifecycle import probe_window
 from tests.cluster import machine, stock_programs
+from tests.resilience import simulation
+from tests.resilience.local import quick_loop
 from tests.resilience.scripted_app import App
 from tests.resilience.simulation import Pod, World
 from tools.cluster.node import Node
@@ -19,16 +24,18 @@ from tools.figures import Figure, report_figures
 from tools.weaknesses.services import CACHE, Service, http_probe
 from tools.weaknesses.testbed import open_testbed
 
+DEFAULT_PERIOD = 10
 PROBES = {
-    "livenessProbe": http_probe("/healthz", 8080, periodSeconds=4),
-    "readinessProbe": http_probe("/ready", 8080, periodSeconds=4),
+    "livenessProbe": http_probe("/healthz", 8080),
+    "readinessProbe": http_probe("/ready", 8080),
 }
 
 
 def required_waiting() -> float:
     """Return the seconds that the scenarios take in virtual time."""
     app = App(listens_after=0, listens_after_sigterm=0, timeout=1)
-    tests = World(app, Pod(sleep=6, liveness="http")).run()
+    with patch.multiple(simulation, PERIOD=DEFAULT_PERIOD, WINDOW=probe_window(PROBES["livenessProbe"])):
+        tests = World(app, Pod(sleep=6, liveness="http")).run()
     assert [test.result for test in tests] == ["passed"] * 3, tests
     print("required:", ", ".join(f"{test.name} {test.seconds:.0f} s" for test in tests))
     return sum(test.seconds for test in tests)
@@ -46,11 +53,22 @@ def time_on_node() -> float:
     return run.seconds
 
 
-def main() -> int:
-    required, seconds = required_waiting(), time_on_node()
-    ratio = Figure("time to a verdict", seconds / required, "x the required waiting", limit=1.6, target=1.2)
-    return report_figures([Figure("simian test", seconds, "s"), ratio])
+def on_node() -> Iterator[Figure]:
+    """Compare the whole command, including its startup and shutdown tests, with the targets for one dependency."""
+    required = required_waiting()
+    seconds = time_on_node()
+    yield Figure("simian test with one dependency", seconds, "s", target=360)
+    yield Figure("time to a verdict", seconds / required, "x the required waiting", limit=1.6, target=1.2)
+
+
+MEASUREMENTS = {"node": on_node, "retest": quick_loop.retest, "parallel": quick_loop.parallel}
+
+
+def main(names: Sequence[str]) -> int:
+    if unknown := set(names) - MEASUREMENTS.keys():
+        sys.exit(f"unknown measurement {min(unknown)}; choose from {', '.join(MEASUREMENTS)}")
+    return report_figures(figure for name in names or MEASUREMENTS for figure in MEASUREMENTS[name]())
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(sys.argv[1:]))
