@@ -11,7 +11,7 @@ from simian_army.app.platforms import connect
 from simian_army.core.errors import PlatformError
 from simian_army.core.experiments import Conditions, Experiment
 from simian_army.core.printed_commands import simian
-from simian_army.core.resilience import ResilienceReport, ResilienceSettings, ResilienceTest
+from simian_army.core.resilience import SHUTDOWN, ResilienceReport, ResilienceSettings, ResilienceTest
 from simian_army.core.routes import mask_request, typed_requests
 from simian_army.core.values import Value
 from simian_army.engine.weaknesses import find_tested, reassess
@@ -80,17 +80,31 @@ def find_left_open(context: Context, report: ResilienceReport) -> list[tuple[Res
 
 
 def plan_retests(
-    test: ResilienceTest, unsettled: Sequence[Experiment], invocation: Invocation, settings: ResilienceSettings
+    test: ResilienceTest,
+    unsettled: Sequence[Experiment],
+    invocation: Invocation,
+    settings: ResilienceSettings,
+    *,
+    is_whole: bool = True,
 ) -> Iterator[Retest]:
-    """Yield the runs of ``test`` that together settle these experiments: usually one for each declaration."""
+    """Yield the runs of ``test`` that together settle these experiments: usually one for each declaration.
+
+    Unless ``is_whole``, the runs leave out the other experiments.
+    """
     recorded = [each for each in unsettled if each != UNRECORDED]
     for declared in dict.fromkeys(each.conditions.declared for each in recorded):
         experiments = [each for each in recorded if each.conditions.declared == declared]
         conditions = _strictest([each.conditions for each in experiments])
         routes = list(dict.fromkeys(route for each in experiments for route in each.routes)) or invocation.paths
+        events = [] if is_whole else list(dict.fromkeys(each.event for each in experiments))
         for first in range(0, len(routes) or 1, MAX_ROUTES):
-            command = _command(test, routes[first : first + MAX_ROUTES], conditions, invocation)
+            command = _command(test, events, routes[first : first + MAX_ROUTES], conditions, invocation)
             yield Retest(command, _changed_settings(conditions, settings))
+
+
+def typed_addresses(dependency: str, addresses: Sequence[str]) -> list[str]:
+    """Return a dependency's name, with each port that the user has given for it."""
+    return [each for each in addresses if each.startswith(f"{dependency}:") and "://" not in each] or [dependency]
 
 
 def _strictest(conditions: Sequence[Conditions]) -> Conditions:
@@ -104,13 +118,17 @@ def _strictest(conditions: Sequence[Conditions]) -> Conditions:
     )
 
 
-def _command(test: ResilienceTest, routes: Sequence[str], conditions: Conditions, invocation: Invocation) -> str:
+def _command(
+    test: ResilienceTest, events: Sequence[str], routes: Sequence[str], conditions: Conditions, invocation: Invocation
+) -> str:
     requests = map(mask_request, typed_requests(routes, invocation.requests))
-    options = [("--only", test.name), *(("--request", each) for each in requests)]
+    options = [("--experiment", event) for event in events] or [("--only", test.name)]
+    options += [("--request", each) for each in requests]
+    if events and test.name == SHUTDOWN:  # it delays the dependencies' replies
+        options += [("--dependency", address) for address in invocation.addresses]
     if test.dependency:
         option = {"optional": "--optional", "required": "--required"}.get(conditions.declared, "--dependency")
-        typed = [each for each in invocation.addresses if each.startswith(f"{test.dependency}:")]
-        options += [(option, address) for address in typed or [test.dependency]]
+        options += [(option, address) for address in typed_addresses(test.dependency, invocation.addresses)]
     for option, seconds in (("--drain", conditions.drain), ("--outage", conditions.outage)):
         if seconds:
             options.append((option, str(seconds).removesuffix(".0")))  # rounding could make the retest easier

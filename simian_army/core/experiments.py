@@ -52,3 +52,24 @@ class ExperimentResult(Value, omit_defaults=True):
     found: tuple[str, ...] = ()
     ruled_out: tuple[str, ...] = ()
     problem: str = ""
+
+
+class RunningExperiment(Value, array_like=True):
+    """An experiment in progress, with its ``number`` in the run. ``subject`` names what stops, starts or fails."""
+
+    number: int
+    event: str
+    subject: str
+
+
+class Position(Value):
+    """How far a run has come: ``begun`` of ``total`` experiments. The total changes if some are added or skipped.
+
+    ``remaining`` is the time that the rest usually takes. ``at_least`` is the part of it that has yet to begin.
+    """
+
+    begun: int
+    total: int
+    running: tuple[RunningExperiment, ...]
+    remaining: int
+    at_least: int

@@ -8,7 +8,7 @@ from threading import Lock
 from typing import Any, Literal, Protocol, TypeAlias
 
 from simian_army.core.discovery import RequestPath, Source
-from simian_army.core.experiments import Experiment, ExperimentResult
+from simian_army.core.experiments import Experiment, ExperimentResult, Position
 from simian_army.core.nouns import POD, Nouns
 from simian_army.core.request_plots import Plot
 from simian_army.core.values import Value
@@ -344,6 +344,7 @@ class ResilienceReport(Value, omit_defaults=True):
     - ``overlap``: describes one of our faults that has kept the tests from finishing; otherwise empty.
     - ``is_worker``: the service is a queue worker, which was tested with jobs instead of requests.
     - ``writes``: None unless the run has begun, and has a route that writes.
+    - ``position``: the experiments that are running, and how many are left; None once the tests have finished.
     - ``nouns``: the terms for the kind of replica that was tested.
     """
 
@@ -369,6 +370,7 @@ class ResilienceReport(Value, omit_defaults=True):
     is_worker: bool = False
     writes: WriteCount | None = None
     nouns: Nouns = POD
+    position: Position | None = None
 
     @property
     def name(self) -> str:

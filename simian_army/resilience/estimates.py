@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
 
 from simian_army.core.experiments import START, STOP, STOP_BUSY
 from simian_army.core.resilience import OUTAGE, STARTUP, ResilienceTest
+from simian_army.core.values import Value
 from simian_army.resilience.harness.messages import HTTP
 from simian_army.resilience.outage import Trait
 from simian_army.resilience.plan import Plan
@@ -13,8 +15,11 @@ from simian_army.resilience.registry import all_failures
 from simian_army.resilience.scenarios.failure import Failure
 from simian_army.resilience.workers.planning import COMMAND_CHECK, JOB, worker_seconds
 
+SURVEY = "survey"
+"""The step before a test's experiments, which examines the use of a dependency, or a worker's job command."""
+
 # These are typical measurements. They are only shown, and limit nothing.
-SURVEY = 10.0
+_SURVEY = 10.0
 _START = 5.0
 _STOP = 15.0
 _RECOVERY = 6.0
@@ -23,6 +28,14 @@ _PILING_UP = 10.0
 _PROBE_WINDOW = 32.0
 
 _PROBE_CHECKS = ("liveness-follows-dependency", "readiness-follows-dependency")
+
+
+class Work(Value):
+    """One step of the ``test`` with this title: an experiment's ``event``, or ``SURVEY``."""
+
+    test: str
+    event: str
+    seconds: float
 
 
 def failure_seconds(plan: Plan) -> Mapping[str, float]:
@@ -58,12 +71,27 @@ def expected_events(plan: Plan, test: ResilienceTest) -> list[str]:
     return [event for event in events for _ in range(routes if event in per_route else 1)]
 
 
-def expected_seconds(plan: Plan) -> int:
-    """Return how long all experiments take, one after another."""
+def work_of(plan: Plan, test: ResilienceTest) -> list[Work]:
+    """Return the steps that a test is expected to have."""
     seconds = event_seconds(plan)
-    experiments = sum(seconds[event] for test in plan.tests for event in expected_events(plan, test))
-    preparation = COMMAND_CHECK if plan.jobs else SURVEY * len(plan.testable)
-    return round(experiments + preparation)
+    work = [Work(test.title, event, seconds[event]) for event in expected_events(plan, test)]
+    if plan.jobs:
+        return [Work(test.title, SURVEY, COMMAND_CHECK), *work] if test.title == plan.tests[0].title else work
+    return [Work(test.title, SURVEY, _SURVEY), *work] if work and test.dependency else work
+
+
+def duration_of(work: Sequence[Work], replicas: int = 1) -> int:
+    """Return how long these steps take. Those that share a replica run one after another, however many there are."""
+    separate = {name for name, failure in all_failures().items() if not failure.shares_replica}
+    sequences = defaultdict[tuple[str, str], float](float)
+    for each in work:
+        sequences[each.test, each.event if each.event in separate else ""] += each.seconds
+    return round(max([sum(sequences.values()) / replicas, *sequences.values()]))
+
+
+def expected_seconds(plan: Plan, replicas: int = 1) -> int:
+    """Return how long all of a plan's experiments take."""
+    return duration_of([each for test in plan.tests for each in work_of(plan, test)], replicas)
 
 
 def _seconds_of(failure: Failure, plan: Plan) -> float:

@@ -63,8 +63,13 @@ def scenario_of(test: ResilienceTest, bench: Bench) -> Scenario:
     return DependencyScenario.prepare(bench, dependency, plan.selected_failures)
 
 
-def run_experiment(scenario: Scenario, experiment: Experiment, known: Collection[str] = ()) -> Iterator[Outcome]:
-    """Yield the outcome whenever more is known. The last one is final."""
+def run_experiment(
+    scenario: Scenario, experiment: Experiment, known: Collection[str] = (), *, confirms: bool = True
+) -> Iterator[Outcome]:
+    """Yield the outcome whenever more is known. The last one is final.
+
+    Without ``confirms``, a finding that needs a repetition is left to the caller.
+    """
     bench = scenario.bench
     outcome = Outcome.unobserved(experiment, not_tested(UNFINISHED))
     try:
@@ -74,7 +79,7 @@ def run_experiment(scenario: Scenario, experiment: Experiment, known: Collection
             verdicts = judge(experiment.event, observed, bench.plan.unobservable)
             outcome = Outcome(replace(experiment, routes=experiment.routes or bench.paths), verdicts, observed)
             yield outcome.interrupted(UNFINISHED)
-        if any(each.needs_repeat for each in outcome.verdicts.values()):
+        if confirms and any(each.needs_repeat for each in outcome.verdicts.values()):
             bench.announce(f"repeating the experiment on a fresh {bench.nouns.replica}, to confirm a finding")
             bench.discard()
             *_, observed = scenario.observe(experiment, {*known, *failures_in(outcome.verdicts)})

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 
 from simian_army.core.experiments import START, Experiment
-from simian_army.core.resilience import VerifiedPatch
+from simian_army.core.resilience import ResilienceTest, VerifiedPatch, Weakness
 from simian_army.core.values import Value, replace
 from simian_army.resilience.experimenting import Scenario, run_experiment
 from simian_army.resilience.fixes import Fix, TcpProbe
@@ -23,6 +23,16 @@ class FixTrial(Value):
     patch: VerifiedPatch | None = None
     retests: Sequence[Outcome] = ()
     problem: str = ""
+
+    def amend(self, test: ResilienceTest) -> ResilienceTest:
+        """Return the test with the patch on each weakness that it fixes, or with the reason why it was rejected."""
+        return replace(test, weaknesses=tuple(map(self._amend_weakness, test.weaknesses)))
+
+    def _amend_weakness(self, weakness: Weakness) -> Weakness:
+        if self.patch:
+            return replace(weakness, patch=self.patch) if weakness.id in self.patch.fixed else weakness
+        rejection = f"A retest with {self.fix.summary} did not pass: {self.problem}."
+        return replace(weakness, advice=f"{weakness.advice} {rejection}") if weakness.id == self.weakness else weakness
 
 
 def try_fixes(scenario: Scenario, outcomes: Sequence[Outcome], found: Collection[str]) -> Iterator[FixTrial]:

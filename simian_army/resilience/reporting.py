@@ -1,14 +1,17 @@
-"""Add notes to a report, along with the paths and dependencies that the replicas have revealed."""
+"""Add results, plots and notes to a report, along with the paths and dependencies that the replicas have revealed."""
 
 from __future__ import annotations
 
 from msgspec import Struct, field
 
 from simian_army.core.discovery import RequestPath
-from simian_army.core.resilience import ResilienceReport
+from simian_army.core.request_plots import MAX_PLOTS, merge_plots
+from simian_army.core.resilience import ResilienceReport, ResilienceTest
 from simian_army.core.values import replace
 from simian_army.resilience.brokers import broker_warnings
 from simian_army.resilience.discovery import Discovery, Peer, describe_outside, describe_path
+from simian_army.resilience.judging import Outcome, failures_in
+from simian_army.resilience.plots import plots_of
 from simian_army.resilience.scenarios.bench import Bench
 
 
@@ -76,3 +79,17 @@ class BenchReporter(Struct):
 def with_notes(report: ResilienceReport, *notes: str) -> ResilienceReport:
     """Return the report with these notes appended, without duplicates."""
     return replace(report, notes=tuple(dict.fromkeys((*report.notes, *notes))))
+
+
+def with_test(report: ResilienceReport, index: int, test: ResilienceTest) -> ResilienceReport:
+    """Return the report with a new result for the test at this index."""
+    return replace(report, tests=(*report.tests[:index], test, *report.tests[index + 1 :]))
+
+
+def with_plots(report: ResilienceReport, title: str, outcome: Outcome, fixed: tuple[str, ...] = ()) -> ResilienceReport:
+    """Return the report with an experiment's plots. Half of the room is reserved for weaknesses and their fixes."""
+    if not outcome.observed:
+        return report
+    plots = (replace(plot, test=title, fixed=fixed) for plot in plots_of(outcome.observed))
+    limit = MAX_PLOTS if fixed or failures_in(outcome.verdicts) else MAX_PLOTS // 2
+    return replace(report, plots=merge_plots(report.plots, plots, limit))

@@ -6,35 +6,36 @@ one of our faults overlaps is discarded instead, and repeated after the fault.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
 from copy import copy
 from functools import partial
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from msgspec import Struct
 
 from simian_army.core.clock import Clock
+from simian_army.core.experiments import Experiment
 from simian_army.core.printed_commands import setting
-from simian_army.core.request_plots import MAX_PLOTS, merge_plots
 from simian_army.core.resilience import (
     Progress,
     ResilienceReport,
     ResilienceTest,
 )
 from simian_army.core.values import replace
+from simian_army.resilience.agenda import Agenda
 from simian_army.resilience.brokers import broker_warnings
-from simian_army.resilience.check import not_tested
 from simian_army.resilience.discovery import Discovery
-from simian_army.resilience.experimenting import CANNOT_TEST, Scenario, run_experiment, scenario_of
+from simian_army.resilience.experimenting import CANNOT_TEST, Scenario, run_experiment
 from simian_army.resilience.fix_trials import try_fixes
-from simian_army.resilience.judging import UNFINISHED, Outcome, combine, failures_in, result_of
+from simian_army.resilience.judging import result_of
 from simian_army.resilience.overlaps import Overlapped, Overlaps
+from simian_army.resilience.parallel import HeadStart
 from simian_army.resilience.plan import Plan
-from simian_army.resilience.plots import plots_of
 from simian_army.resilience.replica import Replicas, Stopped
-from simian_army.resilience.reporting import BenchReporter, with_notes
+from simian_army.resilience.reporting import BenchReporter, with_notes, with_plots, with_test
 from simian_army.resilience.scenarios.bench import Bench, first_routes
+from simian_army.resilience.series import Series
 from simian_army.resilience.writes import WriteBudget
 
 _WORTH_STARTING = 170
@@ -47,7 +48,8 @@ class Runner(Struct):
     """Runs the tests of a plan, and passes the growing ``report`` to ``progress``.
 
     ``cannot_start`` is set once a replica has failed in a way in which every other one would. The ``plan``
-    grows with each dependency that the ``discovery`` identifies.
+    grows with each dependency that the ``discovery`` identifies. With a ``head_start``, only the experiments that are
+    still pending run.
     """
 
     plan: Plan
@@ -57,7 +59,9 @@ class Runner(Struct):
     report: ResilienceReport
     discovery: Discovery | None = None
     overlaps: Overlaps = Overlaps()
+    head_start: HeadStart | None = None
     cannot_start: str = ""
+    _agenda: Agenda | None = None
     _bench: Bench | None = None
     _run_began: float = 0.0
     _began: float = 0.0
@@ -71,6 +75,12 @@ class Runner(Struct):
             self.plan, self.replicas, first_routes(self.plan), self._announce, writes=WriteBudget(self.plan.max_writes)
         )
         return self._bench
+
+    @property
+    def agenda(self) -> Agenda:
+        """The numbers and expected durations of the experiments."""
+        self._agenda = self._agenda or (self.head_start.agenda if self.head_start else Agenda(self.clock))
+        return self._agenda
 
     def run(self) -> None:
         """Run the tests until all have finished, or the run is stopped."""
@@ -86,7 +96,8 @@ class Runner(Struct):
             if self.plan.is_empty and self.plan.watches_connections:
                 self._survey(reporter)
             while self.report.finished < len(self.report.tests):
-                planned, self._began = self._current, self.clock.monotonic()
+                planned = self._current
+                self._began = self.clock.monotonic() - planned.seconds
                 if self.report.overlap and self._began > self._last_start:  # waiting has used up the time
                     self._has_given_up = True
                 if problem := self._why_skipped(planned):
@@ -99,11 +110,11 @@ class Runner(Struct):
                 self._add_findings(reporter)
                 if self.report.finished == len(self.report.tests) and not self._has_given_up:
                     self.report = replace(self.report, overlap="")
-                self.progress.update(self.report)
+                self._update()
         if self.plan.has_writes:
             self.bench.writes.settle()
             self._count_writes()
-            self.progress.update(self.report)
+            self._update()
 
     def run_test(self, planned: ResilienceTest) -> None:
         """Carry out a test's experiments, publish each result, and try a fix for each weakness that has one.
@@ -113,14 +124,14 @@ class Runner(Struct):
         """
         needed = self.bench.needed
         try:
-            scenario = self._between_faults(
-                lambda: scenario_of(planned, self.bench),
+            series = self._between_faults(
+                lambda: self._series_of(planned),
                 lambda overlap: self._publish(result_of(planned, self.plan, (), overlap)),
             )
         except CANNOT_TEST as error:
             self._publish(self._timed(result_of(planned, self.plan, (), str(error))))
             return
-        scenario, outcomes = self._run_experiments(planned, scenario)
+        self._run_experiments(series)
         if not self.bench.has_served:
             self.cannot_start = (
                 f"the {self.plan.nouns.test_replica} failed to serve requests; see the result of the {planned.name} "
@@ -132,33 +143,48 @@ class Runner(Struct):
                 "that allows more time."
             )
             self._note(note)
-        if self.plan.has_manifest and failures_in(combine(outcomes)) and not self.bench.breakdown:
-            self._between_faults(partial(self._try_fixes, self._current, scenario, outcomes))
+        if self.plan.has_manifest and series.found and not self.bench.breakdown:
+            self._between_faults(partial(self._try_fixes, series))
 
-    def _run_experiments(self, planned: ResilienceTest, scenario: Scenario) -> tuple[Scenario, list[Outcome]]:
-        """Return the scenario with what it has learned, and the outcome of each experiment."""
-        experiments = scenario.experiments()
-        outcomes = [Outcome.unobserved(each, not_tested(UNFINISHED)) for each in experiments]
+    def _series_of(self, planned: ResilienceTest) -> Series:
+        if self.head_start and not self.report.finished:
+            self.bench.restore(self.head_start.bench.snapshot())
+        if self.head_start and (series := self.head_start.series.get(planned.title)):
+            series.scenario = series.scenario_on(self.bench)
+            return series
+        return Series.prepare(planned, self.bench)
 
-        def carry_out(number: int) -> Scenario:
-            attempt = copy(scenario)  # what it learns during a fault must not reach later experiments
-            outcomes[number:] = [Outcome.unobserved(each, not_tested(UNFINISHED)) for each in experiments[number:]]
-            for outcome in run_experiment(attempt, experiments[number], failures_in(combine(outcomes))):
+    def _run_experiments(self, series: Series) -> None:
+        def postpone(overlap: str) -> None:
+            series.reset(overlap)
+            self._publish(self._timed(series.result))
+
+        while series.pending and not self.bench.breakdown:
+            experiment = series.pending[0]
+            series.scenario = self._between_faults(partial(self._carry_out, series, experiment), postpone)
+            series.pending.remove(experiment)
+            self.agenda.expect(series)
+        if unconfirmed := ", ".join(sorted(series.suspected - series.found)):
+            self._note(
+                f"Seen with several replicas, but not confirmed alone: {unconfirmed} ({series.planned.heading})."
+            )
+
+    def _carry_out(self, series: Series, experiment: Experiment) -> Scenario:
+        """Publish an experiment's outcome as it grows, and return the scenario with what it has learned."""
+        attempt = copy(series.scenario)  # what it learns during a fault must not reach later experiments
+        series.reset()
+        self.agenda.begin(series, experiment, is_alone=bool(self.head_start))
+        try:
+            if not experiment.dependency:  # a failure announces itself
+                self._update(self._activity)
+            for outcome in run_experiment(attempt, experiment, series.found):
                 self.overlaps.check()
-                outcomes[number] = outcome
-                self._add_plots(outcome)
-                self._publish(self._timed(result_of(planned, self.plan, outcomes)))
-            return attempt
-
-        def postpone(number: int, overlap: str) -> None:
-            outcomes[number:] = [Outcome.unobserved(each, not_tested(overlap)) for each in experiments[number:]]
-            self._publish(self._timed(result_of(planned, self.plan, outcomes)))
-
-        for number in range(len(experiments)):
-            scenario = self._between_faults(partial(carry_out, number), partial(postpone, number))
-            if self.bench.breakdown:
-                break
-        return scenario, outcomes
+                series.record(experiment, outcome)
+                self.report = with_plots(self.report, series.planned.title, outcome)
+                self._publish(self._timed(series.result))
+        finally:
+            self.agenda.end(series, experiment)
+        return attempt
 
     def _between_faults(self, work: Callable[[], _Result], postpone: Callable[[str], None] | None = None) -> _Result:
         """Repeat ``work`` until no fault overlaps it. ``postpone`` publishes the result that holds in the meantime.
@@ -203,7 +229,7 @@ class Runner(Struct):
         self._add_findings(reporter)
         if self.plan.is_empty:
             self._note(f"No dependency was found to test: {self.cannot_start or 'add --dependency HOST:PORT'}.")
-        self.progress.update(self.report)
+        self._update()
 
     def _add_findings(self, reporter: BenchReporter) -> None:
         self.report = reporter.add_findings(self.report)
@@ -216,6 +242,8 @@ class Runner(Struct):
         self.report = with_notes(self.report, *notes)
 
     def _why_skipped(self, planned: ResilienceTest) -> str:
+        if planned.experiments:  # the results of a head start must not be replaced
+            return ""
         if self._has_given_up:
             return self.report.overlap
         if self.bench.breakdown:
@@ -234,40 +262,28 @@ class Runner(Struct):
         self._note(*broker_warnings(self.bench))  # before a dependency fails, which is when jobs are lost
         trial = f"trying {self.bench.trial[-1].summary}: " if self.bench.trial else ""
         self._activity = f"{trial}{activity}".removesuffix(": ")
-        self.progress.update(self.report, self._activity)
+        self._update(self._activity)
 
     def _publish(self, test: ResilienceTest) -> None:
         self._count_writes()
         tests, index = self.report.tests, self.report.finished
         has_news = test.weaknesses != tests[index].weaknesses or test.experiments != tests[index].experiments
-        self.report = replace(self.report, tests=(*tests[:index], test, *tests[index + 1 :]))
+        self.report = with_test(self.report, index, test)
         if has_news:
-            self.progress.update(self.report, self._activity)
+            self._update(self._activity)
+
+    def _update(self, activity: str = "") -> None:
+        self.progress.update(self.agenda.with_position(self.report, self.plan), activity)
 
     def _timed(self, test: ResilienceTest) -> ResilienceTest:
         return replace(test, seconds=round(self.clock.monotonic() - self._began, 1))
 
-    def _add_plots(self, outcome: Outcome, fixed: tuple[str, ...] = ()) -> None:
-        """Add an experiment's plots to the report. Half of the room is reserved for weaknesses and their fixes."""
-        if outcome.observed:
-            plots = (replace(plot, test=self._current.title, fixed=fixed) for plot in plots_of(outcome.observed))
-            limit = MAX_PLOTS if fixed or failures_in(outcome.verdicts) else MAX_PLOTS // 2
-            self.report = replace(self.report, plots=merge_plots(self.report.plots, plots, limit))
-
-    def _try_fixes(self, untried: ResilienceTest, scenario: Scenario, outcomes: Sequence[Outcome]) -> None:
+    def _try_fixes(self, series: Series) -> None:
         found = {weakness.id for test in self.report.tests for weakness in test.weaknesses}
-        for trial in try_fixes(scenario, outcomes, found):
+        test = series.result
+        for trial in try_fixes(series.scenario, series.outcomes, found):
             self.overlaps.check()
-            if patch := trial.patch:
-                for each in trial.retests:
-                    self._add_plots(each, patch.fixed)
-                self._amend({*patch.fixed}, patch=patch)
-            else:
-                advice = next(each.advice for each in untried.weaknesses if each.id == trial.weakness)
-                rejection = f"A retest with {trial.fix.summary} did not pass: {trial.problem}."
-                self._amend({trial.weakness}, advice=f"{advice} {rejection}")
-
-    def _amend(self, names: set[str], **changes: Any) -> None:
-        test = self._current
-        weaknesses = tuple(replace(each, **changes) if each.id in names else each for each in test.weaknesses)
-        self._publish(self._timed(replace(test, weaknesses=weaknesses)))
+            for each in trial.retests:
+                self.report = with_plots(self.report, test.title, each, trial.patch.fixed if trial.patch else ())
+            test = trial.amend(test)
+            self._publish(self._timed(test))

@@ -7,13 +7,15 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from pathlib import Path
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from simian_army.core.clock import Clock
 from simian_army.core.resilience import Progress, ResilienceReport
 from simian_army.core.values import Value
+from simian_army.resilience.lanes import Lanes
+from simian_army.resilience.parallel import ParallelRun
 from simian_army.resilience.plan import Plan
-from simian_army.resilience.replica import Replicas
+from simian_army.resilience.replica import Replicas, Stopped
 from simian_army.resilience.runner import Runner
 
 
@@ -22,6 +24,7 @@ class Subject(Value):
 
     - ``open_replicas``: returns an independent source of replicas, whose last replica is removed on exit.
     - ``parallel_problem``: why only one replica can run at a time; empty if several can.
+    - ``replicas``: how many may run at a time.
     - ``project``, ``directory``: the project's name and location, if not those of the working directory.
     """
 
@@ -31,6 +34,7 @@ class Subject(Value):
     parallel_problem: str = ""
     project: str = ""
     directory: Path | None = None
+    replicas: int = 1
 
 
 def run_tests(
@@ -41,8 +45,17 @@ def run_tests(
     ``show`` receives the results so far, and the current activity.
     """
     progress = _Progress(clock, show, stop, clock.monotonic() + subject.plan.time_limit)
+    report = subject.report
+    head_start = None
+    if subject.replicas > 1:
+        parallel = ParallelRun(subject.plan, report, Lanes(subject.open_replicas, progress), clock, subject.replicas)
+        try:
+            head_start = parallel.run()
+        except Stopped:
+            return parallel.report
+        report = parallel.report
     with subject.open_replicas(progress) as replicas:
-        runner = Runner(subject.plan, replicas, progress, clock, subject.report)
+        runner = Runner(subject.plan, replicas, progress, clock, report, head_start=head_start)
         runner.run()
     return runner.report
 
@@ -52,6 +65,7 @@ class _Progress(Struct):
     show: Callable[[ResilienceReport, str], None]
     stop: threading.Event
     deadline: float
+    _pool_locks: dict[str, threading.Lock] = field(default_factory=dict)
 
     def update(self, report: ResilienceReport, activity: str = "") -> None:
         self.show(report, activity)
@@ -61,8 +75,7 @@ class _Progress(Struct):
         return 0.0
 
     def pool_lock(self, server: str) -> threading.Lock:
-        del server  # no other test runs in this process
-        return threading.Lock()
+        return self._pool_locks.setdefault(server, threading.Lock())
 
     def wait(self, seconds: float) -> bool:
         return self.clock.wait(self.stop, seconds) or self.clock.monotonic() > self.deadline

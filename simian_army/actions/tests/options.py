@@ -59,6 +59,7 @@ class TestOptions(Value, kw_only=True):
     readiness: str = ""
     stop_signal: str = "SIGTERM"
     exempt: Sequence[str] = ()
+    parallel: int = 1
 
     build: bool = False
     remote_engine: str = ""

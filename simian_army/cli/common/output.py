@@ -7,6 +7,7 @@ import os
 import re
 import shutil
 import sys
+import threading
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -45,6 +46,9 @@ UNBROKEN = "\0"
 
 _shown: list[str] = []
 """The text that `show` is currently displaying."""
+
+_screen = threading.RLock()
+"""Keeps a thread that redraws the status line from writing into another thread's line."""
 
 
 class Line(NamedTuple):
@@ -93,10 +97,11 @@ def show(*texts: str) -> None:
         return
     room = _width_of_stderr() - 1
     text = safe_line(next((text for text in texts if len(text) <= room), texts[-1][:room]))
-    if _shown != [text]:
-        clear()
-        _shown.append(text)
-        typer.echo(text, nl=False, err=True)
+    with _screen:
+        if _shown != [text]:
+            clear()
+            _shown.append(text)
+            typer.echo(text, nl=False, err=True)
 
 
 def can_show() -> bool:
@@ -119,9 +124,10 @@ def working(text: str) -> Iterator[None]:
 
 def clear() -> None:
     """Erase the temporary status line, if there is one."""
-    if _shown and not _captured.get():
-        _shown.clear()
-        typer.echo("\r\033[K", nl=False, err=True)  # back to the start of the line, and erase it
+    with _screen:
+        if _shown and not _captured.get():
+            _shown.clear()
+            typer.echo("\r\033[K", nl=False, err=True)  # back to the start of the line, and erase it
 
 
 log.BEFORE_MESSAGE.append(clear)
@@ -145,13 +151,13 @@ def say_unwrapped(text: str, style: str = "") -> None:
     _print(as_called(text), style)
 
 
-def note(text: str, *, is_error: bool = False) -> None:
+def note(text: str, *, is_error: bool = False, wraps: bool = True) -> None:
     """Print a message to stderr, so that it stays out of piped output. With JSON logging, log it instead."""
     if log.JSON_LINES.is_set():
         (log.error if is_error else log.info)(text)
         return
     for line in message_lines(text):
-        for part in _wrapped(line, None):
+        for part in _wrapped(line, None) if wraps else [line]:
             _print(part, err=True)
 
 
@@ -221,11 +227,12 @@ def _print(line: str, style: str = "", *, err: bool = False) -> None:
     if captured := _captured.get():
         captured.lines.append(Line(line, style, err))
         return
-    clear()
     line = safe_line(line)
     if style:
         line = typer.style(line, bold=True) if style == "bold" else typer.style(line, fg=style)
-    typer.echo(line, err=err, color=_wants_colours())
+    with _screen:
+        clear()
+        typer.echo(line, err=err, color=_wants_colours())
 
 
 def _wants_colours() -> bool | None:

@@ -7,6 +7,7 @@ from datetime import date
 from typing import NamedTuple
 
 from simian_army.actions.resilience import patch_yaml
+from simian_army.actions.tests.repeats import Repeat, Repeater
 from simian_army.cli.common import output
 from simian_army.core.manual_pages import manual_page
 from simian_army.core.resilience import (
@@ -26,7 +27,7 @@ class _Finding(NamedTuple):
     weakness: Weakness
 
 
-def print_fixes(report: ResilienceReport, today: date) -> None:
+def print_fixes(report: ResilienceReport, today: date, repeater: Repeater | None = None) -> None:
     """Explain each weakness once, however many tests found it: with a tested patch, or else with advice."""
     patches: set[str] = set()
     for findings in _by_weakness(report):
@@ -39,6 +40,8 @@ def print_fixes(report: ResilienceReport, today: date) -> None:
         output.say(f"{weakness.id} ({tests}): {why_it_matters(weakness)}", "bold", hang=0)
         _print_advice([each.weakness for each in findings if not each.weakness.patch])
         _print_patches(findings, patches)
+        if repeater:
+            _print_repeats([each for finding in findings for each in repeater(report, *finding)])
         output.say(f"To accept it instead, {'add this option ' if is_local(report) else ''}with your reason:")
         output.command(accept_command(report, weakness, today), indent=2)
         if section := manual_section(weakness):
@@ -75,6 +78,15 @@ def _print_advice(weaknesses: Sequence[Weakness]) -> None:
         output.say("What has worked in other services:")
     for setting in settings:
         output.say(f"  - {setting.library}: {setting.text}", hang=4)
+
+
+def _print_repeats(repeats: Sequence[Repeat]) -> None:
+    if repeats:
+        output.say("To check your fix, run:")
+    for repeat in repeats:
+        output.command(repeat.command, indent=2)
+    for note in dict.fromkeys(note for each in repeats for note in each.notes):
+        output.say(note, hang=0)
 
 
 def _print_patches(findings: Sequence[_Finding], printed: set[str]) -> None:

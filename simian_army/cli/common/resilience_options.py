@@ -131,6 +131,15 @@ class Local:
     ] = None
     liveness: Annotated[str, typer.Option("--liveness", metavar="PATH", help="URL path of the liveness probe.")] = ""
     readiness: Annotated[str, typer.Option("--readiness", metavar="PATH", help="URL path of the readiness probe.")] = ""
+    parallel: Annotated[
+        int,
+        typer.Option(
+            "--parallel",
+            metavar="N",
+            help="Run independent experiments on N replicas. A command must take its port from {port} in an argument "
+            "or variable.",
+        ),
+    ] = 1
     exempt: Annotated[
         list[str] | None, typer.Option("--exempt", metavar="'ID=REASON, until DATE'", help="Accept this weakness.")
     ] = None

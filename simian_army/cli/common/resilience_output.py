@@ -9,9 +9,11 @@ from typing import Any
 from msgspec import Struct, field, structs
 
 from simian_army.actions.resilience import patch_yaml
+from simian_army.actions.tests.repeats import Repeater
 from simian_army.cli.common import output
 from simian_army.cli.common.events import print_summary
 from simian_army.cli.common.resilience_fixes import manual_section, print_fixes, why_it_matters
+from simian_army.cli.common.resilience_progress import ProgressLine
 from simian_army.cli.common.resilience_table import print_table
 from simian_army.cli.common.result import COLORS, print_result
 from simian_army.core.experiments import Experiment
@@ -51,8 +53,9 @@ class ProgressPrinter(Struct):
 
     today: date
     is_silent: bool = False
+    repeater: Repeater | None = None
     printed: int | None = None
-    activity: str = ""
+    line: ProgressLine = field(default_factory=ProgressLine)
     _notes: int = 0
     _weaknesses: set[tuple[str, str]] = field(default_factory=set)
 
@@ -66,13 +69,12 @@ class ProgressPrinter(Struct):
         if report and not self.is_silent:
             self._print_tests(report, report.finished)
             # A later stage of a dependency test adds weaknesses, but never revises one.
-            for running in (each for each in report.tests[report.finished :][:1] if each.dependency):
+            for running in (each for each in report.tests[report.finished :] if each.dependency):
                 self._print_weaknesses(report, running)
-        if activity and activity != self.activity and not output.can_show():
-            output.note(f"{activity} ...")
-        self.activity = activity
-        cleanup = "stopping the process" if report and is_local(report) else "deleting the test pod"
-        output.show(f"{activity or cleanup} ...")
+        if report and report.position:
+            self.line.update(report.position, activity)
+        else:
+            self.line.update(None, activity or ("cleaning up" if report and report.finished else "starting"))
 
     def finish(self, record: RunRecord, found: Result) -> None:
         """Print the results that have not been shown yet, the dependency table, the fixes and the overall result."""
@@ -87,7 +89,7 @@ class ProgressPrinter(Struct):
         self._print_tests(report, len(report.tests), is_dry_run=is_dry_run)
         _print_inapplicable(report)
         print_table(report)
-        print_fixes(report, self.today)
+        print_fixes(report, self.today, self.repeater)
         if command := annotate_command(report.workload, report.annotations):
             output.say(SCHEDULED, hang=0)
             output.command(command, indent=2)
@@ -197,6 +199,7 @@ def _test_json(test: ResilienceTest) -> dict[str, Any]:
     return {
         **{key: getattr(test, key) for key in ("name", "dependency", "result", "evidence", "seconds")},
         "checks": list(map(structs.asdict, test.checks)),
+        "omitted_experiments": test.omitted,
         "experiments": [
             _experiment_json(each.experiment)
             | {"found": each.found, "ruled_out": each.ruled_out, "problem": each.problem}

@@ -13,6 +13,7 @@ from simian_army.actions.report import write_for_file
 from simian_army.actions.resilience import WorkloadTest
 from simian_army.actions.tests.local_run import run_locally
 from simian_army.actions.tests.options import TestOptions
+from simian_army.actions.tests.repeats import cluster_repeater, local_repeater
 from simian_army.actions.tests.workload import fault_params, invocation_of, personal_options
 from simian_army.app.context import open_context
 from simian_army.cli.common import output
@@ -39,8 +40,8 @@ Outcome: TypeAlias = tuple[Result, Sequence[ResilienceReport]]
 def show_local_run(options: TestOptions) -> Outcome:
     """Test a process or a Compose service."""
     clock = SystemClock()
-    printer = ProgressPrinter(clock.now().date(), is_silent=options.as_json)
-    with output.working("starting ..."):
+    printer = ProgressPrinter(clock.now().date(), is_silent=options.as_json, repeater=local_repeater(options))
+    with printer.line.ticking("starting"):
         run = run_locally(options, clock, printer.show_report, output.note)
     record = RunRecord(run.report.id, planned_tests=[run.tests])
     document = as_document(run.tests.name, record, run.result, printer.today)
@@ -66,9 +67,10 @@ def show_cluster_run(options: TestOptions) -> Outcome:
     if guards := " ".join(describe_fleet_guards(loaded)):
         output.note(guards)
     with open_context(loaded) as context, stop_on_signals() as stop:
-        printer = ProgressPrinter(context.clock.now().date(), is_silent=options.as_json)
+        repeater = cluster_repeater(invocation, loaded.settings.resilience.as_settings())
+        printer = ProgressPrinter(context.clock.now().date(), is_silent=options.as_json, repeater=repeater)
         workload_test = WorkloadTest(context, name, params, options.dry_run, printer.show, stop)
-        with output.working("reading the workload ..."):
+        with printer.line.ticking("reading the workload"):
             events = workload_test.run()
         record = read_record(events, all_injected=True)
         found = run_result(record)

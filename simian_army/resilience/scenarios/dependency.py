@@ -53,7 +53,7 @@ class DependencyScenario(Struct):
         replica = bench.serve(dependency.name)
         usage = survey(bench, replica, dependency)
         failures = _applicable(failures, usage)
-        will_refuse = any(each.mode == REFUSE and Trait.ERRORS in each.traits for each in failures.values())
+        will_refuse = any(each.is_refusal for each in failures.values())
         if will_refuse or not any(needs_refusal(each, usage, bench.plan) for each in failures.values()):
             bench.offer(replica)
         else:  # no experiment will show which routes can do without the dependency
@@ -103,6 +103,14 @@ class DependencyScenario(Struct):
                 yield outage
                 outage = replace(outage, unready_without_requests=turns_unready_without_requests(trial, outage.period))
         yield outage
+
+    def applies(self, experiment: Experiment) -> bool:
+        """Return whether an experiment could show anything, according to what is known so far."""
+        try:
+            self._expect_applicable(self.failures[experiment.event], experiment)
+        except NotApplicable:
+            return False
+        return True
 
     def restarted(self) -> DependencyScenario:
         """Return the scenario for a retest, whose replicas have all their probes again."""

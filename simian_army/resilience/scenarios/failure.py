@@ -16,7 +16,7 @@ from simian_army.core.experiments import Conditions, Experiment
 from simian_army.core.resilience import OUTAGE, Column, DependencyFacts, Pool, ResilienceSettings
 from simian_army.core.values import Value, replace
 from simian_army.resilience.fixes import Fix
-from simian_army.resilience.harness.messages import CLOSED, FORWARD, Step
+from simian_army.resilience.harness.messages import CLOSED, FORWARD, REFUSE, Step
 from simian_army.resilience.outage import Outage, Trait
 from simian_army.resilience.plan import Need
 from simian_army.resilience.replica import NotTested, Replica
@@ -77,6 +77,16 @@ class Failure(Value):
     def fills_pool(self) -> bool:
         """True if a burst precedes it. That takes a fresh replica, since earlier failures deplete a pool."""
         return bool(self.traits & _FILLS_POOL)
+
+    @property
+    def shares_replica(self) -> bool:
+        """True if its experiment continues on the replica that has survived the previous one."""
+        return not self.fills_pool and Trait.START not in self.traits
+
+    @property
+    def is_refusal(self) -> bool:
+        """True if its experiment shows which routes work while connections are refused."""
+        return self.mode == REFUSE and Trait.ERRORS in self.traits
 
     @property
     def is_per_route(self) -> bool:

@@ -1,0 +1,99 @@
+"""Build the command that repeats only a finding's experiment.
+
+It is printed for the user who ran the test, and never stored: a command's arguments may contain credentials.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import TypeAlias
+
+from simian_army.actions.retests import Invocation, plan_retests, typed_addresses
+from simian_army.actions.tests.options import TestOptions
+from simian_army.core.experiments import Experiment
+from simian_army.core.resilience import SHUTDOWN, ResilienceReport, ResilienceSettings, ResilienceTest, Weakness
+from simian_army.core.routes import BODY, typed_requests
+from simian_army.core.values import Value, replace
+from simian_army.resilience.registry import all_failures
+
+_PLACEHOLDERS = ("VALUE", "PASSWORD", BODY, "***")
+
+
+class Repeat(Value):
+    """A command, and ``notes`` on how to complete it."""
+
+    command: str
+    notes: Sequence[str] = ()
+
+
+Repeater: TypeAlias = Callable[[ResilienceReport, ResilienceTest, Weakness], Sequence[Repeat]]
+
+
+def local_repeater(options: TestOptions) -> Repeater:
+    """Repeat the first experiment that showed a weakness. Nothing has to be closed, so a quick check comes first."""
+
+    def repeat(_report: ResilienceReport, test: ResilienceTest, weakness: Weakness) -> list[Repeat]:
+        if not (experiments := _first_finding(test, weakness)):
+            return []
+        narrow = _narrowed(options, test, experiments)
+        command = narrow.command_line()
+        notes = list(_placeholder_notes(command))
+        if others := [event for event in _events(weakness.experiments) if event not in narrow.experiment]:
+            more = " ".join(f"--experiment {event}" for event in others)
+            notes.append(f"For the other experiments that found it, add `{more}`.")
+        return [Repeat(command, notes)]
+
+    return repeat
+
+
+def cluster_repeater(invocation: Invocation, settings: ResilienceSettings) -> Repeater:
+    """Repeat every experiment that showed a weakness, since all of them must pass to close it."""
+
+    def repeat(report: ResilienceReport, test: ResilienceTest, weakness: Weakness) -> list[Repeat]:
+        experiments = weakness.experiments
+        if any(not each.source.is_named for each in report.paths):  # naming a probe's path would make it a real route
+            experiments = tuple(replace(each, routes=()) for each in experiments)
+        headers = ["Add the same --header options as in this run."] if invocation.has_headers else []
+        retests = plan_retests(test, experiments, invocation, settings, is_whole=False)
+        return [Repeat(each.command, [*headers, *_placeholder_notes(each.command)]) for each in retests]
+
+    return repeat
+
+
+def _first_finding(test: ResilienceTest, weakness: Weakness) -> list[Experiment]:
+    """Return the experiments with the first event that showed a weakness, and any that may have led up to it."""
+    showing = {each.experiment.event for each in test.experiments if weakness.id in each.found}
+    events = []
+    for event in _events(weakness.experiments):
+        events.append(event)
+        if event in showing:
+            break
+    return [each for each in weakness.experiments if each.event in events]
+
+
+def _narrowed(options: TestOptions, test: ResilienceTest, experiments: Sequence[Experiment]) -> TestOptions:
+    narrow = replace(options, only=(), experiment=_events(experiments), parallel=1)
+    if options.compose:
+        narrow = replace(narrow, build=True)
+    if test.name == SHUTDOWN:  # it delays the dependencies' replies
+        return narrow
+    narrow = replace(narrow, dependency=(), optional=(), required=())
+    if test.dependency:
+        typed = [each for addresses in options.dependencies.values() for each in addresses]
+        option = experiments[0].conditions.declared or "dependency"
+        narrow = replace(narrow, **{option: typed_addresses(test.dependency, typed)})
+    # In any other experiment, one route can affect another.
+    per_route = {name for name, failure in all_failures().items() if failure.is_per_route}
+    routes = dict.fromkeys(route for each in experiments for route in each.routes)
+    if options.request and routes and per_route.issuperset(narrow.experiment):
+        narrow = replace(narrow, request=typed_requests(routes, options.request))
+    return narrow
+
+
+def _events(experiments: Sequence[Experiment]) -> list[str]:
+    return list(dict.fromkeys(each.event for each in experiments))
+
+
+def _placeholder_notes(command: str) -> Iterator[str]:
+    if used := [each for each in _PLACEHOLDERS if each in command]:
+        yield f"Replace {' and '.join(used)} with what you used in this run."

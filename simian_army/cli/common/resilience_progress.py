@@ -1,0 +1,91 @@
+"""Show the progress of resilience tests: a status line with a clock on a terminal, and otherwise plain lines."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from msgspec import Struct, field
+
+from simian_army.cli.common import output
+from simian_army.core.clock import Clock, SystemClock
+from simian_army.core.experiments import Position
+from simian_army.core.threads import PeriodicTask
+from simian_army.core.values import Value
+
+_REDRAW_EVERY = 0.25
+"""In seconds. With a whole second, the clock would occasionally skip one."""
+
+
+class _Status(Value):
+    position: Position | None
+    activity: str
+    since: float
+
+
+class ProgressLine(Struct):
+    """Shows the running experiments on stderr. Its clock starts with the first update."""
+
+    clock: Clock = field(default_factory=SystemClock)
+    _status: _Status | None = None
+    _began: float = 0.0
+    _logged: int = 0
+
+    @contextmanager
+    def ticking(self, activity: str) -> Iterator[None]:
+        """Keep the clock running during the block, and then erase the line. ``activity`` is shown first."""
+        self.update(None, activity)
+        task = PeriodicTask(self, SystemClock(), _REDRAW_EVERY)
+        if output.can_show():
+            task.start()
+        try:
+            yield
+        finally:
+            task.stop()
+            output.clear()
+
+    def update(self, position: Position | None, activity: str) -> None:
+        """Show a new state. Without a terminal, print a line for each experiment that has begun."""
+        now = self.clock.monotonic()
+        if self._status is None:
+            self._began = now
+        status = self._status = _Status(position, activity, now)
+        if output.can_show():
+            self.run_once()
+        elif position:
+            for each in (each for each in position.running if each.number > self._logged):
+                self._logged = each.number
+                line = f"[{each.number}/{position.total}] {each.event}: {each.subject} ({self._times(status)})"
+                output.note(line, wraps=False)
+
+    def run_once(self) -> None:
+        """Redraw the status line."""
+        if self._status:
+            output.show(*self._lines(self._status))
+
+    def _lines(self, status: _Status) -> Iterator[str]:
+        """Yield ever shorter versions of the line, for ever narrower terminals."""
+        times = self._times(status)
+        if not (position := status.position):
+            yield f"{status.activity} ... ({times})"
+            return
+        number = f"[{position.begun}/{position.total}]"
+        events = ", ".join(each.event for each in position.running) or "preparing"
+        if status.activity:
+            yield f"{number} {events} ({times}): {status.activity}"
+        if len(position.running) == 1:
+            yield f"{number} {events}: {position.running[0].subject} ({times})"
+        yield f"{number} {events} ({times})"
+        yield f"{number} {times}"
+
+    def _times(self, status: _Status) -> str:
+        now = self.clock.monotonic()
+        elapsed = f"{_minutes(now - self._began)} elapsed"
+        if not (position := status.position):
+            return elapsed
+        remaining = max(position.remaining - (now - status.since), position.at_least)
+        return f"{elapsed}, ~{_minutes(remaining)} left" if remaining > 0 else f"{elapsed}, longer than usual"
+
+
+def _minutes(seconds: float) -> str:
+    return "{}:{:02}".format(*divmod(int(seconds), 60))

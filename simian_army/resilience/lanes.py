@@ -1,0 +1,91 @@
+"""Let several replicas run side by side, but start them one after another, since each may migrate a database."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from typing import TypeAlias
+
+from msgspec import Struct, field
+
+from simian_army.core.resilience import Progress, ResilienceReport, VerifiedPatch
+from simian_army.resilience.fixes import Fix
+from simian_army.resilience.replica import Replica, Replicas, Setup, Stopped
+from simian_army.resilience.traffic import finished
+
+OpenReplicas: TypeAlias = Callable[[Progress], AbstractContextManager[Replicas]]
+
+_STOP_POLL = 0.2
+"""The seconds within which a lane that waits for its turn notices Ctrl-C."""
+
+
+class Lanes(Struct):
+    """Opens independent sources of replicas, one for each thread. Setting ``is_closed`` stops all their experiments."""
+
+    open_replicas: OpenReplicas
+    progress: Progress
+    is_closed: bool = False
+    starting: threading.Lock = field(default_factory=threading.Lock)
+
+    @contextmanager
+    def open(self) -> Iterator[Replicas]:
+        """Yield a source of replicas, and remove its last replica afterwards."""
+        turn = _Turn(self)
+        try:
+            with self.open_replicas(turn) as replicas:
+                yield _Lane(replicas, turn)
+        finally:
+            turn.release()
+
+
+class _Turn(Struct):
+    """One lane's turn to start a ``replica``. As that replica's ``Progress``, it is called before each poll."""
+
+    lanes: Lanes
+    replica: Replica | None = None
+    _is_held: bool = False
+
+    def acquire(self) -> None:
+        self.replica = None
+        while not self._is_held:
+            self._is_held = self.lanes.starting.acquire(timeout=_STOP_POLL)
+            if self.wait(0):
+                raise Stopped
+
+    def release(self) -> None:
+        if self._is_held:
+            self._is_held = False
+            self.lanes.starting.release()
+
+    def wait(self, seconds: float) -> bool:
+        if self._is_held and self.replica and _has_started(self.replica):
+            self.release()
+        return self.lanes.progress.wait(seconds) or self.lanes.is_closed
+
+    def update(self, report: ResilienceReport, activity: str = "") -> None:
+        self.lanes.progress.update(report, activity)
+
+    def last_tested(self, title: str) -> float:
+        return self.lanes.progress.last_tested(title)
+
+    def pool_lock(self, server: str) -> threading.Lock:
+        return self.lanes.progress.pool_lock(server)
+
+
+class _Lane(Struct):
+    replicas: Replicas
+    turn: _Turn
+
+    def start(self, setup: Setup) -> Replica:
+        self.turn.acquire()
+        self.turn.replica = self.replicas.start(setup)
+        return self.turn.replica
+
+    def patch(self, fixes: Sequence[Fix]) -> VerifiedPatch | None:
+        return self.replicas.patch(fixes)
+
+
+def _has_started(replica: Replica) -> bool:
+    """Return whether a replica has served something. Many servers open their port before they load the application."""
+    return bool(replica.ready) and any(not each.has_failed for each in finished(replica.requests(replica.ready)))
