@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 import re
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
+from itertools import pairwise
 from pathlib import Path, PurePath
 
 import psutil
@@ -23,9 +24,15 @@ _DOCKER = re.compile(
     r"(?:^|[\s/;&|])(?:(?:docker|podman)(?:-compose)?|nerdctl)\s(?:.*\s)?(?:run|up|start|exec)(?:\s|$)"
 )
 _INTERPRETER = re.compile(r"(?:python|pypy)[\d.]*", re.IGNORECASE)
-_OPTION = re.compile(r"-[A-Za-z]|-jar|--[a-z-]+")
-_LISTEN_ADDRESS = re.compile(r"(?:localhost|127\.0\.0\.1|0\.0\.0\.0)(?::\d{1,5})?|:\d{1,5}")
-_APPLICATION = re.compile(r"[\w.]+:(?:app|application)")
+_PUBLIC_ARGUMENT = re.compile(
+    r"""
+    -[A-Za-z] | -jar | --[a-z-]+ | run | runserver | serve | start  # an option or a subcommand
+    | (--[a-z-]+=)? (localhost | 127\.0\.0\.1 | 0\.0\.0\.0)? :? \d{0,5}  # an address to listen on, or a count
+    | [\w.]+:(app | application)  # a WSGI or ASGI application
+    """,
+    re.VERBOSE,
+)
+_SECRET_OPTION = re.compile(r"-.*(?:pass|pwd|pin|secret|token|key)", re.IGNORECASE)
 
 
 class Server(Value):
@@ -62,9 +69,9 @@ def direct_test(words: Sequence[str], folder: str) -> str:
         return "put its own command after `--`"
     if _INTERPRETER.fullmatch(PurePath(words[0]).name) and words[1:] and Path(words[1]).parent.name == "bin":
         words = words[1:]  # an installed script, such as gunicorn
-    shown = [words[0], *_public_arguments(words[1:], folder)]
+    shown = [words[0], *(word if _is_public(word, before, folder) else "VALUE" for before, word in pairwise(words))]
     place = "" if folder == str(Path.cwd()) else f", and run it in {folder}"
-    rest = ", followed by its other arguments" if len(shown) < len(words) else ""
+    rest = " (fill in each VALUE)" if "VALUE" in shown else ""
     return f"end the command with `-- {shlex.join(shown)}`{rest}{place}"
 
 
@@ -80,10 +87,9 @@ def has_own_handler(pid: int, number: int) -> bool:
     return False
 
 
-def _public_arguments(arguments: Sequence[str], folder: str) -> Iterator[str]:
-    """Yield the arguments up to the first that could be a credential, since reports store them."""
-    for word in arguments:
-        is_known = any(each.fullmatch(word) for each in (_OPTION, _LISTEN_ADDRESS, _APPLICATION))
-        if not (is_known or os.path.lexists(Path(folder, word))):
-            return
-        yield word
+def _is_public(argument: str, previous: str, folder: str) -> bool:
+    """Return whether an argument is clearly not a credential, so that a report may store it."""
+    option = argument if "=" in argument else previous
+    if _SECRET_OPTION.match(option):
+        return False
+    return bool(_PUBLIC_ARGUMENT.fullmatch(argument)) or os.path.lexists(Path(folder, argument))

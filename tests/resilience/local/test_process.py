@@ -1,0 +1,87 @@
+"""No descendant outlives a command, with Linux's adoption of orphans and with the search that macOS needs."""
+
+import os
+import signal
+import subprocess
+import sys
+from contextlib import ExitStack
+
+import psutil
+import pytest
+
+from simian_army.core.clock import SystemClock
+from simian_army.resilience.local.addresses import Command
+from simian_army.resilience.local.process import Process
+from tests.e2e.processes import no_process_stays, processes
+from tools.cluster.waiting import until
+
+pytestmark = pytest.mark.slow
+
+# Starts a daemon: an orphan in a session of its own.
+DAEMONISES = """
+import os, signal
+if not os.fork():
+    os.setsid()
+    if os.fork():
+        os._exit(0)
+    signal.pause()
+os.wait()
+print("started", flush=True)
+signal.pause()
+"""
+
+OWNER = """
+import os, pathlib, signal, sys
+from simian_army.core.clock import SystemClock
+from simian_army.resilience.local.process import Command, Process
+process = Process(Command(sys.argv[2:], os.environ), pathlib.Path(sys.argv[1]), SystemClock())
+signal.pause()
+"""
+
+
+@pytest.fixture(params=[True, False], ids=["adopting", "searching"])
+def start(request, tmp_path):
+    def start(name):
+        command = Command([sys.executable, "-c", DAEMONISES, str(tmp_path / name)], os.environ)
+        process = Process(command, tmp_path / name, SystemClock(), adopts_orphans=request.param)
+        started.callback(process.kill)
+        until("the daemon to start", process.last_lines)
+        return process
+
+    with no_process_stays(tmp_path), ExitStack() as started:
+        yield start
+
+
+def test_an_exit_ends_only_the_commands_own_daemon(start, tmp_path):
+    ours = start("ours")
+    start("other")
+    ours.send(signal.SIGTERM)
+    until("the exit", lambda: ours.exit)
+    assert (ours.exit.signal, len(ours.exit.survivors)) == (signal.SIGTERM, 1)
+    assert not processes(tmp_path / "ours")
+    assert len(processes(tmp_path / "other")) == 2
+
+
+def test_descendants_end_if_the_supervisor_is_killed(start, tmp_path):
+    process = start("ours")
+    assert len(process.tree.members()) == 2
+    psutil.Process(process.pid).parent().kill()
+    until("the exit", lambda: process.exit)
+    assert not processes(tmp_path)
+
+
+def test_descendants_end_if_simian_is_killed(tmp_path):
+    log = tmp_path / "log"
+    log.touch()
+    words = [sys.executable, "-c", OWNER, log, sys.executable, "-c", DAEMONISES, tmp_path]
+    with no_process_stays(tmp_path), subprocess.Popen(words) as owner:
+        try:
+            until("the daemon to start", log.read_text)
+            assert len(processes(tmp_path)) == 3
+        finally:
+            owner.kill()
+
+
+def test_a_command_that_cannot_start_raises_its_error(tmp_path):
+    with pytest.raises(FileNotFoundError):
+        Process(Command([str(tmp_path / "missing")], {}), tmp_path / "log", SystemClock())
