@@ -135,6 +135,9 @@ class Replica(ABC):
 
     nouns: Nouns = POD
 
+    poll_speed = 1
+    """How many times more often it is polled than a pod, for which each poll is an API request."""
+
     def __init__(self, clock: Clock, progress: Progress) -> None:
         self.clock, self.progress = clock, progress
         self.timeline = Timeline()
@@ -227,7 +230,8 @@ class Replica(ABC):
         while not condition():
             if (waited := self.clock.monotonic() - began) >= seconds:
                 return False
-            self.pause(min(every or max(POLL_EVERY, waited / 8), POLL_RARELY, seconds - waited + TICK))
+            interval = every or max(POLL_EVERY, waited / 8) / self.poll_speed
+            self.pause(min(interval, POLL_RARELY, seconds - waited + TICK))
             self._poll()
             self.timeline.add_state(self.unready, self.restarts() - self._failed_starts)
             if self.tick.writes.is_exhausted and not self.is_out_of_writes:

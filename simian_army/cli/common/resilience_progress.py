@@ -20,7 +20,7 @@ _REDRAW_EVERY = 0.25
 class _Status(Value):
     position: Position | None
     activity: str
-    since: float
+    since: int
 
 
 class ProgressLine(Struct):
@@ -46,10 +46,9 @@ class ProgressLine(Struct):
 
     def update(self, position: Position | None, activity: str) -> None:
         """Show a new state. Without a terminal, print a line for each experiment that has begun."""
-        now = self.clock.monotonic()
         if self._status is None:
-            self._began = now
-        status = self._status = _Status(position, activity, now)
+            self._began = self.clock.monotonic()
+        status = self._status = _Status(position, activity, self._elapsed())
         if output.can_show():
             self.run_once()
         elif position:
@@ -69,23 +68,28 @@ class ProgressLine(Struct):
         if not (position := status.position):
             yield f"{status.activity} ... ({times})"
             return
-        number = f"[{position.begun}/{position.total}]"
-        events = ", ".join(each.event for each in position.running) or "preparing"
-        if status.activity:
-            yield f"{number} {events} ({times}): {status.activity}"
+        current = position.begun if position.running else min(position.begun + 1, position.total)
+        number = f"[{current}/{position.total}]"
         if len(position.running) == 1:
-            yield f"{number} {events}: {position.running[0].subject} ({times})"
-        yield f"{number} {events} ({times})"
-        yield f"{number} {times}"
+            (experiment,) = position.running
+            line = f"{number} {experiment.event}: {experiment.subject} ({times})"
+            yield f"{line} {status.activity}".rstrip()
+            yield line
+        doing = ", ".join(each.event for each in position.running) or status.activity or "preparing"
+        yield f"{number} {doing} ({times})"
+        yield f"{number} ({times}) {doing}"  # this one is cut off at the margin
+
+    def _elapsed(self) -> int:
+        return int(self.clock.monotonic() - self._began)
 
     def _times(self, status: _Status) -> str:
-        now = self.clock.monotonic()
-        elapsed = f"{_minutes(now - self._began)} elapsed"
+        now = self._elapsed()
+        elapsed = f"{_minutes(now)} elapsed"
         if not (position := status.position):
             return elapsed
         remaining = max(position.remaining - (now - status.since), position.at_least)
         return f"{elapsed}, ~{_minutes(remaining)} left" if remaining > 0 else f"{elapsed}, longer than usual"
 
 
-def _minutes(seconds: float) -> str:
-    return "{}:{:02}".format(*divmod(int(seconds), 60))
+def _minutes(seconds: int) -> str:
+    return "{}:{:02}".format(*divmod(seconds, 60))

@@ -62,6 +62,7 @@ class RunningProcess(Replica):
     """A process with its sidecar. Call ``launch`` to start them, and ``remove`` in any case afterwards."""
 
     nouns = PROCESS
+    poll_speed = 4  # twice for each of the sidecar's reports
 
     def __init__(self, planned: LocalPlan, setup: Setup, host: Host, progress: Progress, watcher: Watcher) -> None:
         super().__init__(host.clock, progress)
