@@ -6,7 +6,7 @@ observe    observe the real failures again, and replace the stored observations
 reference  print the weaknesses and table cells that follow from the stored observations
 
 A node or a Docker engine starts only if something needs it: `--kinds local` needs neither.
-Queue workers run locally, after the services; `--services worker` runs them alone.
+Queue workers run locally; `--services worker` runs them alone.
 """
 
 from __future__ import annotations
@@ -52,44 +52,29 @@ MEMORY_INTERVAL = 10
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run a command. Return 1 if a target is missed, or if something could not be measured."""
     options, entries = _parse(arguments)
-    if options.command in {"compare", "observe"}:
-        options.results = (options.results or Path(tempfile.mkdtemp(prefix="simian-weaknesses-"))).resolve()
-        _print(f"Each result and log is stored in {options.results}. To resume, add --results {options.results}")
     workers = select_workers(options.services) if "local" in options.kinds else []
-    services_code = _run_on_services(options, entries) if entries else 0
-    workers_code = _run_on_workers(options, workers) if workers else 0
-    return services_code or workers_code
-
-
-def _run_on_workers(options: argparse.Namespace, workers: Sequence[Worker]) -> int:
     if options.command == "reference":
-        return worker_commands.print_reference(workers)
-    if options.command == "score":
-        return worker_commands.print_score(workers, Results(options.results))
-    if options.command == "observe":
-        return worker_commands.observe(workers, options.results, options.parallel, only_outdated=options.outdated)
-    return worker_commands.compare(workers, Results(options.results), options.parallel)
-
-
-def _run_on_services(options: argparse.Namespace, entries: Sequence[Entry]) -> int:
-    if options.command == "reference":
-        return _print_reference(entries)
+        return max(_print_reference(entries), worker_commands.print_reference(workers))
     plan = plan_trials(entries, options.rounds, options.kinds)
-    if not plan:
+    if not plan and not workers:
         _print("None of these services has a trial of these kinds; change --services or --kinds.")
         return 1
+    folder = (options.results or Path(tempfile.mkdtemp(prefix="simian-weaknesses-"))).resolve()
+    results = Results(folder)
     if options.command == "score":
-        return _print_score(entries, plan, Results(options.results))
-    folder = options.results
-    parallel, outdated = options.parallel or PARALLEL[options.command], _outdated(entries)
-    _print(*outdated.values())
+        return max(_print_score(entries, plan, results), worker_commands.print_score(workers, results))
+    parallel = options.parallel or PARALLEL[options.command]
+    outdated = _outdated(entries) | worker_commands.find_outdated(workers)
+    _print(*outdated.values(), f"Each result and log is stored in {folder}. To resume, add --results {folder}")
     if options.command == "observe":
-        chosen = [entry for entry in entries if entry.name in outdated or not options.outdated]
-        failures = _observe(chosen, folder, parallel)
-        _print(*(f"not observed: {failure}" for failure in failures), score.score_load(Results(folder).load))
+        if options.outdated:
+            entries = [each for each in entries if each.name in outdated]
+            workers = [each for each in workers if each.name in outdated]
+        failures = _observe(entries, folder, parallel) + worker_commands.observe(workers, folder, parallel)
+        _print(*(f"not observed: {failure}" for failure in failures), score.score_load(results.load))
         return int(bool(failures))
-    _run_trials(plan, Results(folder), parallel)
-    code = _print_score(entries, plan, Results(folder))
+    _run_trials(plan, workers, results, parallel)
+    code = max(_print_score(entries, plan, results), worker_commands.print_score(workers, results))
     _print(*outdated.values())
     return code
 
@@ -109,12 +94,9 @@ def _parse(arguments: Sequence[str] | None) -> tuple[argparse.Namespace, list[En
     if options.command == "score" and not (options.results and options.results.is_dir()):
         parser.error("score needs --results with the folder of a comparison")
     try:
-        entries = select(options.services)
+        return options, select(options.services)
     except ValueError as error:
         parser.error(str(error))
-    if not entries and "local" not in options.kinds:
-        parser.error("workers are tested only locally; add local to --kinds")
-    return options, entries
 
 
 def _observe(entries: Sequence[Entry], folder: Path, parallel: int) -> list[str]:
@@ -126,7 +108,7 @@ def _observe(entries: Sequence[Entry], folder: Path, parallel: int) -> list[str]
     return failures
 
 
-def _run_trials(plan: Sequence[Planned], results: Results, parallel: int) -> None:
+def _run_trials(plan: Sequence[Planned], workers: Sequence[Worker], results: Results, parallel: int) -> None:
     runners: dict[str, Callable[[Planned], str]] = {"local": partial(run_without_node, results, None)}
     has_room = has_spare_cpu
     with ExitStack() as stack:
@@ -141,7 +123,7 @@ def _run_trials(plan: Sequence[Planned], results: Results, parallel: int) -> Non
             )
             runners["node"] = TrialRunner(machine, testbed, results).run
             has_room = machine.has_room
-        jobs = []
+        jobs = worker_commands.trial_jobs(workers, results)  # these are among the longest
         for each in plan:
             lane = "node" if each.needs_node else each.kind
             jobs.append(Job(each.title, partial(runners[lane], each), lane))
@@ -193,6 +175,8 @@ def _print_reference(entries: Sequence[Entry]) -> int:
 
 
 def _print_score(entries: Sequence[Entry], plan: Sequence[Planned], results: Results) -> int:
+    if not plan:
+        return 0
     references = _references(entries)
     stored = (results.trial(entry.name, number, kind) for entry, number, kind in plan if entry.name in references)
     trials = [trial for trial in stored if trial]

@@ -1,4 +1,4 @@
-"""The workers' part of each command of ``python -m tools.weaknesses``. Each returns an exit code."""
+"""The workers' part of each command of ``python -m tools.weaknesses``."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
-from tools.weaknesses.capacity import CORES
 from tools.weaknesses.jobs import Job, run_jobs
 from tools.weaknesses.reference.machine import has_spare_cpu
 from tools.weaknesses.results import Results
@@ -15,35 +14,35 @@ from tools.weaknesses.workers.catalogue import Worker
 from tools.weaknesses.workers.score import Compared, score_advice, score_workers
 from tools.weaknesses.workers.trials import run_trial
 
-PARALLEL = 12 * CORES
-"""A job mostly waits. Its submissions use less than a twelfth of a core."""
 START_INTERVAL = 6
 """The seconds that a broker, a worker and the first job command need to start."""
 
 
-def observe(workers: Sequence[Worker], folder: Path, parallel: int | None, *, only_outdated: bool) -> int:
-    """Observe the real failures, and replace the stored observations."""
-    outdated = _outdated(workers)
-    chosen = [each for each in workers if each.name in outdated or not only_outdated]
-    failures = _run(observer.observation_jobs(chosen, folder / "workers"), parallel)
-    for failure in failures:
-        print(f"not observed: {failure}")
-    return int(bool(failures))
+def find_outdated(workers: Sequence[Worker]) -> dict[str, str]:
+    """Install the workers' software, and return a warning for each observation that is missing or does not match."""
+    stored = {name: (each.versions, each.definition) for name, each in observer.load_observations().items()}
+    return {
+        each.name: f"OUTDATED {each.name}: its current versions and definition have not been observed. "
+        f"Run `make weaknesses REFRESH=1 SERVICES={each.name}`"
+        for each in workers
+        if stored.get(each.name) != (observer.current_versions(each), observer.current_definition(each))
+    }
 
 
-def compare(workers: Sequence[Worker], results: Results, parallel: int | None) -> int:
-    """Run the trials that have no result yet, and score all of them."""
-    outdated = _outdated(workers)
-    _run([Job(each.name, partial(_test, each, results)) for each in workers], parallel)
-    code = print_score(workers, results)
-    for name in outdated:
-        remedy = f"make weaknesses REFRESH=1 SERVICES={name}"
-        print(f"OUTDATED {name}: its current versions and definition have not been observed. Run `{remedy}`")
-    return code
+def observe(workers: Sequence[Worker], folder: Path, parallel: int) -> list[str]:
+    """Replace the stored observations, and return a message for each part that failed."""
+    return run_jobs(observer.observation_jobs(workers, folder / "workers"), parallel, has_spare_cpu, START_INTERVAL)
+
+
+def trial_jobs(workers: Sequence[Worker], results: Results) -> list[Job]:
+    """Return a job for each worker, which tests it unless its result is already stored."""
+    return [Job(each.name, partial(_test, each, results), "worker") for each in workers]
 
 
 def print_score(workers: Sequence[Worker], results: Results) -> int:
-    """Score the stored trials."""
+    """Score the stored trials. Return 1 if a target is missed."""
+    if not workers:
+        return 0
     observations = observer.load_observations()
     compared = [
         Compared(each, observations[each.name], trial)
@@ -56,7 +55,7 @@ def print_score(workers: Sequence[Worker], results: Results) -> int:
 
 
 def print_reference(workers: Sequence[Worker]) -> int:
-    """Print the weaknesses and outcomes that follow from the stored observations."""
+    """Print the real weaknesses and outcomes. Return 1 if a worker was not observed, or if our advice failed."""
     observations = observer.load_observations()
     for worker in workers:
         if real := observations.get(worker.name):
@@ -74,14 +73,3 @@ def _test(worker: Worker, results: Results) -> str:
     results.add_trial(trial)
     reported = ", ".join(sorted(each.id for each in trial.weaknesses)) or "no weakness"
     return f"{reported}; exit code {trial.exit_code} after {trial.seconds:.0f} s"
-
-
-def _outdated(workers: Sequence[Worker]) -> list[str]:
-    """Install the workers' software, and return the names of those whose observation is missing or does not match."""
-    stored = {name: (each.versions, each.definition) for name, each in observer.load_observations().items()}
-    current = {each.name: (observer.current_versions(each), observer.current_definition(each)) for each in workers}
-    return [name for name in current if stored.get(name) != current[name]]
-
-
-def _run(jobs: Sequence[Job], parallel: int | None) -> list[str]:
-    return run_jobs(jobs, parallel or PARALLEL, has_spare_cpu, START_INTERVAL)
