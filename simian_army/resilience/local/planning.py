@@ -99,7 +99,7 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
         )
         if not plan.tests:
             raise Refused("there is no dependency to test; add --dependency HOST:PORT")
-        notes = (*_replacements(redirects.values()), *_others(service, choices.dependencies))
+        notes = (*_replacements(redirects.values(), service), *_others(service, choices.dependencies))
         yield LocalPlan(service, plan, redirects, empty_report(KIND, service.name, plan, notes))
 
 
@@ -140,7 +140,7 @@ def unobservable_checks(liveness: str, readiness: str) -> Iterator[tuple[str, st
             yield name, reason
 
 
-def _replacements(redirects: Collection[Redirect]) -> Iterator[str]:
+def _replacements(redirects: Collection[Redirect], service: Service) -> Iterator[str]:
     for each in (each for each in redirects if each.places):
         yield f"For its test, {each.dependency} is replaced with a proxy's address in {', '.join(each.places)}."
         if each.loses_tls_name:
@@ -148,7 +148,7 @@ def _replacements(redirects: Collection[Redirect]) -> Iterator[str]:
                 f"The TLS certificate of {each.dependency} will not match the proxy's address. If the service verifies "
                 "it, test with --compose or in a cluster, where the name stays the same."
             )
-    if any(each.places for each in redirects):
+    if service.port and any(each.places for each in redirects):
         yield f"The number of refused connections is {NOT_HERE}."
 
 

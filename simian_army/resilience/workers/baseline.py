@@ -5,6 +5,7 @@ from __future__ import annotations
 from simian_army.core.values import Value
 from simian_army.resilience.harness.messages import Step
 from simian_army.resilience.jobs import Job, Jobs, JobTiming, is_done
+from simian_army.resilience.plan import Dependency
 from simian_army.resilience.replica import POLL_EVERY, NotTested, Replica
 from simian_army.resilience.scenarios.bench import Bench
 from simian_army.resilience.scenarios.periods import SETTLE
@@ -39,18 +40,24 @@ class Workers(Value):
             raise NotTested("the job command could not be verified; see the result of the first test")
         return cls(bench, jobs, bench.job_timing)
 
-    def label(self, dependency: str) -> str:
-        """Return a dependency's name for messages."""
-        return next(each.label for each in self.bench.plan.dependencies if each.name == dependency)
+    def dependency(self, name: str) -> Dependency:
+        """Return the plan's dependency with this name."""
+        return next(each for each in self.bench.plan.dependencies if each.name == name)
 
-    def expect_proxied(self, dependency: str) -> None:
+    def expect_proxied(self, name: str) -> None:
         """Raise ``NotTested`` unless a worker completes a job, and reaches this dependency through the proxy."""
         remedies = self.bench.plan.remedies
-        worker = self.bench.start(Step(), dependency)
+        dependency = self.dependency(name)
+        worker = self.bench.start(Step(), name)
         _wait_for_job(worker, self.jobs.submit(), self.jobs.timeout, remedies.fails_when_proxied or _SAME_QUEUE)
+        if any(address in dependency.addresses for address, _ in worker.tick.network.peers):
+            raise NotTested(
+                f"the worker connects to {dependency.label} by IP address, as Redis Sentinel and Kafka clients do, "
+                "so no simulated failure would reach it"
+            )
         if not worker.tick.opened:
             raise NotTested(
-                f"the worker completed a job without connecting to {self.label(dependency)} through the proxy; "
+                f"the worker completed a job without connecting to {dependency.label} through the proxy; "
                 f"make --job submit a job that uses this dependency, and {remedies.not_connected}"
             )
         self.bench.offer(worker)

@@ -30,7 +30,7 @@ def disrupt(workers: Workers, experiment: Experiment) -> WorkerOutage:
         NotApplicable: the failure cannot be imitated here, or the job is too short to keep the worker busy.
         NotTested: something other than the worker could explain the result.
     """
-    name = workers.label(experiment.dependency)
+    name = workers.dependency(experiment.dependency).label
     worker = _worker_for(workers, experiment)
     began = worker.begin(Step(mode=DISRUPTIONS[experiment.event].mode))
     if outage := experiment.conditions.outage:

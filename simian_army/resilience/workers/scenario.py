@@ -71,4 +71,4 @@ class WorkerScenario(Value):
         outage = experiment.conditions.outage
         failure = f"refuses connections for {outage:g} s" if outage else "fails over"
         state = DISRUPTIONS[experiment.event].state
-        return f"{self.workers.label(self.dependency)} {failure} while the worker is {state}"
+        return f"{self.workers.dependency(self.dependency).label} {failure} while the worker is {state}"

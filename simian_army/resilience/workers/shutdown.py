@@ -46,7 +46,7 @@ def _attempt(workers: Workers, seconds: float) -> tuple[WorkerShutdown, bool]:
     termination = worker.stop(worker.lifecycle().grace)
     if not termination.ended:
         raise NotTested("the worker's exit was not observed")
-    exited_after = max(0.0, termination.ended - signalled)
+    exited_after = max(0.0, termination.ended - (termination.began or signalled))
     observed = partial(WorkerShutdown, termination, exited_after=exited_after, job_seconds=timing.running)
 
     def since_signal() -> float:

@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 
 from simian_army.core.nouns import PROCESS
 from simian_army.core.resilience import ResilienceReport
-from simian_army.resilience.harness.messages import FAIL_OVER, FORWARD, REFUSE, TICK, Tick
+from simian_army.resilience.harness.messages import FAIL_OVER, FORWARD, REFUSE, TICK, Network, Tick
 from simian_army.resilience.jobs import JOB_TIMEOUT, JobEnd
 from simian_army.resilience.plan import Dependency, Endpoint, Plan
 from simian_army.resilience.replica import Launcher, Lifecycle, Replica, Termination
@@ -38,6 +38,7 @@ class Queue:
     redelivery: float = NEVER
     loses_first_job: bool = False
     uses_proxy: bool = True
+    peers: tuple = ()
     unsupported: tuple = ()
     has_other_consumer: bool = False
     breaks_at: float = NEVER
@@ -54,7 +55,7 @@ class Queue:
         self.worker = None
         self.other = ModelWorker(self, None) if self.has_other_consumer else None
         names = tests or ("startup", "shutdown", "dependency")
-        dependencies = [Dependency("redis")] * ("dependency" in names)
+        dependencies = [Dependency("redis", addresses=("192.0.2.1",))] * ("dependency" in names)
         plan = Plan(Endpoint(0), names, dependencies, has_manifest=False, failures=events, nouns=PROCESS)
         plan, report = plan_for_worker(plan, ResilienceReport("local/Process/worker"), self)
         return run_tests(Subject(plan, report, self._open), self, lambda *_: None, threading.Event())
@@ -175,7 +176,7 @@ class ModelWorker(Replica):
     def _poll(self):
         self.opened += bool(self.opened and self.job)
         tick = Tick(self.tick.number + 1, self.queue.time, self._step, self.step_began, opened=self.opened)
-        self._add_ticks([tick._replace(unsupported=self.queue.unsupported)])
+        self._add_ticks([tick._replace(unsupported=self.queue.unsupported, network=Network(peers=self.queue.peers))])
 
     def lifecycle(self):
         return Lifecycle(grace=30)

@@ -66,8 +66,9 @@ def test_broken_broker_is_not_blamed_on_the_worker(test):
     assert report_result(queue.run(test)).word == "inconclusive"
 
 
-def test_bypassed_proxy_is_not_a_pass():
-    report = Queue(uses_proxy=False).run()
+@pytest.mark.parametrize("bypass", [{"uses_proxy": False}, {"peers": [("192.0.2.1", 6379)]}])
+def test_bypassed_proxy_is_not_a_pass(bypass):
+    report = Queue(**bypass).run()
     assert report_result(report).missing == ("dependency redis",)
     assert not report.tests[1].experiments
 
