@@ -27,7 +27,7 @@ from tools.packaging.project import run
 
 pytestmark = pytest.mark.slow
 PAGE = (HOME / "docs/guides/ci.md").read_text()
-CONFIG, TEST_WORKFLOW, TEST_GITLAB = blocks("guides/ci.md", "yaml")
+CONFIG, TEST_WORKFLOW, TEST_GITLAB, COMPOSE_WORKFLOW = blocks("guides/ci.md", "yaml")
 WORKFLOW = blocks("guides/conformity.md", "yaml")[0]
 STEPS, GITLAB = blocks("guides/releases/judge.md", "yaml")[:2]
 (CHECK,) = (step for step in yaml.safe_load(WORKFLOW)["jobs"]["conform"]["steps"] if step.get("id") == "conform")
@@ -301,6 +301,7 @@ def test_actionlint_finds_nothing_in_the_examples(tmp_path: Path) -> None:
     (tmp_path / "steps.yaml").write_text(yaml.safe_dump(workflow))
     (tmp_path / "workflow.yaml").write_text(WORKFLOW)
     (tmp_path / "test.yaml").write_text(TEST_WORKFLOW)
+    (tmp_path / "compose.yaml").write_text(COMPOSE_WORKFLOW)
     run(build.actionlint(), tmp_path / "steps.yaml", tmp_path / "workflow.yaml", tmp_path / "test.yaml")
 
 

@@ -26,14 +26,14 @@ def build_report(run: str, tests: ResilienceReport, found: Result, started: date
         name=tests.name,
         status=status,
         summary=found.reason,
-        planned=f"{', '.join(test.title for test in tests.tests)}, on a local process",
+        planned=f"{', '.join(test.title for test in tests.tests)}, {tests.nouns.place}",
         run=run,
         started=started,
         ended=ended,
         checks=with_result([_check(tests.name, test) for test in tests.tests], found, title),
         advice=tuple(advice),
         verdict=found.as_json(),
-        location=Location(SCOPE, name="local process"),
+        location=Location(SCOPE, name=f"local {tests.nouns.replica}"),
     )
     return Report(
         id=run,

@@ -32,7 +32,8 @@ CHECK = Check(
     why="The process is killed before it has finished shutting down, in every rollout.",
     evidence="A container is killed, and exits cleanly in a retest with a longer grace period",
     verdict=verdict,
-    advice="Set terminationGracePeriodSeconds higher than the preStop hook and the shutdown take together.",
+    advice="Set terminationGracePeriodSeconds higher than the preStop hook and the shutdown take together. "
+    "In Compose, raise stop_grace_period.",
     fix=lambda shutdown: LongerGracePeriod(shutdown.longer.grace) if shutdown.longer else None,
     fix_summary="Longer grace period",
     split_from="ignores-sigterm",

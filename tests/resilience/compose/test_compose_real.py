@@ -10,9 +10,11 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
+import yaml
 
 from simian_army.resilience.compose.documents import LABEL
 from tests.cluster.docker_engine import PYTHON, engine_with_python
+from tests.docs.guides import blocks
 from tools.cluster.images import Archive, write_busybox
 from tools.cluster.waiting import until
 
@@ -63,6 +65,7 @@ class Project:
 
 @pytest.fixture(scope="module")
 def project():
+    """The running project. The last test rebuilds its image with the fix."""
     with engine_with_python() as engine:
         busybox = Archive("busybox:1.37", engine.folder / "busybox.tar")
         write_busybox(busybox.path, [busybox.name])
@@ -109,3 +112,16 @@ def test_containers_end_with_the_command(project, number):
     if number == signal.SIGKILL:
         until("their removal", lambda: not project.ours("--all") and project.everything() == before, 120, every=1)
     assert project.everything() == before
+
+
+def test_ci_recipe_tests_the_current_code(project):
+    *_, start, test = yaml.safe_load(blocks("guides/ci.md", "yaml")[-1])["jobs"]["compose"]["steps"]
+    arguments = test["with"]["command"].removeprefix("test --compose ")
+    dockerfile = project.folder / "Dockerfile"
+    dockerfile.write_text(dockerfile.read_text().replace('"service.py"', '"fixed.py"'))
+
+    project.docker(*start["run"].split()[1:])
+    with project.testing(f"{arguments} --request /export --only shutdown") as process:
+        output, _ = process.communicate()
+
+    assert process.returncode == 0, output
