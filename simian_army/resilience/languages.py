@@ -14,7 +14,8 @@ _PROGRAMS: Mapping[Language, str] = {
     "Java": "java mvn mvnw gradle gradlew",
     "Node.js": "node nodejs nodemon npm npx pnpm yarn tsx ts-node",
     "PHP": "php php-fpm frankenphp",
-    "Python": "python uv poetry pipenv gunicorn uvicorn hypercorn daphne granian uwsgi flask fastapi celery dramatiq rq",
+    "Python": "python uv poetry pipenv gunicorn uvicorn hypercorn daphne granian uwsgi flask fastapi "
+    "celery dramatiq rq",
     "Ruby": "ruby bundle rails rackup puma unicorn sidekiq",
     ".NET": "dotnet",
 }
