@@ -218,7 +218,7 @@ class Measurement(Value):
     """
 
     key: str
-    path: str
+    route: str
     healthy: float
     failing: float
     text: str

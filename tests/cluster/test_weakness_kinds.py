@@ -33,7 +33,7 @@ def reporting(outcome, calls):
         "name": "prices:80",
         "at_start": None,
         "routes": [{"method": "POST", "path": "/orders", "uses": True, **cells}],
-        "measurements": [{"key": "calls_per_request", "path": "POST /orders", "healthy": 1, "failing": calls}],
+        "measurements": [{"key": "calls_per_request", "route": "POST /orders", "healthy": 1, "failing": calls}],
     }
     return Trial("web", 1, "", 0, 1, "", {"dependencies": [dependency]})
 

@@ -22,7 +22,7 @@ OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
 
 def calls(test):
-    return {each.path: (each.healthy, each.failing) for each in test.facts.measurements}
+    return {each.route: (each.healthy, each.failing) for each in test.facts.measurements}
 
 
 @pytest.mark.parametrize(
@@ -33,6 +33,7 @@ def calls(test):
         ({}, "optional", "optional-dependency-is-required"),
     ],
 )
+@pytest.mark.slow
 def test_the_usual_checks_judge_it(mistake, need, weakness):
     test = World(replace(CALLER, **mistake), need=need, **QUICK).fail("error_response")
     assert [each.id for each in test.weaknesses] == [weakness]

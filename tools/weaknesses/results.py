@@ -105,7 +105,7 @@ class Trial(Struct, frozen=True):
                 measured = ((column, route[column]) for column in COLUMNS if route.get(column))
                 cells |= {Position(name, path, key): Cell(c["outcome"], c["seconds"]) for key, c in measured}
             for each in dependency.get("measurements", ()):
-                cells[Position(name, each["path"], each["key"])] = calls_cell(each["healthy"], each["failing"])
+                cells[Position(name, each["route"], each["key"])] = calls_cell(each["healthy"], each["failing"])
         return cells
 
     def seconds_per_dependency(self) -> dict[str, float]:

@@ -44,6 +44,6 @@ CHECK = Check(
     evidence="The process exits during or after any failure of the dependency",
     needs=Trait.RUNNING,
     verdict=verdict,
-    advice="Handle connection errors: fail the request, keep running, and reconnect.",
+    advice="Handle connection errors and error responses: fail the request, keep running, and reconnect.",
     settings=(Setting("node-postgres", "a listener for the pool's `error` event", ("Node.js",), (POSTGRESQL,)),),
 )

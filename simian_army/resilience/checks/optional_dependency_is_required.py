@@ -35,6 +35,6 @@ CHECK = Check(
     evidence="The dependency is declared optional, and a route fails without it",
     needs=Trait.ERRORS | Trait.SILENCE,
     verdict=verdict,
-    advice="Catch this dependency's errors and timeouts, and answer without it. If the route cannot, declare the "
-    "dependency required, and exempt this weakness.",
+    advice="Catch this dependency's connection errors, error responses and timeouts, and answer without it. If the "
+    "route cannot, declare the dependency required, and exempt this weakness.",
 )
