@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from typing import TypeAlias
 
 from msgspec import Struct, field
@@ -27,16 +27,17 @@ class Lanes(Struct):
     progress: Progress
     is_closed: bool = False
     starting: threading.Lock = field(default_factory=threading.Lock)
+    _opening: threading.Lock = field(default_factory=threading.Lock)
 
     @contextmanager
     def open(self) -> Iterator[Replicas]:
         """Yield a source of replicas, and remove its last replica afterwards."""
         turn = _Turn(self)
-        try:
-            with self.open_replicas(turn) as replicas:
-                yield _Lane(replicas, turn)
-        finally:
-            turn.release()
+        with ExitStack() as closing:
+            closing.callback(turn.release)
+            with self._opening:  # so that no two sources choose the same port
+                replicas = closing.enter_context(self.open_replicas(turn))
+            yield _Lane(replicas, turn)
 
 
 class _Turn(Struct):

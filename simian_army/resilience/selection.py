@@ -5,18 +5,19 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from simian_army.core.errors import Refused
+from simian_army.core.experiments import START, STOP, STOP_BUSY
 from simian_army.core.resilience import ResilienceReport
 from simian_army.core.text import quoted, suggest_or_list
 from simian_army.core.values import replace
-from simian_army.resilience.estimates import event_seconds, expected_seconds, failure_seconds, failures_for
-from simian_army.resilience.plan import Endpoint, Plan
+from simian_army.resilience.estimates import expected_seconds, failure_seconds, failures_for
+from simian_army.resilience.plan import Plan
+from simian_army.resilience.registry import all_failures
+from simian_army.resilience.workers.events import DISRUPTIONS
 
-_ANY_SERVICE = Plan(Endpoint(80))
 
-
-def check_events(events: Sequence[str], plan: Plan = _ANY_SERVICE) -> None:
-    """Raise ``Refused`` unless the plan's kind of service has an experiment for each event."""
-    known = event_seconds(plan)
+def check_events(events: Sequence[str], *, is_worker: bool = False) -> None:
+    """Raise ``Refused`` unless this kind of service has an experiment for each event."""
+    known = (STOP_BUSY, *DISRUPTIONS) if is_worker else (START, STOP, *all_failures())
     for event in events:
         if event not in known:
             raise Refused(f"the experiment {quoted(event)} is unknown; {suggest_or_list(event, known)}")

@@ -6,7 +6,7 @@ Only the kubelet is imitated. tests/e2e/test_weaknesses_node.py and `make weakne
 import asyncio
 import socket
 import threading
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, replace
 from unittest.mock import patch
 
@@ -213,19 +213,24 @@ class World:
                 dependencies=plan.dependencies * ("dependency" in only),
                 delayable=plan.dependencies * ("dependency" not in only),
             )
+        with patch.object(clock, "now", self._now), self.opened():
+            report = ResilienceReport("shop/Deployment/web", tests=plan.tests)
+            Runner(plan, self, self, self.loop, report, self.discovery, self.overlaps).run()
+        return self.reports[-1].tests
+
+    @contextmanager
+    def opened(self):
+        """Provide the event loop, the ports and the store, and remove the last replica afterwards."""
         with ExitStack() as stack:
             self.loop = stack.enter_context(closing(VirtualLoop()))
             self.port, self.proxy_port = (stack.enter_context(_reserved()).getsockname()[1] for _ in range(2))
-            stack.enter_context(patch.object(clock, "now", self.loop.unix_time))
             stack.callback(self.loop.cancel_all)
             store = stack.enter_context(
                 closing(self.loop.run_until_complete(asyncio.start_server(self._echo, HOST, 0)))
             )
             self.store_port = store.sockets[0].getsockname()[1]
             stack.callback(self._remove_replica)
-            report = ResilienceReport("shop/Deployment/web", tests=plan.tests)
-            Runner(plan, self, self, self.loop, report, self.discovery, self.overlaps).run()
-        return self.reports[-1].tests
+            yield
 
     def fail(self, *failures):
         """Run only these experiments on the dependency, and return the test's result."""
@@ -271,6 +276,9 @@ class World:
                 if delay := self.store_delay():
                     await asyncio.sleep(delay)
                 writer.write(b"HTTP/1.1 204 No Content\r\n\r\n" if self.app.store_speaks_http else data)
+
+    def _now(self):
+        return self.loop.unix_time()
 
     def _remove_replica(self):
         if self.replicas:

@@ -12,6 +12,7 @@ from simian_army.core.plugins import pick
 from simian_army.core.values import replace
 from simian_army.report.periods import NOT_YET
 from simian_army.resilience.runner import Runner
+from simian_army.resilience.selection import omitted_failures
 from tests.results.experiments import ID, fails, passes
 from tests.stories.failures import simian
 from tests.stories.resilience_results import record_test
@@ -64,6 +65,22 @@ def test_printed_retest_closes_the_weakness(fixed):
     fixed.configure(more="resilience: {hang: 10s}")
     assert run_simian(*shlex.split(retest["command"])[1:], cwd=fixed.folder).returncode == 0
     assert web(fixed)["weaknesses"] == []
+
+
+@pytest.mark.slow
+def test_command_of_a_finding_closes_it_without_counting_as_coverage(fixed, monkeypatch):
+    def run(runner):
+        plan = runner.plan
+        test = passes(*plan.endpoint.paths, event=plan.failures[0]) if plan.failures else fails("/a")
+        test = replace(test, omitted=omitted_failures(plan, ""))
+        runner.progress.update(replace(runner.report, tests=(test,), finished=1))
+
+    monkeypatch.setattr(Runner, "run", run)
+    lines = simian(fixed, *TEST, "--request", "/a").stdout.replace("\\\n", "").splitlines()
+    [command] = (line for line in lines if "--experiment hang" in line)
+    assert run_simian(*shlex.split(command)[1:], cwd=fixed.folder).returncode == 0
+    assert web(fixed)["weaknesses"] == []
+    assert web(fixed)["state"] == "inconclusive"
 
 
 @pytest.mark.slow

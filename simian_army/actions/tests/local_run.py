@@ -16,7 +16,7 @@ from simian_army.actions.tests.local_report import build_report
 from simian_army.actions.tests.options import TestOptions
 from simian_army.actions.tests.process import prepare_process
 from simian_army.actions.tests.project import read_project
-from simian_army.actions.tests.selection import apply_selection
+from simian_army.actions.tests.selection import apply_selection, check_experiments
 from simian_army.actions.tests.worker import as_worker, read_jobs
 from simian_army.core.clock import Clock
 from simian_army.core.resilience import ResilienceReport
@@ -49,6 +49,7 @@ def run_locally(
     Raises:
         UsageError: an option is invalid, or the service cannot be tested as it is set up.
     """
+    check_experiments(options)
     started = clock.now()
     jobs = read_jobs(options, clock, notify)
     prepare = prepare_compose if options.compose else prepare_process

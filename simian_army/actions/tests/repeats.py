@@ -5,7 +5,7 @@ It is printed for the user who ran the test, and never stored: a command's argum
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TypeAlias
 
 from simian_army.actions.retests import Invocation, plan_retests, typed_addresses
@@ -14,6 +14,7 @@ from simian_army.core.experiments import Experiment
 from simian_army.core.resilience import SHUTDOWN, ResilienceReport, ResilienceSettings, ResilienceTest, Weakness
 from simian_army.core.routes import BODY, typed_requests
 from simian_army.core.values import Value, replace
+from simian_army.resilience.compose.docker import project_variables
 from simian_army.resilience.registry import all_failures
 
 _PLACEHOLDERS = ("VALUE", "PASSWORD", BODY, "***")
@@ -29,14 +30,14 @@ class Repeat(Value):
 Repeater: TypeAlias = Callable[[ResilienceReport, ResilienceTest, Weakness], Sequence[Repeat]]
 
 
-def local_repeater(options: TestOptions) -> Repeater:
+def local_repeater(options: TestOptions, environment: Mapping[str, str]) -> Repeater:
     """Repeat the first experiment that showed a weakness. Nothing has to be closed, so a quick check comes first."""
 
     def repeat(_report: ResilienceReport, test: ResilienceTest, weakness: Weakness) -> list[Repeat]:
         if not (experiments := _first_finding(test, weakness)):
             return []
         narrow = _narrowed(options, test, experiments)
-        command = narrow.command_line()
+        command = (project_variables(environment) if options.compose else "") + narrow.command_line()
         notes = list(_placeholder_notes(command))
         if others := [event for event in _events(weakness.experiments) if event not in narrow.experiment]:
             more = " ".join(f"--experiment {event}" for event in others)

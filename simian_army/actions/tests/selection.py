@@ -13,12 +13,16 @@ from simian_army.resilience.selection import check_events, select_experiments
 from simian_army.resilience.subject import Subject
 
 
-def apply_selection(subject: Subject, options: TestOptions) -> Subject:
-    """Return the subject with only the selected experiments, or raise ``UsageError``."""
+def check_experiments(options: TestOptions) -> None:
+    """Raise ``UsageError`` if ``--experiment`` names something that this kind of service does not have."""
     try:
-        check_events(options.events, subject.plan)
+        check_events(options.events, is_worker=bool(options.job))
     except Refused as error:
         raise UsageError(str(error)) from error
+
+
+def apply_selection(subject: Subject, options: TestOptions) -> Subject:
+    """Return the subject with only the selected experiments, or raise ``UsageError``."""
     plan, report = select_experiments(subject.plan, subject.report, options.events)
     selected = selected_tests(options.tests, *options.dependencies.values(), events=options.events)
     if options.parallel != 1:

@@ -75,7 +75,8 @@ class ProgressLine(Struct):
             line = f"{number} {experiment.event}: {experiment.subject} ({times})"
             yield f"{line} {status.activity}".rstrip()
             yield line
-        doing = ", ".join(each.event for each in position.running) or status.activity or "preparing"
+        pause = "preparing" if position.begun < position.total else "finishing"
+        doing = ", ".join(each.event for each in position.running) or status.activity or pause
         yield f"{number} {doing} ({times})"
         yield f"{number} ({times}) {doing}"  # this one is cut off at the margin
 
@@ -85,7 +86,8 @@ class ProgressLine(Struct):
     def _times(self, status: _Status) -> str:
         now = self._elapsed()
         elapsed = f"{_minutes(now)} elapsed"
-        if not (position := status.position):
+        position = status.position
+        if not (position and (position.running or position.remaining)):
             return elapsed
         remaining = max(position.remaining - (now - status.since), position.at_least)
         return f"{elapsed}, ~{_minutes(remaining)} left" if remaining > 0 else f"{elapsed}, longer than usual"

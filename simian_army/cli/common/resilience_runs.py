@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from typing import TypeAlias
 
@@ -40,7 +41,9 @@ Outcome: TypeAlias = tuple[Result, Sequence[ResilienceReport]]
 def show_local_run(options: TestOptions) -> Outcome:
     """Test a process or a Compose service."""
     clock = SystemClock()
-    printer = ProgressPrinter(clock.now().date(), is_silent=options.as_json, repeater=local_repeater(options))
+    printer = ProgressPrinter(
+        clock.now().date(), is_silent=options.as_json, repeater=local_repeater(options, os.environ)
+    )
     with printer.line.ticking("starting"):
         run = run_locally(options, clock, printer.show_report, output.note)
     record = RunRecord(run.report.id, planned_tests=[run.tests])
