@@ -96,7 +96,7 @@ def test_the_local_test_needs_no_configuration(tmp_path: Path) -> None:
     (command,) = (each for each in COMMANDS if each.startswith("simian test --port"))
     options = shlex.split(command.partition(" -- ")[0])[1:]
     done = run_simian(*options, "--dry-run", "--", sys.executable, "-m", "http.server", cwd=tmp_path)
-    assert "as a local process" in done.stdout, done
+    assert "on a local process" in done.stdout, done
 
 
 def test_a_halt_is_set_checked_and_lifted(shop: Shop) -> None:

@@ -302,7 +302,7 @@ def test_actionlint_finds_nothing_in_the_examples(tmp_path: Path) -> None:
     (tmp_path / "workflow.yaml").write_text(WORKFLOW)
     (tmp_path / "test.yaml").write_text(TEST_WORKFLOW)
     (tmp_path / "compose.yaml").write_text(COMPOSE_WORKFLOW)
-    run(build.actionlint(), tmp_path / "steps.yaml", tmp_path / "workflow.yaml", tmp_path / "test.yaml")
+    run(build.actionlint(), *tmp_path.glob("*.yaml"))
 
 
 # --- installation

@@ -5,12 +5,14 @@ It is printed for the user who ran the test, and never stored: a command's argum
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TypeAlias
 
 from simian_army.actions.retests import Invocation, plan_retests, typed_addresses
 from simian_army.actions.tests.options import TestOptions
 from simian_army.core.experiments import Experiment
+from simian_army.core.printed_commands import as_called
 from simian_army.core.resilience import SHUTDOWN, ResilienceReport, ResilienceSettings, ResilienceTest, Weakness
 from simian_army.core.routes import BODY, typed_requests
 from simian_army.core.values import Value, replace
@@ -42,6 +44,8 @@ def local_repeater(options: TestOptions, environment: Mapping[str, str]) -> Repe
         if others := [event for event in _events(weakness.experiments) if event not in narrow.experiment]:
             more = " ".join(f"--experiment {event}" for event in others)
             notes.append(f"For the other experiments that found it, add `{more}`.")
+        if options.compose:
+            command = project_variables(os.environ) + as_called(command)
         return [Repeat(command, notes)]
 
     return repeat

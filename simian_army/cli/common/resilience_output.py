@@ -26,7 +26,6 @@ from simian_army.core.resilience import (
     Weakness,
 )
 from simian_army.core.text import counted
-from simian_army.resilience.local.service import is_local
 from simian_army.results import dependency_table
 from simian_army.results.denials import without_reasons
 from simian_army.results.discovery import SCHEDULED, discovery_json
@@ -97,7 +96,7 @@ class ProgressPrinter(Struct):
     def _print_tests(self, report: ResilienceReport, count: int, *, is_dry_run: bool = False) -> None:
         if self.printed is None:
             revision = f" (revision {report.revision})" if report.revision else ""
-            place = "as a local process" if is_local(report) else "on a test pod"
+            place = report.nouns.place
             heading = f"{'Would test' if is_dry_run else 'Testing'} {report.name}{revision} {place}."
             output.say(" ".join((heading, *_duration(report), *report.notes)), hang=0)
             self._notes = len(report.notes)

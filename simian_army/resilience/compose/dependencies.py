@@ -104,7 +104,7 @@ def _resolve(
     for name in (name for name in earlier if name.startswith(f"{host}:")):
         return name, 0
     hint = suggest_or_list(host, [each.name for each in neighbours])
-    raise UsageError(f"the dependency {quoted(host)} is neither an active service nor HOST:PORT{hint}")
+    raise UsageError(f"the dependency {quoted(host)} is neither an active service nor HOST:PORT; {hint}")
 
 
 def _published_on(port: int, neighbours: Collection[Neighbour]) -> tuple[str, int]:

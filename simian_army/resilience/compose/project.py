@@ -150,7 +150,7 @@ def load_project(docker: Docker, service: str) -> Project:
         if service not in document.get("services", ()):
             known = docker.names(*docker.compose, "--profile=*", "config", "--services")
             if service not in known:
-                raise UsageError(f"the project has no service {quoted(service)}{suggest_or_list(service, known)}")
+                raise UsageError(f"the project has no service {quoted(service)}; {suggest_or_list(service, known)}")
             for section, entries in _resolve(docker, "--", service).items():
                 if isinstance(entries, dict):
                     document[section] = document.get(section, {}) | entries
