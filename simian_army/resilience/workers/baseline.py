@@ -111,6 +111,7 @@ def _verify_command(bench: Bench, jobs: Jobs) -> JobTiming:
     first = jobs.submit()
     is_prompt = worker.wait_until(lambda: first.end or worker.timeline.exits, min(_SLOW_JOB, jobs.timeout), POLL_EVERY)
     if not is_prompt:
+        first.show_output()
         bench.announce(f"still waiting for the first job; {_SAME_QUEUE}")
     _wait_for_job(worker, first, jobs.timeout, _SAME_QUEUE)
     usual = _wait_for_job(worker, jobs.submit(), jobs.timeout, _SAME_QUEUE)  # the first included the worker's start

@@ -92,7 +92,7 @@ def test_other_consumer_stops_the_run(job_seconds):
 def test_command_that_never_succeeds_shows_its_output_and_stops_the_run(mistake):
     queue = Queue(**mistake)
     assert report_result(queue.run()).exit_code == 3
-    assert len(queue.shown) == len(queue.jobs) == 1
+    assert queue.jobs == queue.shown[:1]
 
 
 @pytest.mark.parametrize(
