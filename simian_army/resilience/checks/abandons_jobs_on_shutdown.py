@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from simian_army.core.resilience import SHUTDOWN
+from simian_army.resilience.advice import Setting
 from simian_army.resilience.check import Check, Verdict, failed, passed
 from simian_army.resilience.launcher import launcher_verdict
 from simian_army.resilience.workers.observations import WorkerShutdown
@@ -25,7 +26,9 @@ def verdict(shutdown: WorkerShutdown) -> Verdict:
 def _describe_end(shutdown: WorkerShutdown) -> str:
     end = shutdown.termination
     if end.killed:
-        return f"was killed when the {end.grace} s grace period expired (a job takes {shutdown.job_seconds:.0f} s)"
+        return (
+            f"was killed when the {end.grace} s grace period expired (a job takes about {shutdown.job_seconds:.0f} s)"
+        )
     if end.launcher:
         return f"was killed when its launcher, {end.launcher.name}, exited"
     return f"exited after {shutdown.exited_after:.1f} s"
@@ -44,4 +47,18 @@ CHECK = Check(
     verdict=verdict,
     advice="On the stop signal, take no new jobs and finish the running ones, within a grace period that is longer "
     "than the longest job. Acknowledge a job only when it is done, so that the broker redelivers an interrupted one.",
+    settings=(
+        Setting(
+            "Celery",
+            "a longer grace period, or `task_acks_late = True` (on Redis, with a `visibility_timeout` in "
+            "`broker_transport_options` that exceeds the longest job, such as 60)",
+            ("Python",),
+        ),
+        Setting(
+            "RQ",
+            "a longer grace period, or `retry=Retry(max=3)` with `--worker-ttl 30 --maintenance-interval 30`",
+            ("Python",),
+        ),
+        Setting("BullMQ", '`process.on("SIGTERM", () => worker.close().then(() => process.exit(0)))`', ("Node.js",)),
+    ),
 )

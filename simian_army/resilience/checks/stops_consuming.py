@@ -6,7 +6,9 @@ import math
 
 from simian_army.core.resilience import DEPENDENCY
 from simian_army.core.text import counted
+from simian_army.resilience.advice import Setting
 from simian_army.resilience.check import Check, Verdict, failed, passed
+from simian_army.resilience.software import RABBITMQ, REDIS, VALKEY
 from simian_army.resilience.workers.events import DISRUPTIONS
 from simian_army.resilience.workers.observations import WorkerOutage
 
@@ -42,4 +44,23 @@ CHECK = Check(
     verdict=verdict,
     advice="Detect dead connections with a socket timeout, TCP keepalive or heartbeats. When a connection fails, "
     "reconnect and subscribe again, or exit so that a supervisor restarts the worker.",
+    settings=(
+        Setting(
+            "Celery on Redis",
+            '`broker_transport_options = {"socket_timeout": 5, "socket_connect_timeout": 5, "retry_on_timeout": True, '
+            '"health_check_interval": 5}`, with `redis_socket_timeout = 5` and `result_backend_always_retry = True` '
+            "for the result backend",
+            ("Python",),
+            (REDIS, VALKEY),
+        ),
+        Setting("Celery on RabbitMQ", "the default settings, which include heartbeats", ("Python",), (RABBITMQ,)),
+        Setting(
+            "RQ",
+            "`--worker-ttl 30` and a supervisor that also restarts after exit code 0 (a busy worker then exits, and no "
+            "setting that was tried made it resume)",
+            ("Python",),
+            (REDIS, VALKEY),
+        ),
+        Setting("BullMQ", "`connection: { socketTimeout: 15000 }`", ("Node.js",), (REDIS, VALKEY)),
+    ),
 )

@@ -122,7 +122,7 @@ def test_launcher_is_blamed_instead_of_the_worker():
 
 def test_kill_is_reported_with_both_durations():
     (test,) = Queue(job_seconds=44).run("shutdown").tests
-    assert "killed when the 30 s grace period expired (a job takes 45 s)" in test.weaknesses[0].evidence
+    assert "killed when the 30 s grace period expired (a job takes about 45 s)" in test.weaknesses[0].evidence
 
 
 @pytest.mark.parametrize("command", [{}, {"command_start": 12}, {"command_lag": 12}], ids=str)
