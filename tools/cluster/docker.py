@@ -16,7 +16,7 @@ from tools.cluster.images import Archive
 from tools.cluster.namespaces import Namespaces
 from tools.cluster.process import PartDiedError
 from tools.cluster.waiting import until
-from tools.weaknesses.installation import install_once, run
+from tools.weaknesses.installation import install_once, run, unpack_debian
 
 COMPOSE = "5.5.1"
 PACKAGES = ("docker.io", "tini", "libdevmapper1.02.1")
@@ -105,10 +105,7 @@ def _daemon_command(engine: Engine, programs: Path) -> list[str]:
 
 
 def _unpack_docker(folder: Path) -> None:
-    run("apt-get", "download", *PACKAGES, cwd=folder)
-    for archive in folder.glob("*.deb"):
-        run("dpkg", "--extract", archive, folder)
-        archive.unlink()
+    unpack_debian(folder, PACKAGES)
     (folder / "usr/sbin/iptables").symlink_to("/usr/sbin/iptables-legacy")
 
 

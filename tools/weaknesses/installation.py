@@ -56,6 +56,13 @@ def pip_versions(folder: Path, *packages: str) -> dict[str, str]:
     return {name: next(iter(distributions(name=name, path=[str(folder)]))).version for name in packages}
 
 
+def unpack_debian(folder: Path, packages: Iterable[str]) -> None:
+    """Download Debian packages into a folder and unpack them there, so that no system service starts."""
+    run("apt-get", "download", *packages, cwd=folder)
+    for archive in folder.glob("*.deb"):
+        run("dpkg", "--extract", archive, folder)
+
+
 def debian_versions(*packages: str) -> dict[str, str]:
     """Return the versions of installed Debian packages."""
     return {name: run("dpkg-query", "--show", "--showformat=${Version}", name) for name in packages}

@@ -5,7 +5,6 @@ It is printed for the user who ran the test, and never stored: a command's argum
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TypeAlias
 
@@ -39,13 +38,13 @@ def local_repeater(options: TestOptions, environment: Mapping[str, str]) -> Repe
         if not (experiments := _first_finding(test, weakness)):
             return []
         narrow = _narrowed(options, test, experiments)
-        command = (project_variables(environment) if options.compose else "") + narrow.command_line()
+        command = narrow.command_line()
         notes = list(_placeholder_notes(command))
         if others := [event for event in _events(weakness.experiments) if event not in narrow.experiment]:
             more = " ".join(f"--experiment {event}" for event in others)
             notes.append(f"For the other experiments that found it, add `{more}` after `simian test`.")
         if options.compose:
-            command = project_variables(os.environ) + as_called(command)
+            command = project_variables(environment) + as_called(command)
         return [Repeat(command, notes)]
 
     return repeat

@@ -25,7 +25,7 @@ COPY --from=busybox:1.37 /bin/busybox /bin/sh
 COPY *.py /
 CMD python3 fixed.py; echo stopped
 """
-BOTH_FLAWS = "--request /export --request /products --experiment shutdown --experiment hang"
+BOTH_FLAWS = "--request /export --request /products --experiment stop --experiment hang"
 
 
 class Project:

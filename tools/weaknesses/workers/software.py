@@ -9,7 +9,7 @@ from functools import cache
 from pathlib import Path
 
 from tools.weaknesses.images import PROGRAMS, node_version
-from tools.weaknesses.installation import debian_versions, install_once, pip_install, pip_versions, run
+from tools.weaknesses.installation import debian_versions, install_once, pip_install, pip_versions, run, unpack_debian
 
 SOURCES = PROGRAMS / "workers"
 ERLANG_PACKAGES = (
@@ -41,13 +41,7 @@ def node_modules() -> Path:
 def rabbitmq() -> Path:
     """Return the folder into which Debian's RabbitMQ and Erlang are unpacked. Installing them would start services."""
     packages = ("rabbitmq-server", *(f"erlang-{name}" for name in ERLANG_PACKAGES))
-
-    def install(folder: Path) -> None:
-        run("apt-get", "download", *packages, cwd=folder)
-        for archive in folder.glob("*.deb"):
-            run("dpkg", "--extract", archive, folder)
-
-    return install_once("rabbitmq", packages, install)
+    return install_once("rabbitmq", packages, lambda folder: unpack_debian(folder, packages))
 
 
 def _bullmq_versions() -> dict[str, str]:
