@@ -53,6 +53,7 @@ def test_binary_file_is_sent_unchanged(folder):
         ["GET /orders s3cret"],
         ["POST /orders?key=s3cret @missing"],
         ["POST /orders @pipe"],
+        ["POST /orders @commented.json"],
         ["POST /orders @large"],
         ["POST /a " + "s3cret" * 6000, "POST /b " + "s3cret" * 6000],
         ["POST /orders s3cret", "POST /orders other"],
@@ -62,6 +63,7 @@ def test_binary_file_is_sent_unchanged(folder):
 )
 def test_invalid_request_is_refused_without_being_quoted(folder, requests):
     os.mkfifo("pipe")
+    (folder / "commented.json").write_text("// s3cret\n{}")
     (folder / "large").write_bytes(bytes(MAX_BODY_BYTES + 1))
     with pytest.raises(UsageError) as error:
         read(*requests)

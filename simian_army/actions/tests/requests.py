@@ -56,7 +56,8 @@ def _parse(text: str) -> HttpRequest:
 
 def _with_body(request: HttpRequest, headers: Mapping[str, str]) -> HttpRequest:
     """Return the request with its file's content. JSON is sent as plain UTF-8, and anything else unchanged."""
-    body = _read_file(request) if request.body.startswith(b"@") else request.body
+    is_file = request.body.startswith(b"@")
+    body = _read_file(request) if is_file else request.body
     content_type = {name.lower(): value.lower() for name, value in headers.items()}.get("content-type")
     if content_type is not None and "json" not in content_type:
         return replace(request, body=body)
@@ -71,7 +72,9 @@ def _with_body(request: HttpRequest, headers: Mapping[str, str]) -> HttpRequest:
         problem = "is not encoded as UTF-8"
     except (ValueError, RecursionError):
         problem = "cannot be parsed"
-    if content_type is None and body.decode(encoding, "replace").lstrip().startswith(("{", "[")):
+    is_json_file = is_file and request.body.strip().lower().endswith(b".json")
+    starts_like_json = body.decode(encoding, "replace").lstrip().startswith(("{", "["))
+    if content_type is None and (is_json_file or starts_like_json):
         raise UsageError(
             f"the JSON body of {request.name} {problem}; correct it, or send it unchanged with "
             "--header 'Content-Type: TYPE'"
