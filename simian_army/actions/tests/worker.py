@@ -13,20 +13,23 @@ from simian_army.core.errors import UsageError
 from simian_army.core.resilience import STARTUP
 from simian_army.core.text import quoted
 from simian_army.core.values import replace
-from simian_army.resilience.jobs import JOB_TIMEOUT, Jobs
+from simian_army.resilience.jobs import JOB_TIMEOUT
 from simian_army.resilience.local.addresses import Command
 from simian_army.resilience.local.job_command import JobCommand
+from simian_army.resilience.local.launchers import is_docker
+from simian_army.resilience.reporting import with_notes
 from simian_army.resilience.subject import Subject
 from simian_army.resilience.workers.planning import plan_for_worker
 
 _HTTP_OPTIONS = ("request", "port", "header", "liveness", "readiness", "optional", "max_writes")
 _SHELL_OPERATORS = frozenset({"&&", "||", "|", ";", "&", "<", ">", ">>", "2>&1"})
+_OUTLIVES_CLIENT = "A job command in a container keeps waiting if its job is lost, so give it a time limit there."
 
 _LONGEST_TIMEOUT = 7200
 """In seconds. This leaves room for Celery, which redelivers a job from Redis after an hour."""
 
 
-def read_jobs(options: TestOptions, clock: Clock, notify: Callable[[str], None]) -> Jobs | None:
+def read_jobs(options: TestOptions, clock: Clock, notify: Callable[[str], None]) -> JobCommand | None:
     """Return the job command, or None if the service is not a worker.
 
     Raises:
@@ -46,9 +49,11 @@ def read_jobs(options: TestOptions, clock: Clock, notify: Callable[[str], None])
     return JobCommand(command, _timeout(options.job_timeout), clock, notify)
 
 
-def as_worker(subject: Subject, jobs: Jobs) -> Subject:
+def as_worker(subject: Subject, jobs: JobCommand) -> Subject:
     """Return the subject with the tests of a worker."""
     plan, report = plan_for_worker(subject.plan, subject.report, jobs)
+    if is_docker(jobs.command.words):
+        report = with_notes(report, _OUTLIVES_CLIENT)
     return replace(subject, plan=plan, report=report, parallel_problem="workers would take each other's jobs")
 
 
