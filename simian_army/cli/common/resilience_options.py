@@ -62,7 +62,9 @@ class Selection:
     port: Annotated[
         str,
         typer.Option(
-            "--port", metavar="PORT", help="Name or number of the port to test. Defaults to the Service's HTTP port."
+            "--port",
+            metavar="PORT",
+            help="Name or number of the port to test. Defaults to the Service's HTTP port, or a command's only port.",
         ),
     ] = ""
     header: Annotated[
