@@ -11,7 +11,7 @@ from simian_army.resilience.traffic import Route
 
 
 def rejection_remedy(route: Route, requests: Sequence[Request]) -> str:
-    """Return the next step for a constant 401, 403, 404 or 405; empty for any other responses."""
+    """Return the next step for a constant 401, 403, 404, 405 or server error; empty for any other responses."""
     is_get = route.path.startswith("/")
     match sorted({each.status for each in requests}):
         case [HTTPStatus.UNAUTHORIZED | HTTPStatus.FORBIDDEN]:
@@ -23,4 +23,6 @@ def rejection_remedy(route: Route, requests: Sequence[Request]) -> str:
             return f"the route does not accept GET; name its method, as in --request {example}, which sends real writes"
         case [HTTPStatus.METHOD_NOT_ALLOWED]:
             return "the route does not accept this method; check --request"
+        case [lowest, *_] if lowest >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            return "check the service's log, and that its dependencies are running"
     return ""

@@ -24,8 +24,8 @@ def describe_connections(
     testable = [each for each in others if _is_replaceable(each, command)]
     if testable:
         added = [str(each) for each in testable[: MAX_DEPENDENCIES - len(named)]]
-        suggestion = replace(options, dependency=(*options.dependency, *added), only=())
-        yield (f"Not tested: the connections to {_labels(testable)}. To test them, run:\n  {suggestion.command_line()}")
+        suggestion = replace(options, dependency=(*options.dependency, *added), only=(), experiment=())
+        yield f"Not tested: the connections to {_labels(testable)}. To test them, run `{suggestion.command_line()}`"
     if fixed := [each for each in others if each not in testable]:
         yield (
             f"Not tested: the connections to {_labels(fixed)}. To test a server, pass its address to the service in a "

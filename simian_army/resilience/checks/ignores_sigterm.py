@@ -41,10 +41,10 @@ def _judge_exit(shutdown: Shutdown) -> Verdict:
     # Some servers, such as Uvicorn, drain and then raise the signal again.
     has_drained = under_load.finished_in_flight and not under_load.cut_in_flight
     if end.may_lack_handler and not has_drained:
-        return not_applicable(
-            "not tested here, because the stop signal itself ended the process. Without a handler, it would ignore "
-            "that signal as PID 1 of a container"
-        )
+        reason = "the stop signal itself ended the process; without a handler, it would ignore that signal as PID 1"
+        if under_load.cut_in_flight:
+            return not_applicable(reason)
+        return not_tested(f"{reason}. To see whether it drains, add --request with a path that takes a second")
     return passed(f"exited with code {end.exit_code}" if end.exit_code else "exited cleanly", is_shown=True)
 
 

@@ -2,5 +2,5 @@
 
 ``planning.py`` decides what can be tested, and ``addresses.py`` points the process at the proxy. ``processes.py``
 starts each replica (``replica.py``): a supervised process (``process.py``) with the sidecar, the probes
-(``probes.py``), and a watcher that looks for mistakes in the set-up (``watcher.py``).
+and a watcher that looks for mistakes in the set-up (``watcher.py``).
 """

@@ -36,9 +36,17 @@ def is_in_use(port: int) -> bool:
 
 def describe_owner(port: int) -> str:
     """Return the name and PID of the process that listens on a port. Its arguments may contain credentials."""
-    for each in sockets_of(psutil.process_iter()).on_port(port):
+    try:
+        listening = (each for each in psutil.net_connections("tcp") if each.status == psutil.CONN_LISTEN)
+        pids = [each.pid for each in listening if each.laddr and each.laddr.port == port]
+    except psutil.AccessDenied:  # macOS shows the whole table only to root
+        pids = [each.process.pid for each in sockets_of(psutil.process_iter()).on_port(port)]
+    for pid in filter(None, pids):
         with suppress(psutil.Error):
-            return f"{each.process.name()} (PID {each.process.pid})"
+            owner = psutil.Process(pid)
+            # A pre-forking server would replace a stopped worker.
+            owner = next((each.process for each in sockets_of(reversed(owner.parents())).on_port(port)), owner)
+            return f"{owner.name()} (PID {owner.pid})"
     return "a container or another user's process"
 
 

@@ -44,9 +44,6 @@ CLEANUP_GRACE = 3.0
 """The seconds that a process gets to exit after a test. This does not apply to the shutdown test."""
 
 _THREAD_LIMIT = 30.0
-_LOOK_EVERY = 1.0
-"""The seconds between snapshots of a process tree whose port is known. Each one reads the whole process table."""
-
 _FROM_OUTSIDE = (signal.SIGKILL, signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
 
@@ -73,7 +70,6 @@ class RunningProcess(Replica):
         if self.port == UNKNOWN_PORT:
             self._prober.hosts = ()
         self.watcher = watcher
-        self._next_look = 0.0
         self._lines = deque[str]()
         self._process: Process | None = None
         self._restart: Restart | None = None
@@ -182,14 +178,16 @@ class RunningProcess(Replica):
         if not self._process or self._is_stopping or self._restart:
             return
         prober = self._prober
+        ready = prober.first_ready  # read first, so that a ready replica always has a snapshot of its listener
         if end := self._process.exit:
             self._note_exit(end, self._process.last_lines())
         elif prober.is_dead:
             self._restart = Restart(CONTAINER, "probe")
             self._process.send(self._service.stop_signal)
-        elif self.port == UNKNOWN_PORT or (not self._has_seen_failure and self.now() >= self._next_look):
+        elif self.port == UNKNOWN_PORT or not self._has_seen_failure:
             self._examine(self._process)
-        self.ready, self.unready = prober.first_ready, [] if prober.is_ready and not self._restart else [CONTAINER]
+        self.ready = ready
+        self.unready = [] if prober.is_ready and not self._restart else [CONTAINER]
 
     def _examine(self, process: Process) -> None:
         """Find the process's port and peers, and check its set-up.
@@ -198,8 +196,7 @@ class RunningProcess(Replica):
             NotTested: the set-up cannot work.
         """
         watcher = self.watcher
-        watcher.look(process)
-        self._next_look = self.now() + _LOOK_EVERY
+        watcher.look(process, self._prober, self.now())
         self._sidecar.network = Network(contacted=sorted(watcher.contacted))
         if self._service.port == UNKNOWN_PORT:
             port = only_port(watcher.sockets)  # also later, since a debugger's port opens before the server's
@@ -208,9 +205,9 @@ class RunningProcess(Replica):
                 self._prober.hosts = watcher.sockets.loopbacks(port)
         if self._has_seen_failure:
             return
-        if self._prober.first_ready:
+        if ready := self._prober.first_ready:
             watcher.check_proxy()
-            watcher.check_responses(self.requests(self._prober.first_ready), process, self.now())
+            watcher.check_responses(self.requests(ready), process, self.now())
         else:
             watcher.check_start(self._prober, self.started, self.now())
 

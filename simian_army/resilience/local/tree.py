@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from collections import defaultdict
 from contextlib import suppress
 
 import psutil
@@ -28,18 +27,16 @@ class ProcessTree:
     def __init__(self, supervisor: int, marker: str) -> None:
         self._supervisor = psutil.Process(supervisor)
         self._marker = marker
-        self._adopters = {1, *(each.pid for each in self._supervisor.parents())}
+        self._adopters = self._supervisor.parents() if marker else []  # usually PID 1 adopts the orphans
         self._members: list[psutil.Process] = []
 
     def members(self) -> list[psutil.Process]:
         """Return the running members, parents before their children."""
-        children = _children_by_parent()
-        found = [each for each in (self._supervisor, *self._members) if each.is_running()]
-        if self._marker:
-            orphans = [each for pid in self._adopters for each in children[pid] if each not in found]
-            found += filter(self._is_ours, orphans)
-        for parent in found:  # the list grows by each generation
-            found.extend([child for child in children[parent.pid] if child not in found])
+        orphans = [each for adopter in self._adopters for each in _children(adopter) if self._is_ours(each)]
+        found: list[psutil.Process] = []
+        for root in (self._supervisor, *self._members, *orphans):
+            if root not in found and root.is_running():
+                found += [each for each in (root, *_children(root, recursive=True)) if each not in found]
         self._members = [each for each in found if each != self._supervisor and _is_alive(each)]
         return self._members
 
@@ -67,14 +64,10 @@ class ProcessTree:
         return False
 
 
-def _children_by_parent() -> defaultdict[int, list[psutil.Process]]:
-    # Process.children() would read the whole process table again for each orphan.
-    children = defaultdict(list)
-    for pid in psutil.pids():
-        with suppress(psutil.Error):
-            process = psutil.Process(pid)
-            children[process.ppid()].append(process)
-    return children
+def _children(process: psutil.Process, *, recursive: bool = False) -> list[psutil.Process]:
+    with suppress(psutil.Error):
+        return process.children(recursive)
+    return []
 
 
 def _is_alive(process: psutil.Process) -> bool:

@@ -16,8 +16,12 @@ from simian_army.resilience.local.launchers import DOCKER_WARNING, is_docker
 from simian_army.resilience.local.mistakes import PATIENCE, describe_bypass, why_not_listening
 from simian_army.resilience.local.process import Process
 from simian_army.resilience.local.sockets import Sockets, sockets_of
+from simian_army.resilience.plan import UNKNOWN_PORT
 from simian_army.resilience.replica import NotTested
 from simian_army.resilience.traffic import finished, usual_error
+
+_SHORTEST_GAP, _LONGEST_GAP = 1.0, 8.0
+"""The seconds between snapshots, which double. One takes 30 ms per process on a machine with 8,000 sockets."""
 
 
 class Watcher(Struct):
@@ -37,9 +41,19 @@ class Watcher(Struct):
     contacted: set[Peer] = set()
     _listening_since: float = math.inf
     _has_shown_output: bool = False
+    _was_ready: bool = False
+    _next_look: float = 0.0
+    _gap: float = _SHORTEST_GAP
 
-    def look(self, process: Process) -> None:
-        """Take a snapshot of the process tree."""
+    def look(self, process: Process, prober: Prober, now: float) -> None:
+        """Take a snapshot of the process tree, if one is due. Most changes come soon after the start or readiness."""
+        if prober.first_ready and not self._was_ready:
+            self._was_ready = True
+            self._gap = _SHORTEST_GAP
+        elif now < self._next_look and prober.port != UNKNOWN_PORT:
+            return
+        self._next_look = now + self._gap
+        self._gap = min(2 * self._gap, _LONGEST_GAP)
         members = process.tree.members()
         self.sockets = sockets_of(members)
         self.contacted |= self.sockets.peers
@@ -59,7 +73,7 @@ class Watcher(Struct):
             self._listening_since = min(self._listening_since, now)
         if now > self._listening_since + PATIENCE:
             self.warn(f"still waiting: {self.waiting_reason(prober)}; check --readiness and the service's dependencies")
-        elif now > started + PATIENCE and not prober.is_listening:
+        elif now > started + PATIENCE and not (prober.is_listening or self.sockets.loopbacks(prober.port)):
             self.warn(f"still waiting: {self.waiting_reason(prober)}")
 
     def check_responses(self, requests: Sequence[Request], process: Process, now: float) -> None:
@@ -72,14 +86,20 @@ class Watcher(Struct):
         failing = [each for each in requests if each.route not in (CONNECT, *working)]
         if not failing or now < failing[0].start + PATIENCE:
             return
-        if self.stopped:
+        errors = finished(failing)
+        if self.stopped and errors:  # without an error, the route may just be slow
             raise NotTested(f"requests are failing, and {self.stopped}")
         if not self._has_shown_output:
             self._has_shown_output = True
-            errors = finished(failing)
-            symptom = f"requests keep failing ({usual_error(errors)})" if errors else "a request has no response yet"
-            output = describe_output(process.last_lines())
-            self.warn(f"still waiting: {symptom}; check that the service's dependencies are running{output}")
+            symptom = (
+                f"the service keeps failing requests ({usual_error(errors)})"
+                if errors
+                else "the service has not responded"
+            )
+            output = describe_output(process.last_lines()) if errors else ""
+            self.warn(
+                f"still waiting: {symptom}; if that is unexpected, check that its dependencies are running{output}"
+            )
 
     def waiting_reason(self, prober: Prober) -> str:
         """Return why the process is not ready."""

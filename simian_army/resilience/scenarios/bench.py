@@ -317,8 +317,8 @@ class Bench(Struct):
             failed = f"{failed_share(requests, route.noun)} ({usual_error([r for r in requests if r.has_failed])})"
             port = self.plan.endpoint.port_name
             place = f"{route.path} on {port}" if route.path else port
-            # If another replica has served the route, the request is not at fault.
-            remedy = "" if self.has_served else rejection_remedy(route, requests)
+            may_be_proxy = self._setup.dependency and not {each.status for each in requests} <= _CLIENT_ERRORS
+            remedy = "" if self.has_served or may_be_proxy else rejection_remedy(route, requests)
             raise NotServing(f"the baseline check failed for {place}: {failed}; {remedy or self._remedy()}")
         self.routes = [_measured(route, route.streak(replica.requests(since))) for route in routes]
 

@@ -7,11 +7,11 @@ import pytest
 from simian_army.core.experiments import STOP
 from simian_army.resilience.discovery import Peer
 from simian_army.resilience.harness.messages import CLOSED, Request
+from simian_army.resilience.harness.prober import Prober
 from simian_army.resilience.judging import failures_in, judge
 from simian_army.resilience.local.addresses import Address, Command, redirect
 from simian_army.resilience.local.launchers import direct_test, is_docker
 from simian_army.resilience.local.ports import with_port
-from simian_army.resilience.local.probes import Prober
 from simian_army.resilience.local.sockets import Socket, Sockets
 from simian_army.resilience.local.watcher import Watcher
 from simian_army.resilience.observations import Shutdown
@@ -70,9 +70,9 @@ def test_a_constant_rejection_has_a_remedy(status, remedy):
 def test_another_port_is_only_a_hint():
     hints = []
     watcher = Watcher(hints.append, sockets=Sockets([Socket(None, Peer("::", 3000))]))
-    watcher.check_start(Prober(8000), started=0, now=2)
+    watcher.check_start(Prober(8000, {}), started=0, now=2)
     assert not hints
-    watcher.check_start(Prober(8000), started=0, now=12)
+    watcher.check_start(Prober(8000, {}), started=0, now=12)
     assert "--port 3000" in hints[0]
 
 

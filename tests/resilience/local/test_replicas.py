@@ -80,7 +80,7 @@ def test_connections_are_listed_with_the_command_that_tests_them(replicas, cache
     command = python(f"client = socket.create_connection(('127.0.0.1', {cache}))", LISTEN)
     with replicas([*command, f"redis://:hunter2@localhost:{cache}"]) as start:
         start()
-    (message,) = messages
+    message = "\n".join(messages)
     assert f"simian test --dependency localhost:{cache} -- " in message
     assert "hunter2" not in message
 

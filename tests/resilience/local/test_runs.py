@@ -128,7 +128,7 @@ def test_only_the_started_process_is_signalled_and_its_group_is_killed(laptop, o
     document, _ = laptop.run("--request", "/", "--only", "shutdown", *option, "--", *laptop.script(WITH_CHILD))
     check = checks(document)["ignores-sigterm"]
     assert (check["result"], evidence in check["evidence"]) == (result, True), document
-    assert document["verdict"]["exit_code"] == 0
+    assert document["verdict"]["exit_code"] == (0 if result == "passed" else 3)
     assert (laptop.folder / "forked").exists() and not (laptop.folder / "signalled").exists()
     until("the child to be killed", lambda: not processes(laptop.folder))
 
