@@ -12,8 +12,9 @@ from typing import Any
 from msgspec import structs
 
 from simian_army.core.errors import UsageError
+from simian_army.core.experiments import START, STOP
 from simian_army.core.plugins import pick
-from simian_army.core.resilience import DEPENDENCY, TEST_POD
+from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, TEST_POD
 from simian_army.core.routes import mask_request
 from simian_army.core.selected_tests import tests_with
 from simian_army.core.text import quoted
@@ -22,6 +23,7 @@ from simian_army.resilience.plan import Need
 from simian_army.scheduler.windows import parse_duration
 
 _NOT_OPTIONS = frozenset({"workload", "command", "schemes"})
+_EVENT_ALIASES = {STARTUP: START, SHUTDOWN: STOP}
 _OPTION_NAMES = {"kube_context": "--context", "as_json": "--json"}
 
 _SECRET_NAME = r"(?:password|passwd|pwd|secret|token|api[_-]?key|secret[_-]?key)"  # noqa: S105 - names, not values
@@ -90,7 +92,7 @@ class TestOptions(Value, kw_only=True):
     @property
     def events(self) -> list[str]:
         """The events of the selected experiments, spelled as reports store them."""
-        return [each.replace("-", "_") for each in self.experiment]
+        return [_EVENT_ALIASES.get(each, each.replace("-", "_")) for each in self.experiment]
 
     @property
     def dependencies(self) -> Mapping[Need, Sequence[str]]:

@@ -27,8 +27,8 @@ def retest() -> Iterator[Figure]:
     with _redis() as address:
         found, _ = _simian_test(_arguments([address]), timeout="", exit_code=1)
         advice = found.replace("\\\n", "").partition("\nno-timeout (")[2]
-        words = shlex.split(re.findall(r"^ +simian test (.+)", advice, re.MULTILINE)[0])
-        others = re.findall(r"`(--experiment .+)`", advice)[0].split()
+        words = shlex.split(re.findall(r"simian(?:_army)? test (.+)", advice)[0])
+        others = re.findall(r"`(--experiment [^`]+)`", advice)[0].split()
         print("printed: simian test", shlex.join(words))
         yield Figure("retest of a fixed timeout", _simian_test(words)[1], "s", limit=45, target=30)
         yield Figure(f"the same with {' '.join(others)}", _simian_test([*others, *words])[1], "s")
