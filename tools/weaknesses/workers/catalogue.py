@@ -74,10 +74,18 @@ _RQ = Worker(
 _BULLMQ = Worker("bullmq", "bullmq", ("node", "shop.js"), EXAMPLES / "bullmq_job.cjs", {"REDIS_URL": REDIS_URL})
 _NO_ACKS = Worker("no-acks", "list", (str(PYTHON), "shop.py"), SOURCES / "list/job.sh", {"REDIS_URL": REDIS_URL})
 
+# Without retry_on_timeout, the worker resumes after a failover, but loses the first new job.
 _REDIS_ADVICE = {
-    "broker_transport_options": {"socket_timeout": 5, "socket_connect_timeout": 5, "health_check_interval": 5},
+    "broker_transport_options": {
+        "socket_timeout": 5,
+        "socket_connect_timeout": 5,
+        "retry_on_timeout": True,
+        "health_check_interval": 5,
+    },
     "redis_socket_timeout": 5,
+    "result_backend_always_retry": True,
 }
+# Celery on RabbitMQ is already sound. These settings must not make it worse.
 _RABBITMQ_ADVICE = {"broker_heartbeat": 20, "task_acks_late": True}
 
 WORKERS = {
