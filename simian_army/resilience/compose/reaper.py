@@ -12,7 +12,7 @@ import sys
 import threading
 from contextlib import suppress
 
-_KINDS = (("container", ["--all"], ["--force", "--volumes"]), ("network", [], []), ("volume", [], []))
+_KINDS = (("container", ("--all",), ("--force", "--volumes")), ("network", (), ()), ("volume", (), ()))
 """Each kind, with its options for listing and removing. ``--volumes`` removes only a container's anonymous ones."""
 
 _LIMIT = 60.0

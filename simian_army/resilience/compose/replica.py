@@ -226,7 +226,8 @@ class Containers:
         if self._current:
             self._current.remove()
         if not self._sandbox.close():
+            documents = Documents(self._planned.service, self._sandbox.name)
             self._host.notify(
                 "the test's containers may be left; to remove them, run "
-                f"`docker compose --project-name {self._sandbox.name} down`"
+                f"`docker rm --force --volumes {documents.container_name} {documents.sidecar_name}`"
             )
