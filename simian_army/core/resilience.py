@@ -251,13 +251,12 @@ class DependencyFacts(Value):
     protocol: str = ""
     measurements: tuple[Measurement, ...] = ()
     label: str = ""
+    is_worker: bool = False
 
     @property
     def heading(self) -> str:
         """The dependency's name in text for people."""
         return self.label or self.name
-
-    is_worker: bool = False
 
 
 class ResilienceTest(Value, omit_defaults=True):

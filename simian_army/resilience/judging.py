@@ -24,6 +24,7 @@ from simian_army.resilience.outage import Outage
 from simian_army.resilience.plan import Plan
 from simian_army.resilience.registry import all_checks, all_failures, checks_of
 from simian_army.resilience.selection import omitted_failures
+from simian_army.resilience.software import Software
 from simian_army.resilience.workers.events import WORKER_EVENTS
 from simian_army.resilience.workers.observations import WorkerOutage, WorkerShutdown, worker_facts
 
@@ -155,10 +156,18 @@ def _weakness(name: str, verdict: Verdict, plan: Plan, outcomes: Sequence[Outcom
     for each in outcomes:
         if own := failures_in(each.verdicts).get(name):
             experiments += [*own.after, each.behind(own)]
-    server = next((each.observed.usage.server for each in outcomes if isinstance(each.observed, Outage)), None)
-    advice = verdict.advice or all_checks()[name].advice_for(plan.language, server)
+    advice = verdict.advice or all_checks()[name].advice_for(plan.language, _server(plan, outcomes))
     exempt = plan.exempt.get(name, "")
     return Weakness(name, verdict.evidence, advice, exempt=exempt, experiments=tuple(dict.fromkeys(experiments)))
+
+
+def _server(plan: Plan, outcomes: Sequence[Outcome]) -> Software | None:
+    """Return the software of the dependency that the experiments are about, if it is known."""
+    for each in outcomes:
+        if isinstance(each.observed, Outage):
+            return each.observed.usage.server
+    name = outcomes[0].experiment.dependency
+    return next((each.software for each in plan.dependencies if each.name == name), None)
 
 
 def _facts(outages: Sequence[Outage]) -> DependencyFacts | None:

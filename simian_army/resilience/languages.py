@@ -14,8 +14,7 @@ _PROGRAMS: Mapping[Language, str] = {
     "Java": "java mvn mvnw gradle gradlew",
     "Node.js": "node nodejs nodemon npm npx pnpm yarn tsx ts-node",
     "PHP": "php php-fpm frankenphp",
-    "Python": "python uv poetry pipenv gunicorn uvicorn hypercorn daphne granian uwsgi flask fastapi "
-    "celery dramatiq rq",
+    "Python": "python uv poetry pipenv gunicorn uvicorn hypercorn daphne granian uwsgi flask fastapi celery rq rq",
     "Ruby": "ruby bundle rails rackup puma unicorn sidekiq",
     ".NET": "dotnet",
 }

@@ -199,6 +199,10 @@ class Replica(ABC):
         """Return the requests that began at or after ``since``, oldest first, including those still in flight."""
         return self.timeline.requests(since)
 
+    def programs(self) -> Sequence[str]:
+        """Return the names of the processes that serve the requests, if they can be seen."""
+        return ()
+
     def note_healthy_start(self) -> None:
         """Count the exits so far as attempts to start, which no later failure can have caused."""
         self._failed_starts += self.timeline.exits

@@ -64,7 +64,7 @@ class BenchReporter(Struct):
         self._identified |= peers
         found = discovery.identify(sorted(peers))
         bench.plan = replace(bench.plan, dependencies=(*bench.plan.dependencies, *found.dependencies))
-        notes = [f"Found the dependency {each.name} through {each.source}." for each in found.dependencies]
+        notes = [f"Found the dependency {each.label} through {each.source}." for each in found.dependencies]
         if found.outside:
             notes.append(describe_outside(found.outside))
         return replace(

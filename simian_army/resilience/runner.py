@@ -103,7 +103,7 @@ class Runner(Struct):
                 if problem := self._why_skipped(planned):
                     self._publish(result_of(planned, self.plan, (), problem))
                 else:
-                    self._announce(f"testing {planned.title}")
+                    self._announce(f"testing {planned.heading}")
                     with suppress(Overlapped):  # the result already names the fault
                         self.run_test(planned)
                 self.report = replace(self.report, finished=self.report.finished + 1)

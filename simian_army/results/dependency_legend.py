@@ -6,9 +6,20 @@ from collections.abc import Mapping, Sequence
 
 from simian_army.core.resilience import DependencyFacts
 from simian_army.resilience.registry import all_failures
+from simian_army.resilience.workers.events import AFTER_FULL_OUTAGE, AFTER_SHORT_OUTAGE, BUSY, IDLE
 from simian_army.results import dependency_table
 
+_OTHER_COLUMNS = {
+    dependency_table.AT_STARTUP: "The service starts while the dependency is down.",
+    AFTER_SHORT_OUTAGE: "The dependency refuses connections briefly, as in a restart.",
+    AFTER_FULL_OUTAGE: "The dependency refuses connections for the whole outage, and then returns.",
+}
+
 _WORDS = {
+    IDLE: "The worker is waiting for a job when the failure begins.",
+    BUSY: "The worker is running a job when the failure begins.",
+    "resumes": "The worker completes a new job. The time is how much longer than usual that takes.",
+    "stuck": "The worker stays alive, but completes no new job.",
     "works": "Requests get their usual status. A time is the longest wait.",
     "fails": "Requests get an error. A time is the longest wait.",
     "hangs": "A request got no response for as long as the test waited.",
@@ -17,7 +28,7 @@ _WORDS = {
     "keeps failing": "Requests still get errors, although the dependency is healthy.",
     "serves": "The service starts, and accepts requests.",
     "waits": "The service does not become ready during the outage.",
-    "exits": "The process ends.",
+    "exits": "The process ends, and has to be restarted.",
     "not used": "The route does not use the dependency.",
     "not measured": "The experiment did not run, or did not finish.",
     "n/a": "This failure was not simulated for this dependency.",
@@ -29,9 +40,9 @@ _WORDS = {
 
 def explain_columns(dependencies: Sequence[DependencyFacts]) -> Mapping[str, str]:
     """Return what happens to the dependency in each of the table's columns, by heading."""
-    meanings = {each.column.heading: each.explanation for each in all_failures().values() if each.column}
-    meanings[dependency_table.AT_STARTUP] = "The service starts while the dependency is down."
-    return {head.capitalize(): meanings[head] for head in dependency_table.heads(dependencies) if meanings.get(head)}
+    explained = (each for each in all_failures().values() if each.explanation)  # failures can share a column
+    meanings = _OTHER_COLUMNS | {each.column.heading: each.explanation for each in explained if each.column}
+    return {head.capitalize(): meanings[head] for head in dependency_table.heads(dependencies) if head in meanings}
 
 
 def explain_words(dependencies: Sequence[DependencyFacts]) -> Mapping[str, str]:

@@ -50,7 +50,7 @@ class SlowStore(World):
 @pytest.mark.parametrize(
     ("tests", "activity", "after", "seconds", "false_weakness"),
     [
-        (["dependency"], "cache refuses", 10, 45, "no-reconnect"),
+        (["dependency"], "refuses", 10, 45, "no-reconnect"),
         (["startup"], "testing startup", 0.01, 10, "ready-too-early"),
         (["startup", "shutdown"], "testing shutdown", 0.5, 240, "drops-requests-on-shutdown"),
     ],
@@ -67,7 +67,7 @@ def test_sound_service_passes_after_the_fault(tests, activity, after, seconds, f
 
 
 def test_finished_experiments_count_if_the_fault_lasts():
-    world = SlowStore("cache hangs", inf)
+    world = SlowStore("hangs", inf)
     (test,) = world.run("dependency")
     refusal, hang = test.experiments
     assert "no-reconnect" in refusal.ruled_out
@@ -81,7 +81,7 @@ def test_remaining_tests_name_the_fault():
 
 
 def test_fault_during_the_survey_is_not_a_breakdown():
-    world = SlowStore("testing dependency", 240)
+    world = SlowStore("testing Redis", 240)
     assert [test.result for test in world.run("startup", "dependency")] == ["passed", "passed"]
     assert not any(report.inconclusive for report in world.reports)
 

@@ -92,11 +92,11 @@ def game_day_picture(page: Page, folder: Path) -> str:
 
 
 def report_picture(page: Page, report: Path) -> str:
-    """Return a report down to its first plot. To keep it short, only the checks that failed are shown."""
+    """Return a report down to its dependency table. To keep it short, a weakness has only its title and its plots."""
     page.goto(report.resolve().as_uri())
-    others = ".tests > dl, .tests > .about, .checks tbody:not(:has(.found)), .checks tbody tr:has(td):not(.found)"
+    others = ".tests > dl, .tests > .about, .weakness > :not(.titled, .requests), .terms"
     page.add_style_tag(content=f"{others} {{ display: none; }}")
-    return as_svg(page, ".requests >> nth=0")
+    return as_svg(page, ".weakness, .effects >> nth=-1")
 
 
 def as_svg(page: Page, last: str) -> str:

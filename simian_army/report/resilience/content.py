@@ -49,7 +49,8 @@ _NOT_IN_ANCHOR = re.compile(r"[^a-z0-9]")
 class Row(Value):
     """One check's result. A row without an ``id`` stands for a whole test.
 
-    ``anchor`` identifies the explanation of the weakness, if the check found one.
+    ``anchor`` identifies the explanation of the weakness, if the check found one. ``others`` names further checks
+    with the same result and evidence.
     """
 
     name: str
@@ -57,6 +58,7 @@ class Row(Value):
     evidence: str
     id: str = ""
     anchor: str = ""
+    others: Sequence[str] = ()
 
     @property
     def status(self) -> Status:
@@ -234,8 +236,9 @@ def _untested(report: ResilienceReport) -> Iterator[Row]:
     others = [test for test in report.tests if not _has_one_row(test)]
     for result, applies in (("not tested", True), (DOES_NOT_APPLY, False)):
         for skipped in skipped_checks(others, applies=applies):
-            scope = f" ({', '.join(skipped.tests)})" if skipped.tests else ""
-            yield Row(" · ".join(map(_goal_of, skipped.ids)) + scope, result, skipped.reason, ", ".join(skipped.ids))
+            first, *rest = map(_goal_of, skipped.ids)
+            scope = f"{', '.join(skipped.tests)}: " if skipped.tests else ""
+            yield Row(first, result, scope + skipped.reason, ", ".join(skipped.ids), others=rest)
 
 
 def _has_one_row(test: ResilienceTest) -> bool:

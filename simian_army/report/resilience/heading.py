@@ -5,16 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from datetime import UTC, date, datetime
 
+from simian_army.core.resilience import DependencyFacts
 from simian_army.core.text import counted
 from simian_army.report import words
 from simian_army.report.model import Advice, Report, TestedWorkload
 from simian_army.resilience.local.service import is_local
 from simian_army.results.model import STUCK
-
-DEPENDENCY_HINT = (
-    "What the service did while a dependency was failing. Failing quickly without a required dependency is normal, "
-    "and is not a weakness."
-)
 
 
 def name_of(report: Report) -> str:
@@ -60,6 +56,18 @@ def facts_of(report: Report, workload: TestedWorkload | None) -> Mapping[str, st
         "When": words.period_text(report.started, report.ended),
         "By": report.by,
     }
+
+
+def dependency_hint(dependencies: Sequence[DependencyFacts]) -> str:
+    """Return the sentences that introduce the dependency table."""
+    if any(each.is_worker for each in dependencies):
+        return (
+            "What the worker did after a dependency had failed. Exiting is not a weakness if a supervisor restarts it."
+        )
+    return (
+        "What each route did while a dependency was failing. Failing quickly without a required dependency is normal, "
+        "and is not a weakness."
+    )
 
 
 def next_steps(report: Report) -> Sequence[Advice]:

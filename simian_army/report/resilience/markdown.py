@@ -58,7 +58,7 @@ def _results(results: Results, level: str) -> Iterator[str]:
         yield from _dependencies(results.dependencies)
     if results.untested:
         yield f"{level} Not tested"
-        untested = ((row.result, row.name, row.evidence, row.id) for row in results.untested)
+        untested = ((row.result, "; ".join((row.name, *row.others)), row.evidence, row.id) for row in results.untested)
         yield table(("result", "check", "reason", "ID"), untested)
     if results.passed:
         yield f"{level} Passed"
@@ -66,7 +66,7 @@ def _results(results: Results, level: str) -> Iterator[str]:
 
 
 def _dependencies(dependencies: Sequence[DependencyFacts]) -> Iterator[str]:
-    yield heading.DEPENDENCY_HINT
+    yield heading.dependency_hint(dependencies)
     heads = [head.lower() for head in dependency_table.heads(dependencies)]
     yield table(heads, dependency_table.rows(dependencies))
     legend = {**dependency_legend.explain_columns(dependencies), **dependency_legend.explain_words(dependencies)}

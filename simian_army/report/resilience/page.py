@@ -17,7 +17,7 @@ HELPERS: Mapping[str, object] = {
     "status_of": STATUS_OF_ROW,
     "table_legend": dependency_legend,
     "table": dependency_table,
-    "dependency_hint": heading.DEPENDENCY_HINT,
+    "dependency_hint": heading.dependency_hint,
 }
 """The values that the macros in ``resilience_parts.html`` need in their context."""
 

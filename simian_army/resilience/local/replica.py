@@ -14,6 +14,8 @@ from concurrent.futures import wait
 from contextlib import suppress
 from pathlib import Path
 
+import psutil
+
 from simian_army.core.clock import Clock, wait_until
 from simian_army.core.nouns import PROCESS
 from simian_army.core.resilience import Progress
@@ -132,6 +134,11 @@ class RunningProcess(Replica):
 
     def waiting_reason(self) -> str:
         return self.watcher.waiting_reason(self._prober)
+
+    def programs(self) -> Sequence[str]:
+        with suppress(psutil.Error):
+            return [each.process.name() for each in self.watcher.sockets.on_port(self.port)]
+        return ()
 
     def stop(self, grace: int) -> Termination:
         if not (process := self._process):

@@ -15,6 +15,7 @@ from simian_army.resilience.discovery import Peer
 from simian_army.resilience.fixes import Fix
 from simian_army.resilience.harness.messages import CONNECT, FORWARD, UNFINISHED, Request, Step
 from simian_army.resilience.jobs import JobTiming
+from simian_army.resilience.languages import infer_language
 from simian_army.resilience.plan import Dependency, Plan
 from simian_army.resilience.rejections import rejection_remedy
 from simian_army.resilience.replica import NotTested, Replica, Replicas, Setup
@@ -233,6 +234,8 @@ class Bench(Struct):
             return self.serve(dependency, *changes, will_stop=will_stop)
         self._served.add(dependency)
         replica.note_healthy_start()
+        if language := infer_language(replica.programs()):  # a command such as `make run` does not show it
+            self.plan = replace(self.plan, language=language)
         return replica
 
     def expect_serving(self, replica: Replica) -> None:

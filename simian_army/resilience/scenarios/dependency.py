@@ -79,7 +79,7 @@ class DependencyScenario(Struct):
         """
         failure = self.failures[experiment.event]
         self._expect_applicable(failure, experiment)
-        self.bench.announce(_describe(failure, experiment))
+        self.bench.announce(_describe(failure, experiment, self.usage.label))
         if Trait.START in failure.traits:
             replica = self.bench.start(traffic([Route()], self.bench.plan.settings.rate, failure.mode), self.usage.name)
             yield failure.observe(Trial(self.bench, failure, experiment, self.usage, replica))
@@ -179,7 +179,7 @@ def _applicable(failures: Mapping[str, Failure], usage: Usage) -> Mapping[str, F
     if applicable := {name: each for name, each in failures.items() if each.applies_to(usage)}:
         return applicable
     needs = ", ".join(f"{each.name} needs plain {each.protocol}" for each in failures.values())
-    raise NotTested(f"{needs}, which {usage.name} was not seen to speak")
+    raise NotTested(f"{needs}, which {usage.label} was not seen to speak")
 
 
 def needs_refusal(failure: Failure, usage: Usage, plan: Plan) -> bool:
@@ -189,6 +189,6 @@ def needs_refusal(failure: Failure, usage: Usage, plan: Plan) -> bool:
     return may_use_more or Trait.START in failure.traits or (judges_readiness and not usage.dependency.need)
 
 
-def _describe(failure: Failure, experiment: Experiment) -> str:
+def _describe(failure: Failure, experiment: Experiment, dependency: str) -> str:
     route = f" under requests to {experiment.routes[0]}" if failure.is_per_route and experiment.routes else ""
-    return f"{experiment.dependency} {failure.activity}{route}"
+    return f"{dependency} {failure.activity}{route}"

@@ -30,11 +30,14 @@ class Disruption(Value):
     seconds: float | None = None
 
 
+AFTER_SHORT_OUTAGE = f"AFTER A {SHORT_OUTAGE:g} S OUTAGE"
+AFTER_FULL_OUTAGE = "AFTER A FULL OUTAGE"
+
 DISRUPTIONS: Mapping[str, Disruption] = {
     f"{name}_{state}": Disruption(state, mode, Column(key, heading, is_recovery=True), seconds)
     for name, mode, key, heading, seconds in (
-        ("short_outage", REFUSE, "short_outage", f"AFTER A {SHORT_OUTAGE:g} S OUTAGE", SHORT_OUTAGE),
-        ("outage", REFUSE, "refused", "AFTER A FULL OUTAGE", None),
+        ("short_outage", REFUSE, "short_outage", AFTER_SHORT_OUTAGE, SHORT_OUTAGE),
+        ("outage", REFUSE, "refused", AFTER_FULL_OUTAGE, None),
         ("failover", FAIL_OVER, "failover", "AFTER A FAILOVER", None),
     )
     for state in (IDLE, BUSY)
