@@ -64,6 +64,8 @@ class WriteBudget(Struct):
             self._end(_UNCOUNTED)
         if 0 < self.maximum <= self._settled:
             self._end(OUT_OF_WRITES)
+        if self.maximum:
+            self._is_exact = False  # until it is settled: a start that fails may still have led to writes
         return self.maximum - self._settled
 
     def track(self, replica: Replica) -> None:

@@ -4,6 +4,8 @@ import pytest
 
 from simian_army.core.errors import Gone
 from simian_army.core.resilience import WriteCount
+from simian_army.resilience.replica import WritesEnded
+from simian_army.resilience.writes import WriteBudget
 from simian_army.results.resilience import report_result
 from tests.resilience.scripted_app import NEVER, App
 from tests.resilience.simulation import SimulatedReplica, World
@@ -62,6 +64,13 @@ def test_no_replica_follows_one_whose_count_is_lost(monkeypatch):
     world = World(App(), paths=POST)
     assert [test.result for test in world.run("startup", "dependency")] == ["passed", "not tested"]
     assert (len(world.replicas), world.reports[-1].writes.is_exact) == (1, False)
+
+
+def test_allowance_of_a_failed_start_is_not_given_out_again():
+    budget = WriteBudget(100)
+    assert budget.allowance() == 100
+    with pytest.raises(WritesEnded):
+        budget.allowance()
 
 
 @pytest.mark.parametrize("status", [409, 422])
