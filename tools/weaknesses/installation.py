@@ -58,6 +58,7 @@ def pip_versions(folder: Path, *packages: str) -> dict[str, str]:
 
 def unpack_debian(folder: Path, packages: Iterable[str]) -> None:
     """Download Debian packages into a folder and unpack them there, so that no system service starts."""
+    run("apt-get", "update", "-q")  # mirrors drop the versions in an old list
     run("apt-get", "download", *packages, cwd=folder)
     for archive in folder.glob("*.deb"):
         run("dpkg", "--extract", archive, folder)
