@@ -12,6 +12,7 @@ from simian_army.core.resilience import STARTUP, ResilienceTest
 from simian_army.core.values import replace
 from simian_army.resilience.check import Verdict, not_applicable, not_tested
 from simian_army.resilience.judging import UNFINISHED, Observations, Outcome, failures_in, judge
+from simian_army.resilience.registry import all_failures
 from simian_army.resilience.replica import NotApplicable, NotTested, WritesEnded
 from simian_army.resilience.scenarios.bench import Bench
 from simian_army.resilience.scenarios.dependency import DependencyScenario
@@ -60,7 +61,8 @@ def scenario_of(test: ResilienceTest, bench: Bench) -> Scenario:
         return LifecycleScenario(bench, START if test.name == STARTUP else STOP)
     plan = bench.plan
     dependency = next(each for each in plan.testable if each.name == test.dependency)
-    return DependencyScenario.prepare(bench, dependency, plan.selected_failures)
+    failures = {name: each for name, each in all_failures().items() if not plan.failures or name in plan.failures}
+    return DependencyScenario.prepare(bench, dependency, failures)
 
 
 def run_experiment(

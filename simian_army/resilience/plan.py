@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Literal, TypeAlias
+from typing import Literal, TypeAlias
 
 from simian_army.core.discovery import RequestPath, Source
 from simian_army.core.nouns import POD, Nouns
@@ -21,11 +21,7 @@ from simian_army.core.text import counted
 from simian_army.core.values import Value
 from simian_army.resilience.jobs import Jobs
 from simian_army.resilience.languages import Language
-from simian_army.resilience.registry import all_failures
 from simian_army.resilience.software import Software, identify
-
-if TYPE_CHECKING:
-    from simian_army.resilience.scenarios.failure import Failure
 
 CLUSTER_ONLY = "this depends on the pod's manifest, so test the Deployment in a cluster"
 NOT_RUN = "the test has not run"
@@ -170,7 +166,7 @@ class Plan(Value):
     - ``has_manifest``: False if there is no manifest that a fix could change.
     - ``watches_connections``: True if the servers to which a replica connects are added to the dependencies.
     - ``delayable``: if the shutdown test runs without dependency tests, the dependencies whose replies it may delay.
-    - ``failures``: the names of the only failures to try; empty for all.
+    - ``failures``: the names of the only failures to try; empty for all. ``fills_pool``: one of them sends a burst.
     - ``nouns``: the terms that messages use for a replica. ``language``: the service's programming language.
     - ``jobs``: submits the jobs with which a queue worker is tested; None for a service that gets requests.
     """
@@ -186,6 +182,7 @@ class Plan(Value):
     watches_connections: bool = False
     delayable: Sequence[Dependency] = ()
     failures: Sequence[str] = ()
+    fills_pool: bool = True
     nouns: Nouns = POD
     language: Language = ""
     jobs: Jobs | None = None
@@ -200,11 +197,6 @@ class Plan(Value):
     def testable(self) -> list[Dependency]:
         """The dependencies that can be tested."""
         return [each for each in self.dependencies if not each.problem]
-
-    @property
-    def selected_failures(self) -> Mapping[str, Failure]:
-        """The failures to try, by name."""
-        return {name: each for name, each in all_failures().items() if not self.failures or name in self.failures}
 
     @property
     def is_empty(self) -> bool:
@@ -280,8 +272,7 @@ class Plan(Value):
             f"Dependency tests send at most {self.settings.rate:g} requests a second, "
             f"with at most {self.settings.outstanding} outstanding, and {scope}."
         )
-        fills_pool = not self.failures or any(each.fills_pool for each in self.selected_failures.values())
-        if fills_pool and (burst := self.settings.burst):
+        if self.fills_pool and (burst := self.settings.burst):
             pace = "at that rate" if self.settings.burst_rate else "all together"
             yield (
                 "To fill the connection pool before a failover and before requests pile up, they also send a burst of "

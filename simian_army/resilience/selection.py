@@ -31,7 +31,8 @@ def select_experiments(plan: Plan, report: ResilienceReport, events: Sequence[st
     failures = [event for event in failure_seconds(plan) if event in events]
     if not failures:
         return plan, report
-    narrow = replace(plan, failures=failures)
+    fills_pool = any(each.fills_pool for name, each in all_failures().items() if name in failures)
+    narrow = replace(plan, failures=failures, fills_pool=fills_pool)
     others = [each for each in plan.dependencies if each.source.kind != "option"]
     if named := [each for each in plan.dependencies if each not in others]:
         narrow = replace(narrow, dependencies=named, delayable=others, watches_connections=False)
