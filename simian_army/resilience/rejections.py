@@ -1,4 +1,4 @@
-"""What to change if a service rejects every test request in the same way."""
+"""Suggest what to change if a service rejects every test request in the same way."""
 
 from __future__ import annotations
 

@@ -17,7 +17,16 @@ from simian_army.resilience.languages import infer_language
 from simian_army.resilience.local.addresses import LOOPBACK, Address, Redirect, addresses_in, redirect
 from simian_army.resilience.local.proxy_ports import reserve_proxy_address
 from simian_army.resilience.local.service import KIND, SCOPE, Service
-from simian_army.resilience.plan import CLUSTER_ONLY, Dependency, Endpoint, Need, Plan, Remedies, candidate_paths
+from simian_army.resilience.plan import (
+    CLUSTER_ONLY,
+    UNKNOWN_PORT,
+    Dependency,
+    Endpoint,
+    Need,
+    Plan,
+    Remedies,
+    candidate_paths,
+)
 
 DRAIN = timedelta(seconds=0.1)
 """In a cluster, a preStop hook can cover the drain. Here the signal comes at its end, with requests in flight."""
@@ -165,4 +174,7 @@ def _others(service: Service, named: Collection[Address]) -> Iterator[str]:
 
 
 def _is_own(address: Address, service: Service) -> bool:
-    return address.port == service.port and address.canonical.host in (LOOPBACK, "0.0.0.0")  # noqa: S104
+    # Without --port, a bare address among the arguments is most likely the one to listen on.
+    is_argument = any(word.removeprefix("--bind=") == str(address) for word in service.command.words)
+    has_own_port = is_argument if service.port == UNKNOWN_PORT else address.port == service.port
+    return has_own_port and address.canonical.host in (LOOPBACK, "0.0.0.0")  # noqa: S104

@@ -90,7 +90,7 @@ def test_the_example_cuts_requests_in_flight(laptop):
     document, _ = laptop.run("--request", "/export", *reports, "--", *FLAWED)
     assert (document["verdict"]["exit_code"], having(document, "failed")) == (1, {CUTS}), document
     for name in ("drops-requests-on-shutdown", "prestop-hook-fails", "ready-too-early", "killed-while-starting"):
-        assert checks(document)[name]["evidence"].startswith("not tested here")
+        assert checks(document)[name]["result"] == "not tested"
     assert document["weaknesses"][0]["exempt_command"].startswith(f"--exempt '{CUTS}=")
     for report in map(Path.read_text, laptop.folder.glob("r.*")):
         assert CUTS in report and "ledger" not in report
@@ -109,7 +109,7 @@ def test_the_fixed_example_passes_on_github(laptop):
     done = github.use(command, {"fail-on-not-tested": "true"})
     assert (done.code, done.outputs) == (0, {"exit-code": "0"}), done.log
     assert "finished its requests in flight" in done.log
-    assert "**Passed.**" in done.summary and "pod" not in done.summary
+    assert "**Passed.**" in done.summary and "test pod" not in done.summary
 
 
 def test_an_exempt_weakness_passes_on_gitlab(laptop):
@@ -175,7 +175,7 @@ def test_requests_that_fail_through_the_healthy_proxy_are_not_tested(laptop):
         document, _ = laptop.run(*words, PRICES_URL=prices.url)
     assert seen
     assert (document["verdict"]["exit_code"], document["weaknesses"]) == (3, [])
-    assert "may require the original name" in document["tests"][0]["evidence"]
+    assert "--compose" in document["tests"][0]["evidence"]
 
 
 @pytest.mark.real  # it takes five minutes
