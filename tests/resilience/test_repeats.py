@@ -36,7 +36,11 @@ def command_for(test, options=TYPED, **environment):
 
 def test_command_keeps_one_experiment_route_and_dependency():
     command = command_for(fails("/b", declared="optional"))
-    assert command == "simian test --request /b --optional cart:80 --experiment hang -- npm start"
+    assert command.endswith(" test --request /b --optional cart:80 --experiment hang -- npm start")
+
+
+def test_only_the_port_variable_is_repeated():
+    assert command_for(fails("/a"), TOKEN="hunter2", PORT="{port}").startswith("PORT='{port}' ")
 
 
 def test_routes_that_ran_together_stay_together():
@@ -50,7 +54,7 @@ def test_stop_keeps_the_dependencies_that_slow_requests_down():
 
 def test_compose_rebuilds_the_same_project():
     command = command_for(fails("/a"), TestOptions(compose="web"), COMPOSE_PROJECT_NAME="shop")
-    assert command.startswith("COMPOSE_PROJECT_NAME=shop simian test --compose web")
+    assert command.startswith("COMPOSE_PROJECT_NAME=shop ")
     assert "--build" in command
 
 

@@ -94,6 +94,15 @@ def _narrowed(options: TestOptions, test: ResilienceTest, experiments: Sequence[
     return narrow
 
 
+def _variables(options: TestOptions, environment: Mapping[str, str]) -> str:
+    """Return the assignments that people type before the command, and that cannot hold a credential."""
+    if options.compose:
+        return project_variables(environment)
+    return "".join(
+        f"{name}='{value}' " for name, value in environment.items() if value == "{port}" and name.isidentifier()
+    )
+
+
 def _events(experiments: Sequence[Experiment]) -> list[str]:
     return list(dict.fromkeys(each.event for each in experiments))
 
