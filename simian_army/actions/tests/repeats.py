@@ -43,9 +43,7 @@ def local_repeater(options: TestOptions, environment: Mapping[str, str]) -> Repe
         if others := [event for event in _events(weakness.experiments) if event not in narrow.experiment]:
             more = " ".join(f"--experiment {event}" for event in others)
             notes.append(f"For the other experiments that found it, add `{more}` after `simian test`.")
-        if options.compose:
-            command = project_variables(environment) + as_called(command)
-        return [Repeat(command, notes)]
+        return [Repeat(_variables(options, environment) + as_called(command), notes)]
 
     return repeat
 
