@@ -45,7 +45,8 @@ class BenchReporter(Struct):
         if bench.has_served:
             report = replace(report, no_request_succeeded=bench.lacks_path)
         notes = [
-            f"{each.path} redirects to {each.location}. The tests do not follow it, so they miss that page."
+            f"{each.path} redirects to {each.location}. The tests do not follow it, so they miss that page. "
+            "Name it with --request, or if it is a login, add --header."
             for each in bench.routes
             if each.location
         ]
