@@ -8,7 +8,7 @@ from simian_army.resilience.software import Software
 
 
 class Setting(Value):
-    """What has been shown to fix a weakness in one library. Empty ``languages`` or ``servers`` stand for all."""
+    """A change that has fixed a weakness in one library. Empty ``languages`` or ``servers`` stand for all."""
 
     library: str
     text: str
@@ -26,7 +26,7 @@ class Setting(Value):
 
 
 class Advice(Value):
-    """What to change in any service, and the settings that do so. Results store it as one string."""
+    """The general advice, and the settings that put it into practice. Results store it as one string."""
 
     text: str
     settings: tuple[Setting, ...] = ()

@@ -76,7 +76,7 @@ def test_discovered_dependency_only_warns(shop, untested):
     shop.change("Deployment", "web", {"spec": {"template": {"spec": {"initContainers": [init]}}}})
     assert shop.server.settle(60)
     done = simian(shop, "test", "shop/web", *STRICT)
-    assert (done.returncode, "dependency db" in done.stderr) == (0, True), done
+    assert (done.returncode, "PostgreSQL at db" in done.stderr) == (0, True), done
 
 
 @pytest.mark.slow

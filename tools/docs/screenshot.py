@@ -96,6 +96,7 @@ def report_picture(page: Page, report: Path) -> str:
     page.goto(report.resolve().as_uri())
     others = ".tests > dl, .tests > .about, .weakness > :not(.titled, .requests), .terms"
     page.add_style_tag(content=f"{others} {{ display: none; }}")
+    page.add_style_tag(content=".weakness { border-radius: 0; }")  # poppler thickens rounded borders of two colours
     return as_svg(page, ".weakness, .effects >> nth=-1")
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from pathlib import Path
 
 from simian_army.actions.tests.options import TestOptions, check_params
 from simian_army.actions.tests.requests import read_requests
@@ -30,12 +31,14 @@ def prepare_compose(options: TestOptions, host: Host) -> Iterator[Subject]:
     """Yield the Compose service as the subject of a test."""
     docker = Docker(os.environ, options.env_file)
     planned = plan_compose(options, docker, host)
+    files = os.environ.get("COMPOSE_FILE", "").split(os.environ.get("COMPOSE_PATH_SEPARATOR") or os.pathsep)
     yield Subject(
         planned.plan,
         planned.report,
         lambda progress: closing(Containers(planned, docker, host, progress)),
         planned.parallel_problem,
         project=planned.service.project.name,
+        directory=Path(files[0]).parent,
     )
 
 

@@ -41,7 +41,7 @@ FAILURE = Failure(
     verb="fail over",
     activity="fails over",
     caption="After a silent failover of {}",
-    explanation="Open connections go silent for good, while new ones work.",
+    explanation="Open connections go silent permanently, while new ones work.",
     observe=observe,
     column=Column("failover", "AFTER A FAILOVER", is_recovery=True),
 )
