@@ -22,7 +22,7 @@ START_LIMIT = 300
 
 @contextmanager
 def open_broker(name: str, folder: Path) -> Iterator[Broker]:
-    """Move the calling thread into a new network namespace for good, and run a broker there in an emptied folder."""
+    """Move the calling thread into a new network namespace permanently, and run a broker there in an emptied folder."""
     leave_network()
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)

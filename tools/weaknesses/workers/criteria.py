@@ -25,7 +25,7 @@ WEAKNESSES = {"stuck": "stops-consuming", "abandoned": "abandons-jobs-on-shutdow
 
 
 class Recovery(Struct, frozen=True):
-    """What a worker did after its broker had returned. If it did not resume, a fresh worker completed a job."""
+    """A worker's behaviour after its broker's return. If it did not resume, a fresh worker completed a job."""
 
     outage_seconds: float
     completed_after: list[float]
@@ -41,7 +41,7 @@ class Recovery(Struct, frozen=True):
 
 
 class Shutdown(Struct, frozen=True):
-    """What became of the job that was running at SIGTERM, according to the workers' logs.
+    """The outcome of the job that was running at SIGTERM, according to the workers' logs.
 
     Unless the job finished, a replacement completed a later one. Times are in seconds since the signal.
     """
