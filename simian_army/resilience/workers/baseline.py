@@ -113,8 +113,11 @@ def _verify_command(bench: Bench, jobs: Jobs) -> JobTiming:
     if not is_prompt:
         first.show_output()
         bench.announce(f"still waiting for the first job; {_SAME_QUEUE}")
-    _wait_for_job(worker, first, jobs.timeout, _SAME_QUEUE)
-    usual = _wait_for_job(worker, jobs.submit(), jobs.timeout, _SAME_QUEUE)  # the first included the worker's start
+    # The first job includes the worker's start, and a busy machine can delay either one.
+    usual = min(
+        _wait_for_job(worker, first, jobs.timeout, _SAME_QUEUE),
+        _wait_for_job(worker, jobs.submit(), jobs.timeout, _SAME_QUEUE),
+    )
 
     bench.announce("checking that no job is completed without the worker")
     worker.stop(_IDLE_GRACE)
