@@ -36,7 +36,7 @@ def observe(trial: Trial) -> Outage:
 
 
 def _count_calls(trial: Trial, route: Route, mode: str, since: float) -> float | None:
-    """Return a route's mean calls per request since a time, or None if they cannot be told from other routes' calls.
+    """Return a route's mean calls per request since a time, or None if none of its requests ran alone.
 
     If too few of its requests ran alone, request only this route for a while, with the proxy in ``mode``.
     """
