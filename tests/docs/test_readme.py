@@ -93,7 +93,7 @@ def test_the_configuration_plans_evictions(shop: Shop) -> None:
 
 
 def test_the_local_test_needs_no_configuration(tmp_path: Path) -> None:
-    (command,) = (each for each in COMMANDS if each.startswith("simian test --request"))
+    (command,) = (each for each in COMMANDS if each.startswith("simian test --request /products"))
     options = shlex.split(command.partition(" -- ")[0])[1:]
     done = run_simian(*options, "--dry-run", "--", sys.executable, "-m", "http.server", cwd=tmp_path)
     assert "on a local process" in done.stdout, done

@@ -1,4 +1,4 @@
-"""The guide "Test a service now", followed on the demo's cluster, whose test pods serve over real sockets."""
+"""The guide to cluster tests, followed on the demo's cluster, whose test pods serve over real sockets."""
 
 from __future__ import annotations
 

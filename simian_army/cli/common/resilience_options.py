@@ -41,22 +41,25 @@ class Only(StrEnum):
 
 
 class Selection:
-    """What to test, everywhere."""
+    """Requests, dependencies and tests."""
 
     request: Annotated[
         list[str] | None,
         typer.Option(
             "--request",
             metavar="REQUEST",
-            help="URL path to test, or 'METHOD PATH BODY' with an optional inline body or @FILE; can be repeated. "
-            "Writes are real, and {{uuid}} is new in each request. Defaults to the annotations simian-army/request "
-            "and simian-army/requests, or else to / or a probe's path.",
+            help="A path to GET, such as /products, or 'METHOD PATH [BODY]', where BODY is text or @FILE; can be "
+            "repeated. Writes change real data. {{uuid}} becomes a new UUID in each request. Defaults to a "
+            "workload's annotated paths, or else to / or a probe's path.",
         ),
     ] = None
     max_writes: Annotated[
         int | None,
         typer.Option(
-            "--max-writes", metavar="N", min=1, help="Send at most this many writes. Defaults to enough for the tests."
+            "--max-writes",
+            metavar="N",
+            min=1,
+            help="Send at most this many writes, such as POST requests. The default is announced when the run begins.",
         ),
     ] = None
     port: Annotated[
@@ -64,7 +67,8 @@ class Selection:
         typer.Option(
             "--port",
             metavar="PORT",
-            help="Name or number of the port to test. Defaults to the Service's HTTP port, or a command's only port.",
+            help="The port to test; in a cluster, its name works too. Defaults to the only port of a process or "
+            "container, or to the Service's HTTP port.",
         ),
     ] = ""
     header: Annotated[
@@ -75,16 +79,23 @@ class Selection:
         typer.Option(
             "--dependency",
             metavar="HOST:PORT",
-            help="Also test how the service copes when this dependency fails. A URL or a local port works too.",
+            help="Simulate failures of this dependency; can be repeated. A URL, a local port or a Compose service's "
+            "name works too.",
         ),
     ] = None
     optional: Annotated[
         list[str] | None,
-        typer.Option("--optional", metavar="HOST", help="Test this dependency, which the service should work without."),
+        typer.Option(
+            "--optional", metavar="HOST", help="Like --dependency, but the service must keep working without it."
+        ),
     ] = None
     required: Annotated[
         list[str] | None,
-        typer.Option("--required", metavar="HOST", help="Test this dependency, which the service is meant to need."),
+        typer.Option(
+            "--required",
+            metavar="HOST",
+            help="Like --dependency, but the service may be unready or fail to start without it.",
+        ),
     ] = None
     only: Annotated[
         list[Only] | None,
@@ -95,8 +106,8 @@ class Selection:
         typer.Option(
             "--experiment",
             metavar="NAME",
-            help="Run only this experiment, such as stop, hang or failover; can be repeated. If you name dependencies, "
-            "only those fail.",
+            help="Run only this part of a test, such as stop, hang or failover; can be repeated. If you name "
+            "dependencies, only those fail.",
         ),
     ] = None
     outage: Annotated[
@@ -104,14 +115,14 @@ class Selection:
         typer.Option(
             "--outage",
             metavar="DURATION",
-            help="How long a dependency refuses connections, such as 180 (seconds) or 3m. Defaults to at least 45 s, "
-            "or to resilience.outage.",
+            help="How long a dependency refuses connections or returns 503, such as 180 (seconds) or 3m. Defaults to "
+            "resilience.outage in the configuration, or else to at least 45 s.",
         ),
     ] = None
 
 
 class Results:
-    """Settings and results, everywhere."""
+    """Settings and results."""
 
     config: ConfigFile = DEFAULT_CONFIG
     dry_run: DryRun = False
@@ -121,18 +132,23 @@ class Results:
 
 
 class Local:
-    """For a command or a Compose service."""
+    """For a local process or a Compose service."""
 
     env_file: Annotated[
         list[Path] | None,
         typer.Option(
             "--env-file",
             metavar="FILE",
-            help="A file of variables that the service or Compose loads. It wins over .env; can be repeated.",
+            help="A file of variables that the service or Compose loads, which takes precedence over .env; can be "
+            "repeated.",
         ),
     ] = None
-    liveness: Annotated[str, typer.Option("--liveness", metavar="PATH", help="URL path of the liveness probe.")] = ""
-    readiness: Annotated[str, typer.Option("--readiness", metavar="PATH", help="URL path of the readiness probe.")] = ""
+    liveness: Annotated[
+        str, typer.Option("--liveness", metavar="PATH", help="Test this URL path as the liveness probe.")
+    ] = ""
+    readiness: Annotated[
+        str, typer.Option("--readiness", metavar="PATH", help="Test this URL path as the readiness probe.")
+    ] = ""
     parallel: Annotated[
         int,
         typer.Option(
@@ -143,12 +159,15 @@ class Local:
         ),
     ] = 1
     exempt: Annotated[
-        list[str] | None, typer.Option("--exempt", metavar="'ID=REASON, until DATE'", help="Accept this weakness.")
+        list[str] | None,
+        typer.Option(
+            "--exempt", metavar="'ID=REASON, until DATE'", help="Report this weakness without failing the test."
+        ),
     ] = None
 
 
 class Worker:
-    """For a queue worker, as a command or a Compose service."""
+    """For a queue worker, as a local process or a Compose service."""
 
     job: Annotated[
         str,
@@ -170,10 +189,10 @@ class Worker:
 
 
 class Process:
-    """For a command."""
+    """For a local process."""
 
     stop_signal: Annotated[
-        str, typer.Option("--stop-signal", metavar="NAME", help="The signal that shuts it down.")
+        str, typer.Option("--stop-signal", metavar="NAME", help="The signal that stops the process.")
     ] = "SIGTERM"
 
 
@@ -191,7 +210,11 @@ class Compose:
     build: Annotated[bool, typer.Option("--build", help="Build the service's image first.")] = False
     remote_engine: Annotated[
         str,
-        typer.Option("--remote-engine", metavar="HOST", help="Confirm that Docker may use the engine on this host."),
+        typer.Option(
+            "--remote-engine",
+            metavar="HOST",
+            help="Allow the test to use a remote Docker engine, which must be on this host.",
+        ),
     ] = ""
 
 
@@ -201,7 +224,10 @@ class Containers:
     image: Annotated[
         str,
         typer.Option(
-            "--image", metavar="IMAGE", help="The sidecar's Python image. For a workload, only without a configuration."
+            "--image",
+            metavar="IMAGE",
+            help="The Python image of the sidecar that sends the requests. For a workload with a configuration, set "
+            "resilience.image instead.",
         ),
     ] = ""
 
@@ -232,7 +258,8 @@ class Cluster:
         typer.Option(
             "--drain",
             metavar="SECONDS",
-            help="How long a pod must keep serving after its deletion. Defaults to 2, or to resilience.drain.",
+            help="How long a pod must keep serving after its deletion. Defaults to resilience.drain in the "
+            "configuration, or else to 2.",
         ),
     ] = None
     external_host: Annotated[
@@ -256,7 +283,7 @@ class Cluster:
         typer.Option(
             "--halt-namespace",
             metavar="NAME",
-            help="Without a configuration: obey a fleet's halt ConfigMap in this namespace, as well as in simian-army.",
+            help="Without a configuration: look for the halt ConfigMap in this namespace, as well as in simian-army.",
         ),
     ] = ""
     no_publish: Annotated[
