@@ -65,6 +65,8 @@ def plan_compose(options: TestOptions, docker: Docker, host: Host) -> ComposePla
         options.dependencies,
         replace(settings, image=options.image or settings.image),
         exempt,
+        options.schemes,
+        selects_experiments=bool(options.experiment),
     )
     planned = plan_tests(service, choices, docker)
     if not options.dry_run:

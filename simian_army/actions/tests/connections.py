@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from simian_army.actions.tests.options import TestOptions
+from simian_army.actions.tests.repeats import typed_variables
 from simian_army.core.errors import ConfigError
+from simian_army.core.printed_commands import as_called
 from simian_army.core.text import join_first
 from simian_army.core.values import replace
 from simian_army.resilience.discovery import Peer
@@ -25,7 +27,8 @@ def describe_connections(
     if testable:
         added = [str(each) for each in testable[: MAX_DEPENDENCIES - len(named)]]
         suggestion = replace(options, dependency=(*options.dependency, *added), only=(), experiment=())
-        yield f"Not tested: the connections to {_labels(testable)}. To test them, run `{suggestion.command_line()}`"
+        line = typed_variables(options, command.environment) + as_called(suggestion.command_line())
+        yield f"Not tested: the connections to {_labels(testable)}. To test them, run `{line}`"
     if fixed := [each for each in others if each not in testable]:
         yield (
             f"Not tested: the connections to {_labels(fixed)}. To test a server, pass its address to the service in a "

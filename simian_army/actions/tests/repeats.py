@@ -43,7 +43,7 @@ def local_repeater(options: TestOptions, environment: Mapping[str, str]) -> Repe
         if others := [event for event in _events(weakness.experiments) if event not in narrow.experiment]:
             more = " ".join(f"--experiment {event}" for event in others)
             notes.append(f"For the other experiments that found it, add `{more}` after `simian test`.")
-        return [Repeat(_variables(options, environment) + as_called(command), notes)]
+        return [Repeat(typed_variables(options, environment) + as_called(command), notes)]
 
     return repeat
 
@@ -60,6 +60,15 @@ def cluster_repeater(invocation: Invocation, settings: ResilienceSettings) -> Re
         return [Repeat(each.command, [*headers, *_placeholder_notes(each.command)]) for each in retests]
 
     return repeat
+
+
+def typed_variables(options: TestOptions, environment: Mapping[str, str]) -> str:
+    """Return the assignments that people type before the command, and that cannot hold a credential."""
+    if options.compose:
+        return project_variables(environment)
+    return "".join(
+        f"{name}='{value}' " for name, value in environment.items() if value == "{port}" and name.isidentifier()
+    )
 
 
 def _first_finding(test: ResilienceTest, weakness: Weakness) -> list[Experiment]:
@@ -90,15 +99,6 @@ def _narrowed(options: TestOptions, test: ResilienceTest, experiments: Sequence[
     if options.request and routes and per_route.issuperset(narrow.experiment):
         narrow = replace(narrow, request=typed_requests(routes, options.request))
     return narrow
-
-
-def _variables(options: TestOptions, environment: Mapping[str, str]) -> str:
-    """Return the assignments that people type before the command, and that cannot hold a credential."""
-    if options.compose:
-        return project_variables(environment)
-    return "".join(
-        f"{name}='{value}' " for name, value in environment.items() if value == "{port}" and name.isidentifier()
-    )
 
 
 def _events(experiments: Sequence[Experiment]) -> list[str]:

@@ -10,7 +10,7 @@ from simian_army.core.errors import UsageError
 from simian_army.core.text import quoted, suggest_or_list
 from simian_army.core.values import Value, replace
 from simian_army.resilience.compose.docker import Docker
-from simian_army.resilience.compose.neighbours import Neighbour, find_neighbours, find_references
+from simian_army.resilience.compose.neighbours import WEB_PORTS, Neighbour, find_neighbours, find_references
 from simian_army.resilience.compose.service import Service
 from simian_army.resilience.harness.messages import Forward
 from simian_army.resilience.local.addresses import LOOPBACK, Address, Command, redirect
@@ -28,7 +28,7 @@ _FIRST_SPARE_PORT = 28_000
 class Redirect(Value):
     """A dependency, with the entries of /etc/hosts and the forwarding rules that put the proxy in front of it.
 
-    ``command`` is set if it has to name another port, because the service listens on the dependency's.
+    ``command`` is set if it has to name another address, because the dependency's port or host is shared.
     """
 
     dependency: Dependency
@@ -44,14 +44,16 @@ class Dependencies(Value):
     notes: Sequence[str]
 
 
-def plan_dependencies(service: Service, port: int, typed: Mapping[Need, Sequence[str]], docker: Docker) -> Dependencies:
+def plan_dependencies(
+    service: Service, port: int, typed: Mapping[Need, Sequence[str]], schemes: Mapping[str, str], docker: Docker
+) -> Dependencies:
     """Return the ``typed`` dependencies, and the services in ``depends_on``, the environment and the arguments.
 
     Raises:
         UsageError: a typed dependency is invalid, or a service that is needed is not running.
     """
     neighbours = {each.name: each for each in find_neighbours(service)}
-    named = _parse_named(service, neighbours.values(), typed)
+    named = _parse_named(service, neighbours.values(), typed, schemes)
     if stopped := [name for name, each in neighbours.items() if _has_to_start(each, is_named=name in named)]:
         raise UsageError(
             f"{service.name} needs {', '.join(stopped)}, which {'is' if len(stopped) == 1 else 'are'} not running; "
@@ -67,12 +69,17 @@ def plan_dependencies(service: Service, port: int, typed: Mapping[Need, Sequence
         else:
             chosen[name] = Dependency(name, source=_source(service, each))
     taken = {port, *service.definition.declared_ports}
-    redirects = {name: _redirect(service, each, neighbours.get(name), taken) for name, each in chosen.items()}
+    redirects = {}
+    for name, dependency in chosen.items():
+        if name not in neighbours and _shares_host(service, dependency, named):
+            redirects[name] = _redirect_address(service, dependency, taken)
+        else:
+            redirects[name] = _redirect_name(service, dependency, neighbours.get(name), taken)
     return Dependencies(redirects, notes)
 
 
 def _parse_named(
-    service: Service, neighbours: Collection[Neighbour], typed: Mapping[Need, Sequence[str]]
+    service: Service, neighbours: Collection[Neighbour], typed: Mapping[Need, Sequence[str]], schemes: Mapping[str, str]
 ) -> dict[str, Dependency]:
     """Return the dependencies that options name. One outside the project is named with its port."""
     named: dict[str, Dependency] = {}
@@ -81,7 +88,8 @@ def _parse_named(
         known = named.get(name, Dependency(name))
         if known.need not in ("", need):
             raise UsageError(f"the dependency {name} cannot be both optional and required; choose one")
-        named[name] = replace(known, need=need, ports=(*known.ports, port) if port else known.ports)
+        ports = (*known.ports, port) if port else known.ports
+        named[name] = replace(known, need=need, ports=ports, scheme=schemes.get(text, known.scheme))
     return named
 
 
@@ -139,22 +147,43 @@ def _source(service: Service, neighbour: Neighbour) -> Source:
     return Source("environment", place) if place in service.command.environment else Source("argument", service.name)
 
 
-def _redirect(service: Service, dependency: Dependency, neighbour: Neighbour | None, taken: set[int]) -> Redirect:
+def _shares_host(service: Service, outside: Dependency, named: Mapping[str, Dependency]) -> bool:
+    """Return whether the service uses another server on the same host, as is common with host.docker.internal."""
+    host = outside.name.partition(":")[0]
+    ports = {port for name, each in named.items() if name.startswith(f"{host}:") for port in each.ports}
+    ports |= {each.port for each in find_references(service.command, host, frozenset()) if each.port}
+    return len(ports) > 1 and ports != WEB_PORTS
+
+
+def _redirect_address(service: Service, outside: Dependency, taken: set[int]) -> Redirect:
+    """Replace one address in the service's settings, so that the host's other servers keep working."""
+    address = Address(outside.name.partition(":")[0], outside.ports[0])
+    proxy = Address(PROXY, next(_spare_ports(taken)))
+    found = redirect(service.command, address, proxy)
+    outside = replace(outside, ports=(address.port,), scheme=outside.scheme or found.scheme)
+    if not found.places or found.loses_tls_name:
+        problem = f"the other servers on {address.host} would fail with it; give it its own host name in extra_hosts"
+        return Redirect(replace(outside, problem=problem))
+    return Redirect(outside, forwards=[Forward(*proxy, *address)], command=found.command)
+
+
+def _redirect_name(service: Service, dependency: Dependency, neighbour: Neighbour | None, taken: set[int]) -> Redirect:
     """Proxy every known port, since the name is redirected as a whole. ``taken`` has the service's own ports."""
     host = dependency.name.partition(":")[0]
     names = neighbour.names if neighbour else [host]
     exposed = neighbour.ports if neighbour else frozenset()
     references = neighbour.references if neighbour else list(find_references(service.command, host, exposed))
-    used = {*dependency.ports, *(each.port for each in references if each.port)} or exposed - taken or exposed
+    free = exposed - taken - service.image_ports  # both may have a port for metrics or a debugger
+    used = {*dependency.ports, *(each.port for each in references if each.port)} or free or exposed - taken or exposed
     addresses = tuple(service.addresses_of(host))
-    scheme = next((each.scheme for each in references if each.scheme), "")
+    scheme = next((each.scheme for each in (dependency, *references) if each.scheme), "")
     dependency = replace(dependency, ports=tuple(sorted(used)), addresses=addresses, backends=addresses, scheme=scheme)
     if not used:
         return Redirect(replace(dependency, problem=f"its port is unknown; add --dependency {host}:PORT"))
 
     upstreams = [(_UPSTREAM, address) for name, address in service.definition.hosts if name == host]
     upstream = _UPSTREAM if upstreams else f"{host}."  # with the dot, a lookup skips our entry in /etc/hosts
-    forwards = [Forward(PROXY, port, upstream, port) for port in sorted((used | exposed) - taken)]
+    forwards = [Forward(PROXY, port, upstream, port) for port in sorted((used | free) - taken)]
     command = None
     for port, spare in zip(sorted(used & taken), _spare_ports(taken | used | exposed), strict=False):
         if not (command := _move_port(command or service.command, names, port, spare)):

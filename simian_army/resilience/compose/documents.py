@@ -93,8 +93,9 @@ class Documents(Value):
     def _hosts(self, redirect: Redirect | None) -> list[tuple[str, str]]:
         service = self.service
         links = service.definition.link_aliases
+        own_names = (name for name in service.names_of(service.name) if name not in dict(service.definition.hosts))
         usual = [
-            (service.name, LOOPBACK),  # or else its health check might reach the user's container
+            *((name, LOOPBACK) for name in own_names),  # or else its health check might reach the user's container
             *((alias, address) for alias, other in links.items() for address in service.addresses_of(other)),
             *service.definition.hosts,
         ]

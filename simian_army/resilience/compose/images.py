@@ -14,17 +14,19 @@ def service_image(docker: Docker, project: Project, service: str) -> Image:
     """Return a service's image, or raise ``UsageError`` if the engine does not have it."""
     if image := find_image(docker, _image_name(project, service)):
         return image
-    command = docker.compose_command(_verb(project, service), service)
+    command = docker.compose_command(*_origin(project, service))
     raise UsageError(f"the image of {service} does not exist yet; run `{command}`")
 
 
 def prepare_service_image(docker: Docker, project: Project, service: str, host: Host, *, rebuild: bool) -> None:
     """Build or pull a service's image when ``docker compose up`` would. Raises ``UsageError`` if that fails."""
-    verb = _verb(project, service)
+    verb, source = _origin(project, service)
+    if rebuild and verb != "build":
+        host.notify(f"--build has no effect, because the project does not build the image of {service}")
     if (rebuild and verb == "build") or not find_image(docker, _image_name(project, service)):
         host.notify(f"{verb}ing the image of {service} ...")
-        if not docker.run_logged(host.output, *docker.compose, verb, service):
-            raise UsageError(f"`{docker.compose_command(verb, service)}` failed; its output is in {host.output}")
+        if not docker.run_logged(host.output, *docker.compose, verb, source):
+            raise UsageError(f"`{docker.compose_command(verb, source)}` failed; its output is in {host.output}")
 
 
 def prepare_sidecar_image(docker: Docker, name: str, host: Host) -> None:
@@ -43,5 +45,10 @@ def _image_name(project: Project, service: str) -> str:
     return project.services[service].image or f"{project.name}-{service}"
 
 
-def _verb(project: Project, service: str) -> str:
-    return "build" if project.services[service].build else "pull"
+def _origin(project: Project, service: str) -> tuple[str, str]:
+    """Return the Compose command and the service that provide an image. A worker often uses the web server's."""
+    image = _image_name(project, service).removesuffix(":latest")
+    for name in (service, *project.services):
+        if project.services[name].build and _image_name(project, name).removesuffix(":latest") == image:
+            return "build", name
+    return "pull", service

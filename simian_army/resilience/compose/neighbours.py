@@ -12,8 +12,9 @@ from simian_army.resilience.compose.project import Definition, Requirement, tcp_
 from simian_army.resilience.compose.service import Service
 from simian_army.resilience.local.addresses import Address, Command, addresses_in, redirect
 
+WEB_PORTS = frozenset({80, 443})
+
 _HOST_VARIABLE = re.compile(r"host|addr|server", re.IGNORECASE)
-_WEB_PORTS = frozenset({80, 443})
 
 
 class Reference(NamedTuple):
@@ -49,7 +50,10 @@ class Neighbour(Value):
             return True
         # A server that has been stopped also exits with 0, and a task may run on a server's image.
         own = self.definition
-        runs_a_server_image = bool(self.ports) and not (own.command or own.entrypoint)
+        if own.restart in ("always", "unless-stopped"):
+            return False
+        has_own_program = own.entrypoint or (own.command and not own.command[0].startswith("-"))
+        runs_a_server_image = bool(self.ports) and not has_own_program
         return not (self.references or own.declared_ports or own.healthcheck.test or runs_a_server_image)
 
 
@@ -61,7 +65,7 @@ def find_neighbours(service: Service) -> Iterator[Neighbour]:
         containers = service.inventory.containers_of(name)
         exposed = tcp_ports(port for each in containers for port in each.config.exposed_ports or ())
         ports = frozenset(exposed | definition.declared_ports)
-        names = [each for each in dict.fromkeys(_host_names(service, name)) if each]
+        names = service.names_of(name)
         references = [each for host in names for each in find_references(service.command, host, ports)]
         yield Neighbour(name, definition, containers, names, ports, references, service.definition.depends_on.get(name))
 
@@ -72,20 +76,10 @@ def find_references(command: Command, host: str, known_ports: frozenset[int]) ->
         return
     # Any other number after the name may be a password, as in postgres://postgres:1234@db.
     certain = {each.port for each in addresses_in(command) if each.host == host}
-    for port in sorted(certain | known_ports | _WEB_PORTS):
+    for port in sorted(certain | known_ports | WEB_PORTS):
         found = redirect(command, Address(host, port), Address(host, port))
         if found.places:
             yield Reference(found.places[0], port, found.scheme)
     for variable, value in command.environment.items():
         if value == host and _HOST_VARIABLE.search(variable):
             yield Reference(variable)
-
-
-def _host_names(service: Service, other: str) -> Iterator[str]:
-    definition = service.project.services[other]
-    yield from (other, definition.container_name, definition.hostname)
-    for network, membership in definition.networks.items():
-        if membership and network in service.definition.networks:
-            yield from membership.aliases
-    yield from (alias for alias, linked in service.definition.link_aliases.items() if linked == other)
-    yield from (each.name.removeprefix("/") for each in service.inventory.containers_of(other))

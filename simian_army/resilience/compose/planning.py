@@ -34,6 +34,8 @@ class Choices(Value):
     dependencies: Mapping[Need, Sequence[str]]
     settings: ResilienceSettings
     exempt: Mapping[str, str]
+    schemes: Mapping[str, str]
+    selects_experiments: bool
 
 
 class ComposePlan(Value):
@@ -62,9 +64,11 @@ def plan_tests(service: Service, choices: Choices, docker: Docker) -> ComposePla
     """
     is_worker = not choices.endpoint.port
     _check_no_conflict(service, docker, is_worker=is_worker)
-    found = plan_dependencies(service, choices.endpoint.port, choices.dependencies, docker)
+    found = plan_dependencies(service, choices.endpoint.port, choices.dependencies, choices.schemes, docker)
     dependencies = [each.dependency for each in found.redirects.values()]
     is_tested = DEPENDENCY in choices.names
+    if is_tested and choices.selects_experiments:  # a retest names its dependency
+        dependencies = [each for each in dependencies if each.source.is_named] or dependencies
     plan = Plan(
         choices.endpoint,
         choices.names,

@@ -63,6 +63,22 @@ class Service(Value):
             return []
         return ["/bin/sh", "-c", *words] if kind == "CMD-SHELL" else words
 
+    @property
+    def image_ports(self) -> set[int]:
+        """The TCP ports that the image exposes."""
+        return tcp_ports(self.image.config.exposed_ports or ())
+
+    def names_of(self, service: str) -> list[str]:
+        """Return the host names by which this service reaches another one, or itself."""
+        definition = self.project.services[service]
+        names = [service, definition.container_name, definition.hostname]
+        for network, membership in definition.networks.items():
+            if membership and network in self.definition.networks:
+                names += membership.aliases
+        names += [alias for alias, linked in self.definition.link_aliases.items() if linked == service]
+        names += [each.name.removeprefix("/") for each in self.inventory.containers_of(service)]
+        return list(dict.fromkeys(filter(None, names)))
+
     def addresses_of(self, other: str) -> list[str]:
         """Return the IP addresses at which this service reaches another one's containers."""
         own = {self.project.networks[key].name for key in self.definition.networks}
@@ -79,7 +95,7 @@ class Service(Value):
         if typed:
             return self._typed_port(typed)
         published = {each.target for each in own.published}
-        ports = sorted(published or own.declared_ports or tcp_ports(self.image.config.exposed_ports or ()))
+        ports = sorted(published or own.declared_ports or self.image_ports)
         if not ports:
             raise UsageError(
                 f"neither {self.name} nor its image declares a port; add --port PORT, or --job COMMAND for a worker"

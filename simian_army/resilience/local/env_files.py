@@ -8,6 +8,7 @@ a value is certain only if those differences cannot affect it.
 from __future__ import annotations
 
 import io
+import os
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
@@ -27,7 +28,12 @@ DEFAULT_FILES = (".env", ".env.local")
 MAX_BYTES = 128 * 1024
 """The limit for a file and for an interpolated value. Linux passes no longer variable to a process."""
 
-_NEVER_LOADED = re.compile(r"example|sample|template|dist|tpl|bak|backup|orig|old|swp|vault|keys|enc|gpg|~")
+_NEVER_LOADED = re.compile(
+    r"(?<![a-z])(?:example|sample|template|dist|tpl|bak|backup|orig|old|swp|vault|keys|enc|encrypted|gpg)(?![a-z])|~"
+)
+_ENV_FILE = re.compile(r"\.env(?:[._-].*)?|.+\.env")
+_PATH = re.compile(r"[\w./-]{1,255}")
+_FILE_VARIABLES = ("DOTENV_CONFIG_PATH", "ENV_FILE", "UV_ENV_FILE", "PIPENV_DOTENV_LOCATION")
 _BARE_REFERENCE = re.compile(r"\$([A-Za-z_]\w*)")
 _SHELL_SYNTAX = re.compile(r"\$[\w({$]|`")
 _SINGLE_QUOTED = re.compile(r"[^=]*=\s*'")
@@ -64,8 +70,7 @@ def read_env_files(
         ConfigError: a chosen file cannot be read.
     """
     likely = list(dict.fromkeys((*DEFAULT_FILES, *_named_in(words))))
-    siblings = sorted(path.name for path in folder.glob(".env.*") if not _NEVER_LOADED.search(path.name))
-    candidates, unreadable = _read_existing(folder, (*likely, *siblings))
+    candidates, unreadable = _read_existing(folder, (*likely, *_other_files(folder, words, exported)))
     settled = {line.name: [line] for file in chosen for line in _read(folder, str(file))}
     definitions = candidates | settled
     order = list(dict.fromkeys((*likely, *map(str, chosen))))
@@ -109,6 +114,18 @@ def _named_in(words: Sequence[str]) -> Iterator[str]:
             yield str(Path(value or following))
 
 
+def _other_files(folder: Path, words: Sequence[str], exported: Mapping[str, str]) -> Iterator[str]:
+    """Yield the files that the service might load instead, as with ``dotenv -e FILE`` or ``npm --prefix api start``."""
+    names = sorted(path.name for path in folder.glob("*.env*"))
+    yield from (name for name in names if _ENV_FILE.fullmatch(name) and not _NEVER_LOADED.search(name))
+    yield from (exported[name] for name in _FILE_VARIABLES if name in exported)
+    for path in map(Path, _PATH.findall(" ".join(words))):
+        if _ENV_FILE.fullmatch(path.name):
+            yield str(path)
+        elif not path.is_absolute():
+            yield from (str(parent / name) for parent in (path, *path.parents) for name in DEFAULT_FILES)
+
+
 def _read_existing(folder: Path, files: Sequence[str]) -> tuple[dict[str, list[_Line]], list[Mistake]]:
     """Return the definitions of each variable, and the problems of the files that cannot be read."""
     candidates = defaultdict[str, list[_Line]](list)
@@ -116,7 +133,7 @@ def _read_existing(folder: Path, files: Sequence[str]) -> tuple[dict[str, list[_
     for file in dict.fromkeys(files):
         try:
             # A virtual environment is often called .env too.
-            for line in _read(folder, file) if (folder / file).is_file() else ():
+            for line in _read(folder, file) if os.path.isfile(folder / file) else ():  # noqa: PTH113 - never raises
                 candidates[line.name].append(line)
         except ConfigError as error:
             unreadable += error.mistakes

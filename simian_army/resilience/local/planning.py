@@ -31,8 +31,6 @@ from simian_army.resilience.plan import (
 DRAIN = timedelta(seconds=0.1)
 """In a cluster, a preStop hook can cover the drain. Here the signal comes at its end, with requests in flight."""
 
-NOT_HERE = "not tested here"
-
 REMEDIES = Remedies(
     cannot_start="check the command, --port and --readiness",
     not_connected="check that nothing overrides the replaced address, such as load_dotenv(override=True)",
@@ -139,8 +137,9 @@ def unobservable_checks(liveness: str, readiness: str) -> Iterator[tuple[str, st
     """Yield each check that needs a cluster, or a probe whose path is missing, with the reason."""
     yield "drops-requests-on-shutdown", CLUSTER_ONLY
     yield "prestop-hook-fails", CLUSTER_ONLY
-    lacking = [f"--{probe} PATH" for probe, path in (("liveness", liveness), ("readiness", readiness)) if not path]
-    reason = f"{NOT_HERE} without probes; add {' and '.join(lacking)}"
+    lacking = [probe for probe, path in (("liveness", liveness), ("readiness", readiness)) if not path]
+    options = " and ".join(f"--{probe} PATH" for probe in lacking)
+    reason = f"no {' or '.join(lacking)} probe was given; add {options}"
     if not liveness:
         for name in ("killed-while-starting", "liveness-follows-dependency", "liveness-starved"):
             yield name, reason
@@ -158,7 +157,7 @@ def _replacements(redirects: Collection[Redirect], service: Service) -> Iterator
                 "it, test with --compose or in a cluster, where the name stays the same."
             )
     if service.port and any(each.places for each in redirects):
-        yield f"The number of refused connections is {NOT_HERE}."
+        yield "The number of refused connections is not tested here."
 
 
 def _others(service: Service, named: Collection[Address]) -> Iterator[str]:

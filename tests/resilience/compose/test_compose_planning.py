@@ -127,6 +127,57 @@ def test_build(shop, options, builds):
     assert (("compose", "build", "web") in shop.commands) is builds
 
 
+def test_build_includes_an_image_that_another_service_builds(shop):
+    shop.config["services"]["cache"]["image"] = "shop-web:latest"
+    shop.plan("cache", build=True)
+    assert ("compose", "build", "web") in shop.commands
+
+
+def test_retest_covers_only_its_dependency(shop):
+    assert set(dependencies(shop.plan(dependency=["db"], experiment=["hang"]))) == {"db"}
+    assert set(dependencies(shop.plan(dependency=["db"]))) == {"cache", "db"}
+    assert set(dependencies(shop.plan(experiment=["hang"]))) == {"cache", "db"}
+
+
+def test_typed_scheme_names_the_dependency(shop):
+    planned = shop.plan(dependency=["cache:6379"], schemes={"cache:6379": "valkey"})
+    assert planned.redirects["cache"].dependency.label == "Valkey at cache:6379"
+
+
+@pytest.mark.parametrize("settings", [{"restart": "always"}, {"command": ["--max-connections=50"]}])
+def test_stopped_server_is_not_taken_for_a_migration(shop, settings):
+    database = shop.config["services"]["db"]
+    del shop.web["environment"], database["expose"]
+    database.update(settings)
+    shop.stop("db")
+    with pytest.raises(UsageError, match="up --detach db"):
+        shop.plan()
+
+
+def test_printed_command_selects_the_same_engine(shop):
+    shop.environment["DOCKER_HOST"] = shop.endpoint
+    with pytest.raises(UsageError, match=f"`DOCKER_HOST={shop.endpoint} docker compose stop web`"):
+        shop.plan(job="./submit")
+
+
+def test_own_names_never_lead_to_the_users_container(shop):
+    assert {"web:127.0.0.1", "api:127.0.0.1", "shop-web:127.0.0.1"} <= set(shop.files()[0]["extra_hosts"])
+
+
+def test_proxy_leaves_the_images_other_ports_free(shop):
+    shop.config["services"]["cache"]["expose"].append("3000")
+    assert [each.port for each in shop.plan().redirects["cache"].forwards] == [6379]
+
+
+def test_other_servers_on_an_outside_host_keep_working(shop):
+    shop.web["environment"] = {"DB": "postgres://laptop.test/shop", "CACHE": "redis://laptop.test"}
+    redirect = shop.plan(optional=["laptop.test:6379"]).redirects["laptop.test:6379"]
+    assert not redirect.hosts
+    (forward,) = redirect.forwards
+    assert redirect.command.environment == shop.web["environment"] | {"CACHE": f"redis://{PROXY}:{forward.port}"}
+    assert "laptop.test:9200" not in dependencies(shop.plan(dependency=["laptop.test:9200"]))
+
+
 def test_numeric_password_is_not_taken_for_a_port(shop):
     shop.web["environment"]["DATABASE_URL"] = "postgres://postgres:31337@postgres/shop"
     planned = shop.plan()

@@ -54,7 +54,7 @@ def test_exported_variables_win(environment):
     assert environment({".env": SHOP, ".env.local": OTHER}, URL="postgres://localhost/shop") == PROXIED
 
 
-@pytest.mark.parametrize("name", [".env.local", ".env.development"])
+@pytest.mark.parametrize("name", [".env.local", ".env.development", ".env.bench", "dev.env"])
 @pytest.mark.parametrize("content", [OTHER, "URL=postgres://elsewhere/shop"])
 def test_files_that_disagree_need_a_choice(environment, name, content):
     files = {".env": f"# local\n\n{SHOP}", name: content}
@@ -69,6 +69,23 @@ def test_a_file_that_the_command_names_counts_too(environment):
     assert environment({"dev.env": SHOP}, words=words) == PROXIED
     with pytest.raises(ConfigError):
         environment({".env": OTHER}, words=words)
+
+
+@pytest.mark.parametrize(
+    ("words", "exported"),
+    [
+        (["npm", "--prefix=api", "start"], {}),
+        (["python", "api/src/app.py"], {}),
+        (["sh", "-c", "cd api && npm start"], {}),
+        (["dotenv", "-e", "api/.env", "serve"], {}),
+        (["serve"], {"DOTENV_CONFIG_PATH": "api/.env"}),
+    ],
+)
+def test_a_file_in_the_services_folder_is_not_overridden(environment, tmp_path, words, exported):
+    (tmp_path / "api").mkdir()
+    with pytest.raises(ConfigError, match=r"--env-file api/\.env"):
+        environment({".env": OTHER, "api/.env": SHOP}, words=words, **exported)
+    assert environment({}, chosen=["api/.env"], words=words, **exported) == PROXIED | exported
 
 
 def test_templates_and_other_variables_may_disagree(environment):
