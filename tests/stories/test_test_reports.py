@@ -54,7 +54,7 @@ def test_interrupted_run_keeps_what_it_found(shop, interruptions):
 def test_dry_run_lists_the_tests_as_not_tested(shop):
     simian(shop, *TEST, "--dry-run")
     page = (shop.folder / "r.html").read_text()
-    assert (verdict(page), "<h1>shop/web" in page, ">Shutdown<" in page) == ("skipped", True, True)
+    assert (verdict(page), "<h1>shop/web" in page, "(shutdown)<" in page) == ("skipped", True, True)
     assert 'tests="1" failures="0" errors="0" skipped="1"' in (shop.folder / "r.xml").read_text()
 
 
