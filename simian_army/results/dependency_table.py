@@ -108,6 +108,8 @@ def describe_attempts(dependency: DependencyFacts) -> str:
 def _describe_pool(dependency: DependencyFacts) -> str:
     if (pool := dependency.pool) is None:
         return ""
+    if not pool.connections:
+        return f"No connection to {dependency.heading} stayed open after a burst, so the failover had no pool to break."
     connections = f"{counted(pool.connections, 'connection')} to {dependency.heading}"
     caveat = " The pool may be larger; to fill it, raise resilience.burst." if pool.may_be_larger else ""
     return f"A burst of {counted(pool.requests, 'request')} left {connections} open.{caveat}"
