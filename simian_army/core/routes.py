@@ -56,6 +56,13 @@ class HttpRequest(Value):
         return bool(_METHOD.fullmatch(self.method) and PATH.fullmatch(self.target))
 
     @property
+    def is_garbled(self) -> bool:
+        """True if a missing method, path or space may have moved the body into the name, which must not be shown."""
+        if self.method == GET:
+            return len(self.target.split()) > 1 or self.target[:1].isupper()
+        return not _METHOD.fullmatch(self.method) or '"' in self.path or "/" not in self.path
+
+    @property
     def is_write(self) -> bool:
         """True unless the method is known to be read-only."""
         return self.method not in _SAFE_METHODS
@@ -105,6 +112,8 @@ def typed_requests(names: Iterable[str], typed: Sequence[str]) -> list[str]:
 def mask_request(text: str) -> str:
     """Return a ``--request`` value for a printed command, with placeholders for an inline body and query values."""
     request = HttpRequest.parse(text)
+    if request.is_garbled:
+        return "REQUEST"
     if not request.body:
         return request.name
     is_file = request.body.startswith(b"@")

@@ -118,13 +118,15 @@ def result_of(planned: ResilienceTest, plan: Plan, outcomes: Sequence[Outcome], 
     shown = [*found.values(), *missing] or [each for each in passes if each.is_shown] or passes or verdicts.values()
     ended = [each for each in outcomes if each.problem != UNFINISHED and not each.is_skipped]
     outages = [each.observed for each in outcomes if isinstance(each.observed, Outage)]
-    # A weakness from an earlier version has no experiment of its own, so only a whole test can close it.
-    omitted = omitted_failures(plan, outages[0].usage.protocol if outages else "") if planned.dependency else ()
+    protocol = outages[0].usage.protocol if outages else ""
+    tried = {each.experiment.event for each in outcomes if not each.is_skipped}
+    omitted = omitted_failures(plan, protocol, tried) if planned.dependency else ()
     return replace(
         planned,
         evidence="; ".join(dict.fromkeys(each.evidence for each in shown)),
         weaknesses=tuple(_weakness(name, each, plan, outcomes) for name, each in found.items()),
         omitted=omitted,
+        # A weakness from an earlier version has no experiment of its own, so only a whole test can close it.
         ruled_out=() if omitted else _ruled_out(verdicts),
         is_complete=not missing and bool(found or passes),
         checks=tuple(CheckResult(name, each.result, each.evidence, each.is_needed) for name, each in verdicts.items()),

@@ -27,6 +27,8 @@ class BenchReporter(Struct):
         report = replace(report, inconclusive=self.bench.breakdown)
         report = self._add_paths(report)
         report = with_notes(report, *broker_warnings(self.bench))
+        if (timing := self.bench.job_timing) and timing.problem:
+            report = with_notes(report, f"The busy worker is not tested: {timing.problem}.")
         if not self.discovery:
             return report
         if self.bench.plan.watches_connections:

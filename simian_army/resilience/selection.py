@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from simian_army.core.errors import Refused
 from simian_army.core.experiments import START, STOP, STOP_BUSY
@@ -46,6 +46,8 @@ def select_experiments(plan: Plan, report: ResilienceReport, events: Sequence[st
     )
 
 
-def omitted_failures(plan: Plan, protocol: str) -> tuple[str, ...]:
-    """Return the events that the plan leaves out, for a dependency that speaks this protocol."""
-    return tuple(event for event in failures_for(plan, protocol) if plan.failures and event not in plan.failures)
+def omitted_failures(plan: Plan, protocol: str, tried: Collection[str]) -> tuple[str, ...]:
+    """Return the events that a narrowed test has left out, including selected ones that could not be tried."""
+    if not plan.failures:
+        return ()
+    return tuple(event for event in failures_for(plan, protocol) if event not in tried)

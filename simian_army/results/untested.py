@@ -77,7 +77,8 @@ def shown_result(check: CheckResult) -> str:
 
 def _is_missing(test: ResilienceTest) -> bool:
     applies = not test.checks or any(check.applies for check in test.checks)
-    return applies and test.result == "not tested"
+    is_narrowed = bool(test.omitted)  # its checks then show only that the selected experiments do not apply
+    return (applies or is_narrowed) and test.result == "not tested"
 
 
 def _unchecked(checks: Sequence[CheckResult]) -> Iterator[str]:

@@ -1,13 +1,16 @@
 """The number of the running experiment and the time that is left, on a terminal and in a log."""
 
-from datetime import timedelta
+from datetime import date, timedelta
 from types import SimpleNamespace
 
 import pytest
 
 from simian_army.cli.common import output
+from simian_army.cli.common.resilience_output import ProgressPrinter
 from simian_army.cli.common.resilience_progress import ProgressLine
 from simian_army.core.experiments import Position, RunningExperiment
+from simian_army.core.nouns import CONTAINER
+from simian_army.core.resilience import ResilienceReport, WriteCount
 from tests.resilience.scripted_app import App
 from tests.resilience.simulation import Pod, World
 
@@ -39,3 +42,11 @@ def test_terminal_counts_down_only_the_running_experiment(monkeypatch, capsys, s
     shown = capsys.readouterr().err
     output.clear()
     assert shown.endswith(f"[2/8] hang: Redis at cache:6379 ({times})")
+
+
+@pytest.mark.parametrize("risk", [{"writes": WriteCount(10)}, {"is_worker": True}, {"nouns": CONTAINER}])
+def test_json_run_still_warns_first(capsys, risk):
+    printer = ProgressPrinter(date(2027, 1, 4), is_silent=True)
+    for _ in range(2):
+        printer.show_report(ResilienceReport("", notes=("Data is at risk.",), **risk), "")
+    assert capsys.readouterr() == ("", "Data is at risk.\n")

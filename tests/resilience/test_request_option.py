@@ -8,6 +8,7 @@ import pytest
 from simian_army.actions.retests import plan_retests
 from simian_army.actions.tests.options import TestOptions
 from simian_army.actions.tests.requests import read_requests
+from simian_army.actions.tests.spellings import normalise
 from simian_army.actions.tests.workload import fault_params, invocation_of
 from simian_army.core.errors import UsageError
 from simian_army.core.experiments import Experiment
@@ -22,7 +23,7 @@ def folder(tmp_path, monkeypatch):
 
 
 def read(*requests):
-    return read_requests(TestOptions(request=requests))
+    return read_requests(normalise(TestOptions(request=requests)))
 
 
 def test_only_a_get_keeps_its_query_in_its_name():
@@ -47,6 +48,10 @@ def test_binary_file_is_sent_unchanged(folder):
     [
         ["POST orders s3cret"],
         ["/orders s3cret"],
+        ["api/orders s3cret"],
+        ["POST key=s3cret"],
+        ["products", "/orders s3cret"],
+        ["products", 'POST {"a":"s3cret"}'],
         ["POST/orders?key=s3cret"],
         ['POST /orders{"a":"s3cret"}'],
         ["POST /orders {a: s3cret}"],
@@ -81,3 +86,16 @@ def test_retests_have_placeholders_and_keep_file_names():
 def test_write_can_have_a_successor():
     options = TestOptions(request=["PUT /basket {}"], successor=["POST /cart=PUT /basket"])
     assert fault_params(options)["successors"] == {"POST /cart": "PUT /basket"}
+
+
+@pytest.mark.parametrize("successor", ["POST /a?k=s3cret=/b", "POST /a s3cret=/b", "POST /a s3cret", "/a=/b s3cret"])
+def test_invalid_successor_is_refused_without_being_quoted(successor):
+    with pytest.raises(UsageError) as error:
+        fault_params(TestOptions(successor=[successor]))
+    assert "s3cret" not in str(error.value)
+
+
+def test_pasted_retest_sends_no_placeholder():
+    printed = TestOptions(request=["POST /a?token=s3cret"]).command_line()
+    with pytest.raises(UsageError):
+        read(shlex.split(printed)[-1])

@@ -12,7 +12,7 @@ from typing import Any
 from msgspec import structs
 
 from simian_army.core.errors import UsageError
-from simian_army.core.experiments import START, STOP
+from simian_army.core.experiments import START, STOP, STOP_BUSY
 from simian_army.core.plugins import pick
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, TEST_POD
 from simian_army.core.routes import mask_request
@@ -24,11 +24,14 @@ from simian_army.scheduler.windows import parse_duration
 
 _NOT_OPTIONS = frozenset({"workload", "command", "schemes"})
 _EVENT_ALIASES = {STARTUP: START, SHUTDOWN: STOP}
+_WORKER_EVENT_ALIASES = {SHUTDOWN: STOP_BUSY, STOP: STOP_BUSY}
 _OPTION_NAMES = {"kube_context": "--context", "as_json": "--json"}
 
 _SECRET_NAME = r"(?:password|passwd|pwd|secret|token|api[_-]?key|secret[_-]?key)"  # noqa: S105 - names, not values
 _SECRET_OPTION = re.compile(rf"--?[\w.-]{{0,100}}{_SECRET_NAME}", re.IGNORECASE)
-_SECRET_VALUE = re.compile(rf"({_SECRET_NAME}=)[^\s&;]+", re.IGNORECASE)
+_SECRET_VALUE = re.compile(rf"({_SECRET_NAME}=)(?!\*\*\*(?:[\s&]|$))[^\s&;]+", re.IGNORECASE)
+"""A write's masked query value is left alone: `--request` refuses that placeholder, but would send any other."""
+
 _URL_PASSWORD = re.compile(r"(://[^\s:/@]*:|^\w+:(?!//))\S+(?=@)")
 
 
@@ -92,7 +95,8 @@ class TestOptions(Value, kw_only=True):
     @property
     def events(self) -> list[str]:
         """The events of the selected experiments, spelled as reports store them."""
-        return [_EVENT_ALIASES.get(each, each.replace("-", "_")) for each in self.experiment]
+        aliases = _WORKER_EVENT_ALIASES if self.job else _EVENT_ALIASES
+        return [aliases.get(each, each.replace("-", "_")) for each in self.experiment]
 
     @property
     def dependencies(self) -> Mapping[Need, Sequence[str]]:

@@ -39,11 +39,8 @@ def read_requests(options: TestOptions) -> tuple[HttpRequest, ...]:
 
 def _parse(text: str) -> HttpRequest:
     request = HttpRequest.parse(text)
-    is_bare_path = len(text.split()) == 1 and not text[:1].isupper()
-    if is_bare_path:  # its error may quote it
-        return request
-    has_body_in_path = '"' in request.path  # the space before the body is missing
-    if not request.is_valid or has_body_in_path:
+    is_bare_path = request.target == text  # a later check quotes an invalid one
+    if request.is_garbled or not (request.is_valid or is_bare_path):
         raise UsageError(f"a --request is not valid; {_FORM}")
     if request.body and request.method in (GET, "HEAD"):
         raise UsageError(f"{request.method} {request.path} cannot have a body; remove it, or use a method such as POST")

@@ -17,6 +17,7 @@ from simian_army.core.values import replace
 from simian_army.resilience.local.addresses import DEFAULT_PORTS, LOOPBACK, Address
 
 _REQUEST = re.compile(r"(?P<method>[A-Za-z]+ +)?(?P<target>\S*)(?P<body>.*)", re.DOTALL)
+_RELATIVE_PATH = re.compile(r"(?![A-Z]+/)\w[^=?]*(\?|$)")  # neither "POST/orders" nor a form's body
 _WEB_URL = re.compile(r"https?://|(?=(localhost|127\.0\.0\.1):[0-9])", re.IGNORECASE)
 _SCHEME = re.compile(r"(?:jdbc:)?([a-z][a-z0-9]*)(\+\w+)?://", re.IGNORECASE)
 _ASSIGNMENT = re.compile(r"[A-Za-z_]\w*=")
@@ -111,7 +112,8 @@ def _parse_loopback_url(text: str) -> tuple[int | None, str]:
 def _check_paths(options: TestOptions) -> None:
     def with_slash(text: str) -> str:
         method, target, body = _split(text)
-        return f"{method}/{target}{body}" if target[:1].isalnum() else text
+        lacks_only_slash = _RELATIVE_PATH.match(target) and (method or not body)
+        return f"{method}/{target}{body}" if lacks_only_slash else text
 
     corrected = replace(
         options,

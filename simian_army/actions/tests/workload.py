@@ -12,7 +12,7 @@ from simian_army.app.personal import PersonalOptions
 from simian_army.core.errors import UsageError
 from simian_army.core.masking import PAYLOADS
 from simian_army.core.model import Json
-from simian_army.core.routes import HttpRequest, names_of, pack_payloads
+from simian_army.core.routes import GET, HttpRequest, names_of, pack_payloads
 from simian_army.core.text import quoted
 
 
@@ -83,19 +83,26 @@ def parse_successors(values: Sequence[str], requested: Sequence[str]) -> dict[st
     successors: dict[str, str] = {}
     for value in values:
         pairs = [(value[: match.start()], value[match.end() :]) for match in re.finditer("=(?=(?:[A-Z-]+ )?/)", value)]
+        option = "a --successor" if " " in value else f"--successor {quoted(value)}"  # a write may have a body
         if not pairs:
-            raise UsageError(f"--successor {quoted(value)} is not valid; use OLD=NEW, such as /cart=/basket")
+            raise UsageError(f"{option} is not valid; use OLD=NEW, such as /cart=/basket")
         if len(pairs) > 1:
-            pairs = [(old, new) for old, new in pairs if new in names]
+            pairs = [(old, new) for old, new in pairs if HttpRequest.parse(new).name in names]
         if len(pairs) != 1:
-            raise UsageError(f"--successor {quoted(value)} is ambiguous; also name the new path with --request")
-        old, new = pairs[0]
+            raise UsageError(f"{option} is ambiguous; also name the new path with --request")
+        old, new = map(_route_name, pairs[0])
         if not new.startswith("/") and new not in names:
-            name = HttpRequest.parse(new).name
-            raise UsageError(f"--successor takes only the route {quoted(name)}; give its whole request with --request")
+            raise UsageError(f"--successor takes only the route {quoted(new)}; give its whole request with --request")
         if successors.setdefault(old, new) != new:
             raise UsageError(f"--successor names two successors for {quoted(old)}; choose one")
     return successors
+
+
+def _route_name(text: str) -> str:
+    request = HttpRequest.parse(text)
+    if request.is_garbled or request.body or (request.method != GET and request.name != text):
+        raise UsageError("--successor takes routes as results name them, such as /cart or 'POST /orders?key=***'")
+    return request.name
 
 
 def _paths(options: TestOptions) -> list[str]:

@@ -18,6 +18,7 @@ from simian_army.cli.common.resilience_table import print_table
 from simian_army.cli.common.result import COLORS, print_result
 from simian_army.core.experiments import Experiment
 from simian_army.core.model import Verdict
+from simian_army.core.nouns import CONTAINER
 from simian_army.core.resilience import (
     LOST_JOBS,
     DependencyFacts,
@@ -70,6 +71,9 @@ class ProgressPrinter(Struct):
             # A later stage of a dependency test adds weaknesses, but never revises one.
             for running in (each for each in report.tests[report.finished :] if each.dependency):
                 self._print_weaknesses(report, running)
+        elif report and not self._notes and _risks_data(report):  # the JSON document's notes would come too late
+            output.note(" ".join(report.notes))
+            self._notes = len(report.notes)
         if report and report.position:
             self.line.update(report.position, activity)
         else:
@@ -145,16 +149,14 @@ def as_document(name: str, record: RunRecord, found: Result, today: date) -> dic
         "expected_seconds": report.expected,
         "tests": list(map(_test_json, report.tests)),
         "weaknesses": [_weakness_json(report, test, each, today) for test in report.tests for each in test.weaknesses],
-        "dependencies": [
-            dependency_table.facts_json(
-                test.facts or DependencyFacts(test.dependency, label=test.label or test.dependency)
-            )
-            for test in report.tests
-            if test.dependency
-        ],
+        "dependencies": [_dependency_json(report, test) for test in report.tests if test.dependency],
         "discovery": discovery_json(report),
         "writes": structs.asdict(report.writes) if report.writes else None,
     }
+
+
+def _risks_data(report: ResilienceReport) -> bool:
+    return bool(report.writes) or report.is_worker or report.nouns == CONTAINER
 
 
 def _needs_label(denial: Verdict) -> bool:
@@ -205,6 +207,11 @@ def _test_json(test: ResilienceTest) -> dict[str, Any]:
             for each in test.experiments
         ],
     }
+
+
+def _dependency_json(report: ResilienceReport, test: ResilienceTest) -> dict[str, Any]:
+    unmeasured = DependencyFacts(test.dependency, label=test.label or test.dependency, is_worker=report.is_worker)
+    return dependency_table.facts_json(test.facts or unmeasured)
 
 
 def _experiment_json(experiment: Experiment) -> dict[str, Any]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from simian_army.core.values import Value
 from simian_army.resilience.harness.messages import Step
 from simian_army.resilience.jobs import Job, Jobs, JobTiming, is_done
@@ -62,13 +64,25 @@ class Workers(Value):
             )
         self.bench.offer(worker)
 
-    def healthy(self, dependency: str = "", backlog: int = 0) -> Replica:
+    def healthy(self, dependency: str = "", backlog: Sequence[Job] = ()) -> Replica:
         """Return a worker that has seen no failure, and has just completed a job. ``backlog`` jobs may precede that."""
         if worker := self.bench.take(dependency):
             return worker
         worker = self.bench.start(Step(), dependency, will_stop=not dependency)
-        self.expect_working(worker, backlog)
+        self.work_off(worker, backlog)
+        self.expect_working(worker, len(backlog))
         return worker
+
+    def work_off(self, worker: Replica, jobs: Sequence[Job]) -> bool:
+        """Give a worker time for the jobs whose commands may have given up. Return whether there are any.
+
+        Such jobs stay in the queue, where they would make the next command give up too.
+        """
+        late = [job for job in jobs if job.end and job.end.seconds > self.timing.usual + SETTLE]
+        if late:
+            queued = len(late) + 2  # with the interrupted job, and one whose command is still waiting
+            worker.wait_until(lambda: worker.timeline.exits, queued * self.timing.usual)
+        return bool(late)
 
     def expect_working(self, worker: Replica, backlog: int = 0) -> None:
         """Have a worker that has seen no failure complete a job.

@@ -54,8 +54,9 @@ def disrupt(workers: Workers, experiment: Experiment) -> WorkerOutage:
     failed = list(filter(has_failed, jobs))
     if failed:
         failed[-1].show_output()
+    _expect_stuck(workers, worker, jobs)
     workers.bench.announce("checking that a fresh worker completes the jobs")
-    workers.bench.offer(workers.healthy(experiment.dependency, backlog=len(jobs)))
+    workers.bench.offer(workers.healthy(experiment.dependency, backlog=jobs))
     return WorkerOutage(experiment, "stuck", waited, failed_jobs=len(failed))
 
 
@@ -73,6 +74,19 @@ def _worker_for(workers: Workers, experiment: Experiment) -> Replica:
     else:
         worker.wait_until(lambda: False, _BECOMES_IDLE)
     return worker
+
+
+def _expect_stuck(workers: Workers, worker: Replica, jobs: Sequence[Job]) -> None:
+    """Raise ``NotTested`` if the worker was only busy with jobs whose commands had given up."""
+    if not workers.work_off(worker, jobs):
+        return
+    job = workers.jobs.submit()
+    worker.wait_until(lambda: job.end, 2 * workers.timing.usual + SETTLE, POLL_EVERY)
+    if is_done(job):
+        raise NotTested(
+            "the worker resumed, but the job command gave up too early to show when; "
+            f"make it wait for at least {2 * workers.jobs.timeout:.0f} s"
+        )
 
 
 def _submit_until_done(workers: Workers, worker: Replica) -> Sequence[Job]:

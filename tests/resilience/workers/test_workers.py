@@ -1,11 +1,16 @@
 """The verdicts on queue workers."""
 
+from datetime import date
+
 import pytest
 
+from simian_army.actions.tests.options import TestOptions
+from simian_army.cli.common.resilience_output import as_document
 from simian_army.resilience.harness.messages import FAIL_OVER
 from simian_army.resilience.replica import Launcher
 from simian_army.resilience.workers.events import DISRUPTIONS
 from simian_army.results import dependency_table
+from simian_army.results.record import RunRecord
 from simian_army.results.resilience import report_result
 from tests.resilience.workers.queue_world import EXITS, NEVER, Queue
 
@@ -45,6 +50,22 @@ def test_slow_heartbeats_are_allowed_for(seconds):
     report = Queue(resumes={"failover_idle": seconds}).run("dependency", events=["failover_idle"])
     assert results(report) == {STOPS: "passed"}
     assert cells(report, "idle")["failover"].seconds == pytest.approx(seconds, abs=3)
+
+
+@pytest.mark.parametrize(("seconds", "result"), [(197, "not tested"), (280, "not tested"), (NEVER, "failed")])
+def test_backlog_of_an_impatient_command_is_not_a_stuck_worker(seconds, result):
+    report = Queue(command_limit=30, resumes={"failover_idle": seconds}).run("dependency", events=["failover_idle"])
+    assert (results(report), report.inconclusive) == ({STOPS: result}, "")
+
+
+def test_dependency_whose_selected_experiments_cannot_run_is_missing():
+    report = Queue(unsupported=(FAIL_OVER,)).run(events=["failover_idle"])
+    assert report_result(report).missing == ("dependency redis",)
+
+
+def test_selected_experiment_that_cannot_run_is_listed_as_omitted():
+    (test,) = Queue(job_seconds=0.1).run("dependency", events=["outage_idle", "outage_busy"]).tests
+    assert DISRUPTIONS.keys() - test.omitted == {"outage_idle"}
 
 
 def test_one_lost_job_is_not_a_stuck_worker():
@@ -137,6 +158,7 @@ def test_short_job_still_tests_the_idle_worker():
     assert cells(report, "idle")["refused"].outcome == "resumes"
     assert not any(cells(report, "busy").values())
     assert "busy" in report_result(report).reason.partition("Not covered")[2]
+    assert any("about 12 s" in note for note in report.notes)
 
 
 @pytest.mark.parametrize("seconds", [5, 200])
@@ -144,3 +166,14 @@ def test_interruption_ends_the_job_commands(seconds):
     queue = Queue(on_signal="exits", interrupted_at=seconds)
     assert queue.run().finished == 0
     assert {job.is_closed for job in queue.jobs} == {True}
+
+
+def test_json_marks_an_untested_dependency_as_a_workers():
+    report = Queue(uses_proxy=False).run("dependency")
+    document = as_document("", RunRecord("run", planned_tests=[report]), report_result(report), date(2027, 1, 4))
+    assert document["dependencies"][0]["is_worker"]
+
+
+@pytest.mark.parametrize("name", ["shutdown", "stop"])
+def test_shutdown_experiment_has_its_usual_names(name):
+    assert TestOptions(job="submit", experiment=[name]).events == ["stop_busy"]
