@@ -85,12 +85,9 @@ class Runner(Struct):
     def run(self) -> None:
         """Run the tests until all have finished, or the run is stopped."""
         self._run_began = self.clock.monotonic()
-        # Dependencies for which the time ran out get their turn in the next run.
-        if self.plan.settings.timeout or self.plan.expected > self.plan.time_limit or self.overlaps.cut_last_run:
-            tests = sorted(
-                self.report.tests, key=lambda test: (test.dependency and self.progress.last_tested(test.title)) or 0
-            )
-            self.report = replace(self.report, tests=tuple(tests))
+        self._order_tests()
+        if self.head_start:
+            self.bench.restore(self.head_start.bench.snapshot())
         reporter = BenchReporter(self.bench, self.discovery)
         with suppress(Stopped):
             if self.plan.is_empty and self.plan.watches_connections:
@@ -146,9 +143,15 @@ class Runner(Struct):
         if self.plan.has_manifest and series.found and not self.bench.breakdown:
             self._between_faults(partial(self._try_fixes, series))
 
+    def _order_tests(self) -> None:
+        """Give the dependencies for which an earlier run had no time their turn first."""
+        if self.plan.settings.timeout or self.plan.expected > self.plan.time_limit or self.overlaps.cut_last_run:
+            tests = sorted(
+                self.report.tests, key=lambda test: (test.dependency and self.progress.last_tested(test.title)) or 0
+            )
+            self.report = replace(self.report, tests=tuple(tests))
+
     def _series_of(self, planned: ResilienceTest) -> Series:
-        if self.head_start and not self.report.finished:
-            self.bench.restore(self.head_start.bench.snapshot())
         if self.head_start and (series := self.head_start.series.get(planned.title)):
             series.scenario = series.scenario_on(self.bench)
             return series

@@ -10,6 +10,7 @@ import pytest
 from simian_army.core.resilience import ResilienceReport
 from simian_army.core.values import replace
 from simian_army.resilience.harness import clock
+from simian_army.resilience.plan import Dependency, Endpoint, candidate_paths
 from simian_army.resilience.subject import Subject, run_tests
 from tests.resilience.scripted_app import NEVER, App
 from tests.resilience.simulation import Pod, World
@@ -33,8 +34,9 @@ class Machine:
         self.on_start = lambda: None
         self.stop = threading.Event()
 
-    def run(self, *failures, replicas=3):
+    def run(self, *failures, replicas=3, **changes):
         plan = replace(World(self.app, **QUICK).plan, names=["dependency"], failures=failures, has_manifest=False)
+        plan = replace(plan, **changes)
         subject = Subject(plan, ResilienceReport("local/Process/web", tests=plan.tests), self._open, replicas=replicas)
         self.caller = threading.current_thread()
         with patch.object(clock, "now", lambda: self.local.world.loop.unix_time()):  # noqa: PLW0108 - for each thread
@@ -124,3 +126,10 @@ def test_interruption_removes_all_replicas_and_accuses_nothing():
     machine.on_start = lambda: machine.events and machine.stop.set()
     report = machine.run("refusal", "failover", "cold_start")
     assert (report.finished, found(report), machine.worlds) == (0, [], [])
+
+
+def test_found_path_is_reported_although_the_first_test_is_skipped():
+    dependencies = [Dependency("db", problem="its address was not found"), *World(SOUND).plan.dependencies]
+    endpoint = Endpoint(80, protocol="http", candidates=candidate_paths([]))
+    report = Machine(SOUND).run("refusal", endpoint=endpoint, dependencies=dependencies)
+    assert [each.path for each in report.paths] == ["/"]

@@ -63,6 +63,12 @@ def test_suggested_context_omits_the_body_and_query(shop):
     assert ("POST /orders" in done.stderr, SECRET.search(done.stderr)) == (True, None)
 
 
+def test_suggested_context_omits_a_dependencys_password(shop):
+    urls = ("--dependency", "redis://:s3cret@cache", "--optional=postgres://ann:s3cret@db/shop")
+    done = run_simian("test", "shop/web", *urls, cwd=shop.folder)
+    assert ("--optional=db:5432" in done.stderr, SECRET.search(done.stderr)) == (True, None)
+
+
 def test_configured_monkey_cannot_pose_as_a_user(shop):
     shop.configure(monkey("writer", "test-pod, params: {attended: true, request: POST /orders}", hold="30m"))
     with shop.app() as app:

@@ -72,7 +72,7 @@ def test_command_of_a_finding_closes_it_without_counting_as_coverage(fixed, monk
     def run(runner):
         plan = runner.plan
         test = passes(*plan.endpoint.paths, event=plan.failures[0]) if plan.failures else fails("/a")
-        test = replace(test, omitted=omitted_failures(plan, ""))
+        test = replace(test, omitted=omitted_failures(plan, "", plan.failures))
         runner.progress.update(replace(runner.report, tests=(test,), finished=1))
 
     monkeypatch.setattr(Runner, "run", run)

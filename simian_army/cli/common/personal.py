@@ -147,7 +147,7 @@ def _ask_for_context() -> str:
     from simian_army.platforms.kubernetes.auth import current_context
 
     current = current_context()
-    command = shlex.join(["simian", *_without_request_values(sys.argv[1:]), "--context", current or CONTEXT])
+    command = shlex.join(["simian", *_without_credentials(sys.argv[1:]), "--context", current or CONTEXT])
     lead = "To use your current context" if current else "With a name from `kubectl config get-contexts`"
     raise UsageError(
         f"there is no {DEFAULT_CONFIG} here, so name the cluster with --context, or a configuration with -c FILE. "
@@ -155,14 +155,23 @@ def _ask_for_context() -> str:
     )
 
 
-def _without_request_values(words: Sequence[str]) -> Iterator[str]:
+def _without_credentials(words: Sequence[str]) -> Iterator[str]:
     for previous, word in zip(("", *words), words, strict=False):
-        if previous == "--header" or word.startswith("--header="):
-            yield f"{word.partition(':')[0]}: VALUE"
-        elif word.startswith("--request="):
-            yield f"--request={mask_request(word.removeprefix('--request='))}"
-        else:
-            yield mask_request(word) if previous == "--request" else word
+        option, equals, value = word.partition("=")
+        yield f"{option}={_masked(option, value)}" if equals and option.startswith("--") else _masked(previous, word)
+
+
+def _masked(option: str, value: str) -> str:
+    if option == "--header":
+        return f"{value.partition(':')[0]}: VALUE"
+    if option == "--request":
+        return mask_request(value)
+    if option in ("--dependency", "--optional", "--required"):
+        from simian_army.actions.tests.options import TestOptions
+        from simian_army.actions.tests.spellings import normalise
+
+        return normalise(TestOptions(dependency=[value])).dependency[0]
+    return value
 
 
 def _namespace_of(workload: str) -> str:
