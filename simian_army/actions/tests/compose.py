@@ -12,7 +12,7 @@ from simian_army.actions.tests.requests import read_requests
 from simian_army.actions.tests.settings import read_exemptions, read_settings
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP
 from simian_army.core.values import replace
-from simian_army.resilience.compose.docker import Docker
+from simian_army.resilience.compose.docker import Docker, project_directory
 from simian_army.resilience.compose.engine import check_engine, read_inventory
 from simian_army.resilience.compose.images import prepare_service_image, prepare_sidecar_image, service_image
 from simian_army.resilience.compose.planning import Choices, ComposePlan, plan_tests
@@ -31,14 +31,13 @@ def prepare_compose(options: TestOptions, host: Host) -> Iterator[Subject]:
     """Yield the Compose service as the subject of a test."""
     docker = Docker(os.environ, options.env_file)
     planned = plan_compose(options, docker, host)
-    files = os.environ.get("COMPOSE_FILE", "").split(os.environ.get("COMPOSE_PATH_SEPARATOR") or os.pathsep)
     yield Subject(
         planned.plan,
         planned.report,
         lambda progress: closing(Containers(planned, docker, host, progress)),
         planned.parallel_problem,
         project=planned.service.project.name,
-        directory=Path(files[0]).parent,
+        directory=project_directory(os.environ, Path.cwd()),
     )
 
 

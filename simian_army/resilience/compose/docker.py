@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 import subprocess
 from collections.abc import Mapping, Sequence
@@ -26,6 +27,7 @@ _SELECTORS = (
     "COMPOSE_PROFILES",
     "COMPOSE_ENV_FILES",
 )
+_DEFAULT_FILES = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
 _KEEP_ORPHANS = {"COMPOSE_REMOVE_ORPHANS": "false", "COMPOSE_IGNORE_ORPHANS": "true"}
 """The sidecar starts first, so Compose takes it for an orphan when the service starts."""
 
@@ -115,6 +117,15 @@ class Docker:
     def compose_command(self, *words: str) -> str:
         """Return a Compose command for the user to paste, which selects the same project."""
         return project_variables(self.environment) + shlex.join(["docker", *self.compose, *words])
+
+
+def project_directory(environment: Mapping[str, str], current: Path) -> Path:
+    """Return the folder of the first Compose file, which Compose also looks for above the ``current`` folder."""
+    if files := environment.get("COMPOSE_FILE"):
+        first, *_ = files.split(environment.get("COMPOSE_PATH_SEPARATOR") or os.pathsep)
+        return (current / first).parent
+    candidates = (folder / name for folder in (current, *current.parents) for name in _DEFAULT_FILES)
+    return next((file.parent for file in candidates if file.exists()), current)
 
 
 def project_variables(environment: Mapping[str, str]) -> str:

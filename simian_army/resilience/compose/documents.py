@@ -69,6 +69,7 @@ class Documents(Value):
             "environment": {**service.definition.environment, "SIMIAN_TEST": "1"},
             "network_mode": f"container:{self.sidecar_name}",
             "sysctls": self._sysctls(for_network=False),
+            "ulimits": self._ulimits(),
             "deploy": {"resources": service.definition.deploy.get("resources", {})},
             "logging": {"driver": "json-file"},
         }
@@ -105,6 +106,13 @@ class Documents(Value):
     def _sysctls(self, *, for_network: bool) -> Json:
         sysctls = self._original.get("sysctls", {})
         return {name: value for name, value in sysctls.items() if name.startswith("net.") == for_network}
+
+    def _ulimits(self) -> Json:
+        """Restore the limits of 0, which Compose omits from its output but requires in its input."""
+        limits = self._original.get("ulimits", {})
+        return {
+            name: {"soft": 0, "hard": 0} | each if isinstance(each, dict) else each for name, each in limits.items()
+        }
 
     def _resources(self, section: str, keys: Iterable[str], existing: Collection[str]) -> Json:
         """Refer to the networks or volumes that exist, and declare a temporary one in place of each other one."""

@@ -9,11 +9,12 @@ import sys
 from collections.abc import Callable
 from concurrent.futures import wait
 from contextlib import suppress
+from pathlib import Path
 from queue import SimpleQueue
 
 from simian_army.core.threads import in_background
 from simian_army.resilience.compose import reaper
-from simian_army.resilience.compose.docker import Docker
+from simian_army.resilience.compose.docker import Docker, project_directory
 from simian_army.resilience.compose.documents import LABEL
 
 _REMOVAL_LIMIT = 90.0
@@ -41,7 +42,10 @@ class Sandbox:
 
     def start(self, document: bytes) -> None:
         """Start the container in a Compose file, or raise ``DockerError``."""
-        words = (*self.docker.compose, "--file=-", f"--project-name={self.name}", "up", "--detach", "--force-recreate")
+        # A secret may come from a variable in .env, which Compose looks for here first, and then in the project.
+        folder = Path.cwd() if Path(".env").is_file() else project_directory(self.docker.environment, Path.cwd())
+        project = ("--file=-", f"--project-name={self.name}", f"--project-directory={folder}")
+        words = (*self.docker.compose, *project, "up", "--detach", "--force-recreate")
         self.docker.run(*words, stdin=document, pass_fds=[self._lifeline])
 
     def close(self) -> bool:

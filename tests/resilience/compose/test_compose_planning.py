@@ -4,6 +4,7 @@ import pytest
 
 from simian_army.core.errors import UsageError
 from simian_army.resilience.compose.dependencies import PROXY
+from simian_army.resilience.compose.docker import project_directory
 from simian_army.resilience.compose.documents import LABEL
 from tests.resilience.compose.recorded import Shop
 
@@ -176,6 +177,17 @@ def test_other_servers_on_an_outside_host_keep_working(shop):
     (forward,) = redirect.forwards
     assert redirect.command.environment == shop.web["environment"] | {"CACHE": f"redis://{PROXY}:{forward.port}"}
     assert "laptop.test:9200" not in dependencies(shop.plan(dependency=["laptop.test:9200"]))
+
+
+def test_limits_of_zero_are_restored(shop):
+    shop.web["ulimits"] = {"core": {}, "nofile": 1024}
+    assert shop.files()[1]["ulimits"] == {"core": {"soft": 0, "hard": 0}, "nofile": 1024}
+
+
+def test_project_is_found_from_another_folder(tmp_path):
+    (tmp_path / "compose.yaml").touch()
+    assert project_directory({}, tmp_path / "src") == tmp_path
+    assert project_directory({"COMPOSE_FILE": "deploy/base.yaml:dev.yaml"}, tmp_path) == tmp_path / "deploy"
 
 
 def test_numeric_password_is_not_taken_for_a_port(shop):
