@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 
 from simian_army.core.model import Json
+from simian_army.core.resilience import TEST_VARIABLE
 from simian_army.core.values import Value
 from simian_army.resilience.compose.dependencies import Redirect
 from simian_army.resilience.compose.service import Service
@@ -29,6 +30,7 @@ class Documents(Value):
 
     service: Service
     project: str
+    is_worker: bool = False
 
     @property
     def sidecar_name(self) -> str:
@@ -63,10 +65,11 @@ class Documents(Value):
         """Return the test container's file."""
         service = self.service
         dropped = (*_FOR_SIDECAR, *_NETWORK_SETTINGS, *_PROJECT_SETTINGS)
+        marker = {} if self.is_worker else {TEST_VARIABLE: "1"}  # a worker would switch its consumer off
         settings: dict[str, Any] = {
             **{key: value for key, value in self._original.items() if key not in dropped},
             "image": service.image.id,
-            "environment": {**service.definition.environment, "SIMIAN_TEST": "1"},
+            "environment": {**service.definition.environment, **marker},
             "network_mode": f"container:{self.sidecar_name}",
             "sysctls": self._sysctls(for_network=False),
             "ulimits": self._ulimits(),

@@ -48,7 +48,7 @@ class RunningContainer(Replica):
         self._setup = setup
         self._sandbox = sandbox
         self._host = host
-        self._documents = Documents(planned.service, sandbox.name)
+        self._documents = Documents(planned.service, sandbox.name, is_worker=not planned.plan.endpoint.port)
         self._redirect = planned.redirects.get(setup.dependency)
         self._probing = planned.probing._replace(
             liveness="" if NoLivenessProbes() in setup.fixes else planned.probing.liveness,

@@ -39,7 +39,7 @@ class Shop(Docker):
     def files(self, redirected="", **options):
         """Return the Compose files of the sidecar and of the test container, each with its only service."""
         planned = self.plan(**options)
-        documents = Documents(planned.service, "test")
+        documents = Documents(planned.service, "test", is_worker=not planned.plan.endpoint.port)
         redirect = planned.redirects.get(redirected)
         files = map(json.loads, (documents.sidecar("python", redirect), documents.container(redirect)))
         return [{"file": file, **next(iter(file["services"].values()))} for file in files]

@@ -238,3 +238,9 @@ def test_only_a_missing_volume_is_replaced_with_a_temporary_one(shop):
     assert shop.files()[1]["file"]["volumes"] == {"uploads": {"name": "shop_uploads", "external": True}}
     shop.volumes.clear()
     assert shop.files()[1]["file"]["volumes"] == {"uploads": {"name": "test_uploads", "labels": {LABEL: "test"}}}
+
+
+def test_only_a_server_is_asked_to_switch_its_consumers_off(shop):
+    shop.stop("web")
+    assert shop.files()[1]["environment"]["SIMIAN_TEST"] == "1"
+    assert "SIMIAN_TEST" not in shop.files(job="./submit")[1]["environment"]
