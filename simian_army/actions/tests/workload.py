@@ -45,7 +45,7 @@ def fault_params(options: TestOptions) -> Json:
 
 
 def personal_options(options: TestOptions) -> PersonalOptions:
-    """Return the options that stand in for a configuration."""
+    """Return the options that replace a configuration."""
     return PersonalOptions(
         options.image, tuple(options.external_host), options.halt_namespace, tuple(options.allow_env)
     )

@@ -24,7 +24,7 @@ from simian_army.cli.common.personal import KubeContext
 
 
 class Place(StrEnum):
-    """What a test runs on, as an error message names it."""
+    """The subject of a test, as an error message names it."""
 
     PROCESS = "a command after `--`"
     COMPOSE = "a Compose service"
