@@ -176,7 +176,7 @@ def _redirect_name(service: Service, dependency: Dependency, neighbour: Neighbou
     free = exposed - taken - service.image_ports  # both may have a port for metrics or a debugger
     used = {*dependency.ports, *(each.port for each in references if each.port)} or free or exposed - taken or exposed
     addresses = tuple(service.addresses_of(host))
-    scheme = next((each.scheme for each in (dependency, *references) if each.scheme), "")
+    scheme = dependency.scheme or next((each.scheme for each in references if each.scheme), "")
     dependency = replace(dependency, ports=tuple(sorted(used)), addresses=addresses, backends=addresses, scheme=scheme)
     if not used:
         return Redirect(replace(dependency, problem=f"its port is unknown; add --dependency {host}:PORT"))
