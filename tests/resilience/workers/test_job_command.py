@@ -31,7 +31,7 @@ def simian(tmp_path, monkeypatch):
         (("--job", "true && true"), "sh -c"),
         (("--job", "true", "--request", "/"), "--request does not apply"),
         (("--job", "true", "--only", "startup"), "no startup test"),
-        (("--job", "true", "--experiment", "stop"), "is unknown"),
+        (("--job", "true", "--experiment", "hang"), "is unknown"),
         (("--job", "true", "--job-timeout", "0"), "from 1 to"),
         (("--job", "true", "--job-timeout", "soon"), "is not valid"),
         (("--job-timeout", "60"), "add --job"),
