@@ -55,13 +55,21 @@ class Node(Cluster):
     """A real node that runs inside ``with``; several may run at once. It extends ``Cluster`` with real containers.
 
     With ``machines=2`` a second kubelet with its own containerd acts as another node in the same network. ``mode`` is
-    that of kube-proxy.
+    that of kube-proxy. ``saves_cpu`` trades memory and peak speed for less CPU time.
     """
 
     name = NAME
 
-    def __init__(self, machines: int = 1, mode: Mode = "iptables", say: Callable[[str], None] = build.say) -> None:
+    def __init__(
+        self,
+        machines: int = 1,
+        mode: Mode = "iptables",
+        say: Callable[[str], None] = build.say,
+        *,
+        saves_cpu: bool = False,
+    ) -> None:
         super().__init__(nodes=0, say=say)
+        self._prefix = ["env", *GO_SETTINGS] if saves_cpu else []
         self._machines, self._mode = MACHINES[:machines], mode
 
     def load(self, image: Archive) -> None:
@@ -292,7 +300,7 @@ class Node(Cluster):
 
     def _run(self, name: str, command: Sequence[str]) -> None:
         self._commands[name] = command
-        self._parts[name] = self._namespaces.start(name, ["env", *GO_SETTINGS, *command])
+        self._parts[name] = self._namespaces.start(name, [*self._prefix, *command])
 
     def _config_of(self, part: str) -> Path:
         file = self.folder / f"{part}.kubeconfig"
