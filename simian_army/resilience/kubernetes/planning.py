@@ -104,7 +104,8 @@ def plan_tests(
     expect_permitted(workload.obj, target.kind, requests.endpoint.requests)
     around = read_surroundings(port, workload, lookups.mesh_proxies)
     isolation, settings = isolate(port, workload, services, around, lookups.is_balanced), port.resilience_settings()
-    settings = replace(settings, max_writes=params.get("max_writes"))
+    if max_writes := params.get("max_writes"):
+        settings = replace(settings, max_writes=max_writes)
     if drain := params.get("drain"):
         settings = replace(settings, drain=timedelta(seconds=drain))
     if outage := params.get("outage"):
