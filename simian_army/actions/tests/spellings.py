@@ -19,8 +19,8 @@ from simian_army.resilience.local.addresses import DEFAULT_PORTS, LOOPBACK, Addr
 _REQUEST = re.compile(r"(?P<method>[A-Za-z]+ +)?(?P<target>\S*)(?P<body>.*)", re.DOTALL)
 _RELATIVE_PATH = re.compile(r"(?![A-Z]+/)\w[^=?]*(\?|$)")  # neither "POST/orders" nor a form's body
 _WEB_URL = re.compile(r"https?://|(?=(localhost|127\.0\.0\.1):[0-9])", re.IGNORECASE)
-_SCHEME = re.compile(r"(?:jdbc:)?([a-z][a-z0-9]*)(\+\w+)?://", re.IGNORECASE)
-_ASSIGNMENT = re.compile(r"[A-Za-z_]\w*=")
+_SCHEME = re.compile(r"^(?:jdbc:)?([a-z][a-z0-9]*)(\+\w+)?://", re.IGNORECASE)
+_ASSIGNMENT = re.compile(r"^[A-Za-z_]\w*=")
 _SHELL_SYNTAX = re.compile(r"[&|;<>$`*]")
 
 
@@ -71,7 +71,7 @@ def _parse_url(text: str) -> tuple[str, str]:
     except ValueError:
         raise UsageError(f"a dependency's URL has an invalid port, or several hosts; {advice}") from None
     # After a "?" or ";", the "@" may belong to a password parameter, whose end would be taken for the host.
-    if not url.hostname or not port or re.search("[?;].*=", credentials) or (prefix and prefix[2] == "+srv"):
+    if not url.hostname or not port or re.search("[?;][^?;=]*=", credentials) or (prefix and prefix[2] == "+srv"):
         raise UsageError(f"a dependency's URL does not show its host and port; {advice}")
     return scheme, f"{'localhost' if url.hostname == '::1' else url.hostname}:{port}"
 

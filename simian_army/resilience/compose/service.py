@@ -13,7 +13,7 @@ from simian_army.resilience.compose.engine import Image, Inventory
 from simian_army.resilience.compose.project import Definition, Project, tcp_ports
 from simian_army.resilience.local.addresses import Command
 
-_DURATION_PART = re.compile(r"([0-9.]+)(ms|h|m|s)")
+_DURATION_PART = re.compile(r"(?<![0-9.])([0-9.]+)(ms|h|m|s)")
 _SECONDS = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
 
 
