@@ -21,6 +21,7 @@ from tests.resilience.scripted_app import App
 from tests.resilience.simulation import Pod, World
 from tools.cluster.node import Node
 from tools.figures import Figure, report_figures
+from tools.weaknesses.images import SIDECAR
 from tools.weaknesses.services import CACHE, Service, http_probe
 from tools.weaknesses.testbed import open_testbed
 
@@ -47,7 +48,7 @@ def time_on_node() -> float:
     stock_programs.install({"go"})
     with TemporaryDirectory() as folder, Node() as node, open_testbed(node, Path(folder), {"go"}) as testbed:
         testbed.deploy("web", Service("go", redis=CACHE, container=PROBES))
-        run = testbed.test_as_engineer("web", "--request", "/products")
+        run = testbed.test_as_engineer("web", "--request", "/products", sidecar=SIDECAR)
     assert [test["result"] for test in run.tests] == ["passed"] * 3, run
     print("measured:", ", ".join(f"{test['name']} {test['seconds']:.0f} s" for test in run.tests))
     return run.seconds
