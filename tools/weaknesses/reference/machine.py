@@ -25,12 +25,17 @@ from tools.weaknesses.testbed import Testbed
 CGROUPS = Path("/sys/fs/cgroup")
 BUSY_SHARE = 0.8
 """No pod is started while the run uses more than this share of the machine's cores."""
+RECENT = 20
+"""Two periods of the default probes, in seconds."""
 ADMISSION_SHARE = 0.75
 """No job is started above this share, which leaves room for the pods that running jobs will start."""
-ADMISSION_PRESSURE, FAIR_SHARE = 0.48, 0.35
-"""Nor above this CPU pressure, unless the run's share is so small that other programs must be the cause."""
-ADMISSION_WINDOWS = (2, 20)
-"""The seconds over which the load is measured: the last job's start, and two periods of the default probes."""
+ADMISSION_PRESSURE = {2: 0.45, RECENT: 0.4, 120: 0.48, 3600: 0.46}
+"""Nor above this CPU pressure, by the seconds over which it is measured.
+
+The short periods show the last job's start. The long ones keep a lull from admitting jobs whose load comes later.
+"""
+FAIR_SHARE = 0.35
+"""Below this share, jobs start regardless of the pressure, so that other programs cannot stall the run."""
 MAX_RUNNABLE = 4
 """The node's own share also looks low if other programs crowd it out, but then tasks queue for each core."""
 STARVED = 2.0
@@ -85,8 +90,10 @@ class Machine:
 
     def has_room(self) -> bool:
         """Return whether the machine can afford another job. Jobs that are waiting to start a pod come first."""
-        is_calm = all(_is_calm(self.cpu.usage(seconds)) for seconds in ADMISSION_WINDOWS)
-        return is_calm and has_spare_cpu() and not self._turn.locked()
+        usages = {seconds: self.cpu.usage(seconds) for seconds in ADMISSION_PRESSURE}
+        is_calm = all((usages[seconds].pressure or 0) < limit for seconds, limit in ADMISSION_PRESSURE.items())
+        busy = max(usage.busy for seconds, usage in usages.items() if seconds <= RECENT)
+        return busy < (ADMISSION_SHARE if is_calm else FAIR_SHARE) and has_spare_cpu() and not self._turn.locked()
 
     def wait_for_capacity(self) -> None:
         """Wait until the node can afford to start a pod. Callers take turns, at most two a second."""
@@ -140,10 +147,6 @@ def open_machine(testbed: Testbed) -> Iterator[Machine]:
         control.one_at_a_time(machine.target(pod.address, SERVERS["backend"].port), "/healthz", 0.5, 60, reuse=True)
         with closing(machine), repeating(INTERVAL, machine.cpu.record):
             yield machine
-
-
-def _is_calm(usage: Usage) -> bool:
-    return usage.busy < (ADMISSION_SHARE if (usage.pressure or 0) < ADMISSION_PRESSURE else FAIR_SHARE)
 
 
 def _prioritize_kubernetes(node: Node) -> None:
