@@ -11,7 +11,7 @@ from simian_army.core.values import Value
 from simian_army.resilience.harness.messages import HTTP
 from simian_army.resilience.outage import Trait
 from simian_army.resilience.plan import Plan
-from simian_army.resilience.registry import all_failures
+from simian_army.resilience.registry import all_failures, per_route_failures
 from simian_army.resilience.scenarios.failure import Failure
 from simian_army.resilience.workers.planning import COMMAND_CHECK, JOB, worker_seconds
 
@@ -66,9 +66,8 @@ def expected_events(plan: Plan, test: ResilienceTest) -> list[str]:
     if dependency is None:
         return []
     routes = len(plan.endpoint.paths) or 1
-    per_route = {name for name, failure in all_failures().items() if failure.is_per_route}
     events = plan.failures or failures_for(plan, HTTP if dependency.scheme == "http" else "")
-    return [event for event in events for _ in range(routes if event in per_route else 1)]
+    return [event for event in events for _ in range(routes if event in per_route_failures() else 1)]
 
 
 def work_of(plan: Plan, test: ResilienceTest) -> list[Work]:

@@ -44,5 +44,10 @@ def all_failures() -> Mapping[str, Failure]:
     return {failure.name: failure for failure in found}
 
 
+def per_route_failures() -> set[str]:
+    """Return the names of the failures that have a separate experiment for each route."""
+    return {name for name, failure in all_failures().items() if failure.is_per_route}
+
+
 def _modules_of(package: ModuleType) -> list[ModuleType]:
     return [import_module(f"{package.__name__}.{module.name}") for module in iter_modules(package.__path__)]

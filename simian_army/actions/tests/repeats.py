@@ -16,7 +16,7 @@ from simian_army.core.resilience import SHUTDOWN, ResilienceReport, ResilienceSe
 from simian_army.core.routes import BODY, typed_requests
 from simian_army.core.values import Value, replace
 from simian_army.resilience.compose.docker import project_variables
-from simian_army.resilience.registry import all_failures
+from simian_army.resilience.registry import per_route_failures
 
 _PLACEHOLDERS = ("VALUE", "PASSWORD", BODY, "***")
 
@@ -93,10 +93,9 @@ def _narrowed(options: TestOptions, test: ResilienceTest, experiments: Sequence[
         typed = [each for addresses in options.dependencies.values() for each in addresses]
         option = experiments[0].conditions.declared or "dependency"
         narrow = replace(narrow, **{option: typed_addresses(test.dependency, typed)})
-    # In any other experiment, one route can affect another.
-    per_route = {name for name, failure in all_failures().items() if failure.is_per_route}
     routes = dict.fromkeys(route for each in experiments for route in each.routes)
-    if options.request and routes and per_route.issuperset(narrow.experiment):
+    # In any other experiment, one route can affect another.
+    if options.request and routes and per_route_failures().issuperset(narrow.experiment):
         narrow = replace(narrow, request=typed_requests(routes, options.request))
     return narrow
 
