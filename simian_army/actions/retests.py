@@ -1,24 +1,16 @@
-"""Find the weaknesses that a test has left open, and build the commands that can close them."""
+"""Build the commands that can close a weakness."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from simian_army.app.cluster import kubernetes_of
-from simian_army.app.context import Context
-from simian_army.app.platforms import connect
-from simian_army.core.errors import PlatformError
 from simian_army.core.experiments import Conditions, Experiment
 from simian_army.core.printed_commands import simian
-from simian_army.core.resilience import SHUTDOWN, ResilienceReport, ResilienceSettings, ResilienceTest
+from simian_army.core.resilience import SHUTDOWN, ResilienceSettings, ResilienceTest
 from simian_army.core.routes import mask_request, typed_requests
-from simian_army.core.values import Value
-from simian_army.engine.weaknesses import find_tested, reassess
+from simian_army.core.values import Value, replace
 from simian_army.resilience.plan import MAX_ROUTES
 from simian_army.results.closing import UNRECORDED
-from simian_army.results.readiness import read_weak_workloads
-from simian_army.results.resilience_history import OpenWeakness
 
 
 class Retest(Value):
@@ -52,31 +44,11 @@ class Invocation(Value):
     publishes: bool = True
     requests: Sequence[str] = ()
 
-
-def find_left_open(context: Context, report: ResilienceReport) -> list[tuple[ResilienceTest, OpenWeakness]]:
-    """Return the weaknesses that are still open although their test has run without finding them, with that test.
-
-    Raises:
-        LedgerError: the ledger cannot be read.
-    """
-    ran = [test for test in report.tests if test.result != "not tested" or test.ruled_out]
-    if not ran:
-        return []
-    stored = read_weak_workloads(context.ledger, report.name, context.loaded.settings.platforms.cluster_uid)
-    history = stored.get(report.workload)
-    found_again = {(test.title, each.id) for test in ran for each in test.weaknesses}
-    if history is None or history.weaknesses.keys() <= found_again:
-        return []
-    with suppress(PlatformError), ExitStack() as closing:  # without the cluster, the stored exemptions apply
-        if cluster := kubernetes_of(connect(context.loaded, context.clock, closing).platforms):
-            current = reassess(cluster, find_tested(cluster, [report.workload]), stored, context.clock.now().date())
-            history = current.get(report.workload, history)
-    return [
-        (test, each)
-        for test in ran
-        for each in history.open_weaknesses
-        if each.found.test.title == test.title and (test.title, each.weakness.id) not in found_again
-    ]
+    def with_dependencies_of(self, tests: Iterable[ResilienceTest]) -> Invocation:
+        """Add the dependencies that these tests saw a route use. A shutdown test alone may not discover them."""
+        used = (test.dependency for test in tests if test.facts and any(route.uses for route in test.facts.routes))
+        addresses = (address for name in used for address in typed_addresses(name, self.addresses))
+        return replace(self, addresses=list(dict.fromkeys((*self.addresses, *addresses))))
 
 
 def plan_retests(
@@ -124,7 +96,7 @@ def _command(
     requests = map(mask_request, typed_requests(routes, invocation.requests))
     options = [("--experiment", event) for event in events] or [("--only", test.name)]
     options += [("--request", each) for each in requests]
-    if events and test.name == SHUTDOWN:  # it delays the dependencies' replies
+    if test.name == SHUTDOWN:  # it delays the dependencies' replies
         options += [("--dependency", address) for address in invocation.addresses]
     if test.dependency:
         option = {"optional": "--optional", "required": "--required"}.get(conditions.declared, "--dependency")
@@ -145,6 +117,6 @@ def _changed_settings(needed: Conditions, settings: ResilienceSettings) -> dict[
         changes["resilience.hang"] = f"{needed.hang:g}s"
     if needed.reconnect and needed.reconnect < settings.reconnect.total_seconds():
         changes["resilience.reconnect"] = f"{needed.reconnect:g}s"
-    if needed.burst and needed.burst > settings.burst:
+    if needed.burst and needed.burst > settings.effective_burst:
         changes["resilience.burst"] = str(needed.burst)
     return changes

@@ -68,7 +68,8 @@ def latest_tests(workload: WorkloadCoverage, plots: Plots, today: date) -> Lates
 def retests_of(context: Context, workload: WorkloadCoverage, weakness: coverage.Weakness) -> list[Retest]:
     """Return the commands that can close a weakness. A test with the default options may be too easy for that."""
     settings = context.loaded.settings.resilience.as_settings()
-    return list(plan_retests(_test_of(weakness), weakness.experiments, Invocation(workload.name), settings))
+    invocation = Invocation(workload.name).with_dependencies_of(past.test for past in workload.tests)
+    return list(plan_retests(_test_of(weakness), weakness.experiments, invocation, settings))
 
 
 def is_from_test(weakness: coverage.Weakness) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from threading import Lock
@@ -31,6 +32,9 @@ LOST_JOBS = f"A test pod that consumes from a queue can lose real jobs. {CONSUME
 
 STARTUP, SHUTDOWN, DEPENDENCY = "startup", "shutdown", "dependency"
 """The names of the three resilience tests."""
+
+BURST_DELAY = 0.2
+"""The seconds by which a burst delays replies: enough for its requests to overlap, but below usual timeouts."""
 
 LAST_TEST = "last-test"
 """The key in ``Target.facts`` for the time of a workload's last resilience test and the revision that was tested.
@@ -93,6 +97,11 @@ class ResilienceSettings(Value):
     burst_rate: float | None = None
     allow_env: tuple[str, ...] = ()
     max_writes: int | None = None
+
+    @property
+    def effective_burst(self) -> int:
+        """How many of a burst's requests are sure to overlap. With a ``burst_rate``, few are."""
+        return min(self.burst, math.ceil(self.burst_rate * BURST_DELAY)) if self.burst_rate else self.burst
 
     @property
     def request_timeout(self) -> float:

@@ -8,7 +8,9 @@ import pytest
 from simian_army.actions.tests.workload import parse_successors
 from simian_army.app.context import read_config
 from simian_army.core.errors import ConfigError, UsageError
+from simian_army.core.experiments import Experiment
 from simian_army.core.plugins import pick
+from simian_army.core.resilience import DependencyFacts, ResilienceTest, RouteFacts, Weakness
 from simian_army.core.values import replace
 from simian_army.report.periods import NOT_YET
 from simian_army.resilience.runner import Runner
@@ -97,6 +99,31 @@ def test_retest_keeps_the_allowed_variables(fixed, monkeypatch):
     run_simian(*words, cwd=fixed.folder)
     [weakness] = json.loads(run_simian(*words, cwd=fixed.folder).stdout)["still_open"]
     assert "--allow-env WORKERS" in weakness["retests"][0]["command"]
+
+
+@pytest.mark.slow
+def test_retest_asks_for_the_burst_that_a_configured_rate_prevents(fixed):
+    record_test(fixed, fails("/a", event="failover", burst=20))
+    [weakness] = still_open(fixed, "--request", "/a")
+    assert weakness["retests"][0]["settings"] == {"resilience.burst": "20"}
+
+
+@pytest.mark.slow
+def test_retest_of_a_shutdown_can_delay_a_dependency_that_was_discovered(fixed, monkeypatch):
+    delayable = []
+
+    def run(runner):
+        delayable.append([each.name for each in runner.plan.delayable])
+        test = ResilienceTest("shutdown", is_complete=True)
+        runner.progress.update(replace(runner.report, tests=(test,), finished=1))
+
+    monkeypatch.setattr(Runner, "run", run)
+    cuts = Weakness("cuts-requests-in-flight", "it exited", "Wait.", experiments=(Experiment("stop", ("/a",)),))
+    facts = DependencyFacts("cart", (RouteFacts.of("/a", {}, uses=True),))
+    record_test(fixed, ResilienceTest("shutdown", weaknesses=(cuts,)), replace(passes("/a"), facts=facts))
+    [weakness] = json.loads(simian(fixed, "test", "shop/web", "--only", "shutdown", "--json").stdout)["still_open"]
+    run_simian(*shlex.split(weakness["retests"][0]["command"])[1:], cwd=fixed.folder)
+    assert delayable == [[], ["cart"]]
 
 
 @pytest.mark.slow

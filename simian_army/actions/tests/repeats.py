@@ -56,7 +56,8 @@ def cluster_repeater(invocation: Invocation, settings: ResilienceSettings) -> Re
         if any(not each.source.is_named for each in report.paths):  # naming a probe's path would make it a real route
             experiments = tuple(replace(each, routes=()) for each in experiments)
         headers = ["Add the same --header options as in this run."] if invocation.has_headers else []
-        retests = plan_retests(test, experiments, invocation, settings, is_whole=False)
+        repeated = invocation.with_dependencies_of(report.tests)
+        retests = plan_retests(test, experiments, repeated, settings, is_whole=False)
         return [Repeat(each.command, [*headers, *_placeholder_notes(each.command)]) for each in retests]
 
     return repeat

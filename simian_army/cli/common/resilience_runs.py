@@ -12,20 +12,19 @@ from simian_army.actions.fleet_halt import describe_fleet_guards
 from simian_army.actions.publish import publish_summary
 from simian_army.actions.report import write_for_file
 from simian_army.actions.resilience import WorkloadTest
+from simian_army.actions.still_open import find_still_open
 from simian_army.actions.tests.local_run import run_locally
 from simian_army.actions.tests.options import TestOptions
 from simian_army.actions.tests.repeats import cluster_repeater, local_repeater
 from simian_army.actions.tests.workload import fault_params, invocation_of, personal_options
 from simian_army.app.context import open_context
 from simian_army.cli.common import output
-from simian_army.cli.common.options import (
-    DEFAULT_CONFIG,
-)
+from simian_army.cli.common.options import DEFAULT_CONFIG
 from simian_army.cli.common.personal import config_for_test
 from simian_army.cli.common.requested_run import save_reports
 from simian_army.cli.common.resilience_output import ProgressPrinter, as_document, ineligible_json, print_ineligible
 from simian_army.cli.common.result import print_result
-from simian_army.cli.common.still_open import find_still_open, print_still_open
+from simian_army.cli.common.still_open import print_still_open
 from simian_army.core.clock import SystemClock
 from simian_army.core.errors import UsageError
 from simian_army.core.resilience import ResilienceReport
