@@ -59,10 +59,8 @@ def scenario_of(test: ResilienceTest, bench: Bench) -> Scenario:
         return WorkerScenario.prepare(bench, jobs, test.dependency)
     if not test.dependency:
         return LifecycleScenario(bench, START if test.name == STARTUP else STOP)
-    plan = bench.plan
-    dependency = next(each for each in plan.testable if each.name == test.dependency)
-    failures = {name: each for name, each in all_failures().items() if not plan.failures or name in plan.failures}
-    return DependencyScenario.prepare(bench, dependency, failures)
+    dependency = next(each for each in bench.plan.testable if each.name == test.dependency)
+    return DependencyScenario.prepare(bench, dependency, all_failures())
 
 
 def run_experiment(

@@ -265,7 +265,7 @@ class Plan(Value):
                 f"More dependencies may be found in the {self.nouns.test_replica}'s connections, and are then tested "
                 "too."
             )
-        if not self.testable:
+        if not (self.testable or self.watches_connections):
             return
         scope = f"try only {', '.join(self.failures)}" if self.failures else f"refuse connections for {self._outage} s"
         yield (

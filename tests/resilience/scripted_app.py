@@ -20,6 +20,7 @@ class App:
     uses_store: tuple = ("/products", "/slow")
     slow: float = 2
     workers: int = 1000
+    sheds_load_above: float = NEVER  # requests in flight
     failure_status: int = 503
     body_has_length: bool = True
 
@@ -98,6 +99,8 @@ class Process:
                     is_down &= not app.readiness_ignores_errors
                     is_down |= self.has_failed and not app.readiness_reconnects
                 return 503 if is_down else app.draining_status if self.is_terminating else 200
+            if self.busy > app.sheds_load_above:
+                return 503
             await asyncio.sleep(app.slow if path == "/slow" else 0.01)
             is_cold = self.loop.time() < self.began + app.warm_after
             if is_cold or (path in app.uses_store and not await self._call_store() and not app.has_fallback):

@@ -6,6 +6,7 @@ import pytest
 
 from simian_army.core.experiments import Conditions, Experiment
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, Pool
+from simian_army.core.values import replace
 from simian_army.resilience.registry import all_failures
 from tests.resilience.scripted_app import NEVER, App
 from tests.resilience.simulation import Pod, World
@@ -39,9 +40,15 @@ def test_any_experiment_runs_alone(failure):
     assert (test.result, result.experiment.event, bool(result.ruled_out)) == ("passed", failure, True)
 
 
-def test_cold_start_alone_finds_out_that_the_dependency_is_dispensable():
-    test = World(App(has_fallback=True, connects_at_start="exits")).fail("cold_start")
+@pytest.mark.parametrize("retries", [(), (5, 5)])
+def test_cold_start_alone_finds_out_that_the_dependency_is_dispensable(retries):
+    test = World(App(has_fallback=True, connects_at_start="exits", retries=retries)).fail("cold_start")
     assert found(test) == {"needs-dependency-to-start"}
+
+
+def test_crash_while_finding_that_out_is_reported():
+    test = World(App(exits_after_failures=1), **QUICK).fail("cold_start")
+    assert found(test) == {"crashes-without-dependency"}
 
 
 def test_weakness_remembers_its_route_and_conditions():
@@ -105,6 +112,23 @@ def test_full_pool_without_a_timeout_answers_nothing_after_a_failover():
     assert found(test) == {"no-timeout", "keeps-dead-connections"}
 
 
+@pytest.mark.parametrize(("reconnects", "expected"), [(True, ("passed", "recovers")), (False, ("not tested", "works"))])
+def test_fallback_alone_is_not_a_recovery_from_a_failover(reconnects, expected):
+    app = App(has_fallback=True, pool_size=1, timeout=0.5, drops_timed_out=reconnects)
+    test = World(app, **QUICK).fail("failover")
+    assert (check(test, "keeps-dead-connections").result, test.facts.routes[0].cells["failover"].outcome) == expected
+
+
+def test_burst_that_ends_early_counts_only_what_it_sent():
+    test = World(App(sheds_load_above=3), **QUICK).fail("failover")
+    assert 3 < test.experiments[0].experiment.conditions.burst < 20
+
+
+def test_burst_is_announced_before_any_dependency_is_known():
+    plan = replace(World(App(), burst=17).plan, dependencies=(), watches_connections=True)
+    assert any("17" in note for note in plan.notes())
+
+
 def test_timeouts_that_drain_the_pool_prevent_the_recovery():
     assert found(World(LEAKS, **QUICK).fail("pile_up")) == {"no-reconnect"}
 
@@ -166,6 +190,11 @@ def test_longer_outage_outlasts_a_clients_retries(seconds, expected):
     assert (found(test), test.facts.outage_seconds) == (expected, None if expected else seconds)
 
 
+def test_outage_that_is_too_short_for_the_readiness_probe_is_not_a_pass():
+    app = App(has_fallback=True, readiness_uses_store=True)
+    assert World(app, outage=timedelta(seconds=1)).fail("refusal").result == "not tested"
+
+
 def test_time_limit_grows_with_the_outage():
     assert World(App(), outage=timedelta(minutes=30)).plan.time_limit > World(App()).plan.time_limit + 3600
 
@@ -204,7 +233,32 @@ def test_delayed_replies_put_a_quick_route_in_flight(flaw, result):
     assert check(test, IN_FLIGHT).result == result
 
 
+def test_exit_under_delayed_replies_is_not_a_pass():
+    (test,) = World(App(timeout=0.1, exits_after_timeout=0)).run(SHUTDOWN)
+    assert test.result == "not tested"
+
+
+def test_route_that_breaks_while_replies_are_delayed_is_inconclusive():
+    world = World(BROKEN)
+    world.apps = dict.fromkeys((0, 1), App(timeout=0.1))
+    world.run(SHUTDOWN)
+    assert world.reports[-1].inconclusive
+
+
 # Controls
+
+
+def test_failure_without_an_optional_dependency_must_repeat():
+    world = World(App(has_fallback=True), need="optional", **QUICK)
+    world.apps = {0: App()}
+    assert check(world.fail("refusal"), "optional-dependency-is-required").result == "not tested"
+
+
+def test_exit_of_a_control_replica_does_not_clear_the_probe():
+    flaws = {"has_fallback": True, "readiness_uses_store": True, "retries": (0.6,)}
+    world = World(App(**flaws, exits_after_failures=1), need="optional", **QUICK)
+    world.apps = {0: App(**flaws)}
+    assert check(world.fail("refusal"), "readiness-follows-dependency").result == "not tested"
 
 
 def test_failed_recovery_must_repeat():

@@ -145,7 +145,7 @@ OUTAGES = {
         {"no-timeout": "failed", DEAD: "repeat"},
     ),
     "recovers once our client gives up": (
-        outage("failover", Period(0, 80, [Request(0, 70, error=TIMEOUT), *steady(70, 80)])),
+        outage("failover", Period(0, 80, [Request(0, 70, error=TIMEOUT), *steady(70, 80)], opened=1)),
         {"no-timeout": "failed", DEAD: "passed"},
     ),
     "fails after a failover": (outage("failover", Period(0, 150, steady(0, 150, 503))), {DEAD: "repeat"}),

@@ -22,12 +22,17 @@ def verdict(outage: Outage) -> Verdict:
     failover = "a silent failover"
     if outage.pool:
         failover += f" with {counted(outage.pool.connections, 'connection')} open"
+    later = f"{period.seconds:.0f} s after {failover}"
     if period.serves(routes):
+        if not period.opened:
+            return not_tested(
+                f"requests work, but the {nouns.replica} had not reconnected to {outage.name} {later}; "
+                "check that it closes a connection after a timeout"
+            )
         slowest = max(period.recovered_after(route) or 0.0 for route in routes)
         return passed(f"recovered {slowest:.1f} s after {failover}", is_shown=True)
     if period.unreachable:
         return not_tested(f"the {nouns.proxy} could not reach {outage.name}, so the failover was not tested")
-    later = f"{period.seconds:.0f} s after {failover}"
     if stuck := {route: evidence for route in routes if (evidence := _describe_failures(route, period))}:
         return failed(
             f"{next(iter(stuck.values()))}, up to {later}, while a new {nouns.replica} works", stuck, needs_repeat=True

@@ -18,7 +18,7 @@ def verdict(outage: Outage) -> Verdict:
             return not_applicable(f"requests to {route.path} never returned")
         if outcome != "works":
             effect = f"{route.path} {outcome} once it begins to {outage.verb}"
-            return failed(f"{outage.name} is declared optional, but {effect}", [route])
+            return failed(f"{outage.name} is declared optional, but {effect}", [route], needs_repeat=True)
     if reason := outage.usage.no_route:
         return not_tested(reason)
     return passed(f"served every route without {outage.name}", is_shown=True)
@@ -32,7 +32,7 @@ CHECK = Check(
     title="Fails without {dependency}, which is declared optional",
     shown_by=("refusal", "hangs"),
     why="An outage that the team has planned to survive takes the service down.",
-    evidence="The dependency is declared optional, and a route fails without it",
+    evidence="The dependency is declared optional, and a route fails without it, on two pods in a row",
     needs=Trait.ERRORS | Trait.SILENCE,
     verdict=verdict,
     advice="Catch this dependency's connection errors, error responses and timeouts, and answer without it. If the "

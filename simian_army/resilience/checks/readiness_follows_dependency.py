@@ -18,7 +18,8 @@ def verdict(outage: Outage) -> Verdict:
     if period.unready:
         return _explain(outage, f"unready {period.unready_after:.0f} s after {outage.onset}")
     if period.seconds < outage.lifecycle.readiness_window:
-        return not_applicable(f"the outage of {period.seconds:.0f} s was too short for the readiness probe to fail")
+        reason = f"the outage of {period.seconds:.0f} s was too short for the readiness probe to fail"
+        return not_tested(reason) if outage.usage.is_dispensable else not_applicable(reason)
     if reason := outage.not_exercised:
         return not_tested(reason)
     return passed(f"stayed ready during an outage of {int(period.seconds)} s")

@@ -14,19 +14,22 @@ PATIENCE = 0.1
 
 
 def observe(trial: Trial) -> Outage:
-    """Let the open connections go dead, and wait until the replica is ready and serves the routes that use them."""
+    """Let the open connections go dead, and wait until the replica has reconnected and serves the routes again."""
     routes = trial.usage.used_routes
     began = trial.begin(trial.traffic(routes, PATIENCE))
     # Each dead connection may cost a request. The time that the test takes to send those is not the service's.
     interval = max(1 / trial.settings.rate, min(route.latency for route in routes))
     limit = trial.reconnect_limit + interval * (trial.pool.connections if trial.pool else 1)
-    period = trial.wait_for_readiness(trial.watch(began, limit, lambda each: each.serves(routes)), routes)
+    period = trial.watch(began, limit, lambda each: each.opened and each.serves(routes))
+    period = trial.wait_for_readiness(period, routes)
     return trial.observed(period, cells={route: cell(period, route, trial.hang_limit) for route in routes})
 
 
 def cell(period: Period, route: Route, hang_limit: float) -> Cell:
-    """Return whether a route recovered, and otherwise whether it hangs or fails."""
+    """Return whether a route recovered, works without having reconnected, hangs or fails."""
     if (seconds := period.recovered_after(route)) is not None:
+        if not period.opened:
+            return Cell("works", round(period.longest_wait(route), 1))
         return Cell("recovers", round(seconds, 1))
     if (silence := period.silence(route)) >= hang_limit:
         return Cell("hangs", round(silence, 1))

@@ -11,6 +11,7 @@ from collections.abc import Collection, Generator, Iterator, Mapping, Sequence
 from msgspec import Struct
 
 from simian_army.core.experiments import Experiment
+from simian_army.core.resilience import OUTAGE
 from simian_army.core.values import replace
 from simian_army.resilience.fixes import Fix, NoLivenessProbes
 from simian_army.resilience.harness.messages import REFUSE
@@ -19,11 +20,11 @@ from simian_army.resilience.plan import Dependency, Plan
 from simian_army.resilience.replica import NotApplicable, NotTested, Replica
 from simian_army.resilience.scenarios.bench import Bench, traffic
 from simian_army.resilience.scenarios.failure import Failure, Trial, Unhealthy
-from simian_army.resilience.scenarios.periods import SETTLE, hold
+from simian_army.resilience.scenarios.periods import SETTLE, hold, watch
 from simian_army.resilience.scenarios.probe_controls import explain_restart, turns_unready_without_requests
 from simian_army.resilience.scenarios.survey import survey
 from simian_army.resilience.timeline import Period
-from simian_army.resilience.traffic import Route
+from simian_army.resilience.traffic import Route, finished
 from simian_army.resilience.usage import Usage
 
 
@@ -44,21 +45,24 @@ class DependencyScenario(Struct):
     survived: tuple[Outage, ...] = ()
 
     @classmethod
-    def prepare(cls, bench: Bench, dependency: Dependency, failures: Mapping[str, Failure]) -> DependencyScenario:
-        """Find out how the service uses the dependency.
+    def prepare(cls, bench: Bench, dependency: Dependency, known: Mapping[str, Failure]) -> DependencyScenario:
+        """Find out how the service uses the dependency, and which of the ``known`` failures to try.
 
         Raises:
             NotTested: no replica serves requests through the proxy, or none of the failures applies.
         """
         replica = bench.serve(dependency.name)
         usage = survey(bench, replica, dependency)
-        failures = _applicable(failures, usage)
+        selected = bench.plan.failures or known
+        failures = _applicable({name: each for name, each in known.items() if name in selected}, usage)
         will_refuse = any(each.is_refusal for each in failures.values())
         if will_refuse or not any(needs_refusal(each, usage, bench.plan) for each in failures.values()):
             bench.offer(replica)
         else:  # no experiment will show which routes can do without the dependency
-            seconds = SETTLE + 2 * max(route.latency for route in usage.routes)
-            usage = usage.after_refusal(hold(replica, traffic(usage.routes, bench.plan.settings.rate, REFUSE), seconds))
+            period = _refuse_briefly(replica, usage, bench.plan)
+            usage = usage.after_refusal(period)
+            if period.restart:  # only an experiment can report that
+                failures = {name: each for name, each in known.items() if each.is_refusal or name in failures}
         return cls(bench, failures, usage, replica.tick.unsupported)
 
     def experiments(self) -> Sequence[Experiment]:
@@ -180,6 +184,18 @@ def _applicable(failures: Mapping[str, Failure], usage: Usage) -> Mapping[str, F
         return applicable
     needs = ", ".join(f"{each.name} needs plain {each.protocol}" for each in failures.values())
     raise NotTested(f"{needs}, which {usage.label} was not seen to speak")
+
+
+def _refuse_briefly(replica: Replica, usage: Usage, plan: Plan) -> Period:
+    """Refuse connections until the routes have responded. A client may retry for a while before it falls back."""
+
+    def have_responded(period: Period) -> bool:
+        # A route's first response may have been under way before the refusal.
+        return all(len(finished(route.own(period.requests))) > 1 for route in usage.used_routes)
+
+    step = traffic(usage.routes, plan.settings.rate, REFUSE)
+    began = hold(replica, step, SETTLE + 2 * max(route.latency for route in usage.routes)).began
+    return watch(replica, began, (plan.settings.outage or OUTAGE).total_seconds(), have_responded)
 
 
 def needs_refusal(failure: Failure, usage: Usage, plan: Plan) -> bool:

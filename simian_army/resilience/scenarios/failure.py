@@ -13,7 +13,7 @@ from typing import Any
 from msgspec import Struct
 
 from simian_army.core.experiments import Conditions, Experiment
-from simian_army.core.resilience import OUTAGE, Column, DependencyFacts, Pool, ResilienceSettings
+from simian_army.core.resilience import BURST_DELAY, OUTAGE, Column, DependencyFacts, Pool, ResilienceSettings
 from simian_army.core.values import Value, replace
 from simian_army.resilience.fixes import Fix
 from simian_army.resilience.harness.messages import CLOSED, FORWARD, REFUSE, Step
@@ -26,9 +26,6 @@ from simian_army.resilience.scenarios.survey import CONNECT_LIMIT
 from simian_army.resilience.timeline import SLOW, Period
 from simian_army.resilience.traffic import ENOUGH, Route, finished
 from simian_army.resilience.usage import Usage
-
-BURST_DELAY = 0.2
-"""How long replies are delayed during a burst: long enough for its requests to overlap, but below usual timeouts."""
 
 _OUTAGE_STEP = 15
 """An outage that outlasts the probes is rounded up to this, so that each run of a workload gets the same length."""
@@ -291,12 +288,11 @@ class Trial(Struct):
             )
         if not period.ends_ready or any(each.has_failed for each in finished(period.requests)):
             self._warm_up(routes)
-        if rate := self.settings.burst_rate:  # few requests overlap then, which must not count as a full burst
-            self.note_conditions(burst=min(size, math.ceil(rate * BURST_DELAY)))
+        reached = max(burst.sent, burst.concurrent) if burst.failed else size
+        self.note_conditions(burst=min(reached, self.settings.effective_burst))
         connections = replica.tick.open
-        self.pool = Pool(
-            connections, burst.sent, may_be_larger=bool(burst.failed or rate) or connections >= burst.concurrent
-        )
+        was_limited = bool(burst.failed or self.settings.burst_rate)
+        self.pool = Pool(connections, burst.sent, may_be_larger=was_limited or connections >= burst.concurrent)
 
 
 def _is_in(route: int, step: Step) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from simian_army.resilience.harness.messages import FORWARD, Step
 from simian_army.resilience.outage import ProbeRestart
-from simian_army.resilience.replica import Replica
+from simian_army.resilience.replica import NotTested, Replica
 from simian_army.resilience.scenarios.failure import Trial
 from simian_army.resilience.scenarios.periods import Condition, hold
 from simian_army.resilience.timeline import Period
@@ -21,8 +21,7 @@ def explain_restart(trial: Trial, period: Period, container: str) -> ProbeRestar
     if load.restart:
         replica = trial.bench.serve(trial.usage.name)
     quiet = _fail_without_requests(trial, replica, seconds)
-    by_probe = bool(quiet.restart and quiet.restart.cause == "probe")
-    return ProbeRestart(container, period, without_requests=by_probe, when_healthy=bool(load.restart))
+    return ProbeRestart(container, period, without_requests=bool(quiet.restart), when_healthy=bool(load.restart))
 
 
 def turns_unready_without_requests(trial: Trial, period: Period) -> bool:
@@ -31,9 +30,17 @@ def turns_unready_without_requests(trial: Trial, period: Period) -> bool:
     seconds = trial.probe_window + period.unready_after
     replica = trial.bench.serve(trial.usage.name, *trial.changes)
     quiet = _fail_without_requests(trial, replica, seconds, lambda each: each.unready)
-    return bool(quiet.unready) and not quiet.restart
+    if quiet.restart:
+        raise NotTested(f"a second {trial.bench.nouns.replica} was restarted by a probe; run the test again")
+    return bool(quiet.unready)
 
 
 def _fail_without_requests(trial: Trial, replica: Replica, seconds: float, is_known: Condition | None = None) -> Period:
     hold(replica, Step(), trial.settings.request_timeout, lambda _: not replica.tick.waiting)
-    return hold(replica, Step(mode=trial.failure.mode), seconds, is_known)
+    period = hold(replica, Step(mode=trial.failure.mode), seconds, is_known)
+    if period.restart and period.restart.cause != "probe":
+        raise NotTested(
+            f"a probe failed, and a second {trial.bench.nouns.replica} exited (code {period.restart.exit_code}) after "
+            f"{trial.usage.label} began to {trial.failure.verb}; look for a crash in the service's logs"
+        )
+    return period

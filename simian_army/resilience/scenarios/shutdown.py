@@ -66,9 +66,18 @@ def _observe_slowed(bench: Bench, drain: float) -> Shutdown | None:
             if bench.breakdown:
                 raise
             continue
+        began = replica.tick.time
         if slowed := slow_down(replica, [route for route in bench.routes if route.can_be_cut]):
             route, step = slowed
             return replace(_observe(bench, replica, step, drain), routes=[route], slowed_by=dependency.label)
+        period = replica.period_since(began)
+        if restart := period.restart:
+            raise NotTested(
+                f"{bench.nouns.container(restart.container)} exited (code {restart.exit_code}) while the replies of "
+                f"{dependency.label} were delayed; add --request with a path that takes a second"
+            )
+        if any(each.has_failed for each in finished(period.requests)):
+            bench.serve()  # shows that the delay caused the errors, and that the service has not broken down
     return None
 
 
