@@ -10,11 +10,18 @@ from playwright.sync_api import Browser, expect
 from simian_army.actions.report import Format, write
 from simian_army.core.resilience import ResilienceReport
 from tests.chromium import DESKTOP, PHONE, Tabs, barriers, browser, tabs
+from tests.report.test_findings_first import TESTS as EVERY_COLUMN
 from tests.report.tested import HOSTILE_TESTS, TESTS, report_of
+from tests.resilience.workers.queue_world import EXITS, NEVER, Queue
 
 pytestmark = pytest.mark.real
 __all__ = ["browser", "tabs"]
 
+CONTENTS = {
+    "hostile": lambda: HOSTILE_TESTS,
+    "every column": lambda: EVERY_COLUMN,
+    "worker": lambda: Queue(resumes={"failover_idle": NEVER, "outage_busy": EXITS}).run(),
+}
 CUT_OFF = """() => [...document.querySelectorAll("main *")].filter(part => {
   const box = part.getBoundingClientRect(), frame = (part.closest("figure") ?? document.body).getBoundingClientRect();
   const scrolls = part instanceof HTMLElement && getComputedStyle(part).overflowX !== "visible";
@@ -29,8 +36,9 @@ def saved(tests: ResilienceReport, folder: Path) -> str:
 
 
 @pytest.mark.parametrize(("size", "scheme"), [(PHONE, "dark"), (DESKTOP, "light")], ids=["phone", "desktop"])
-def test_no_evidence_is_cut_off(tabs: Tabs, tmp_path: Path, size, scheme) -> None:
-    page = tabs.open(saved(HOSTILE_TESTS, tmp_path), "", size, scheme)
+@pytest.mark.parametrize("content", CONTENTS)
+def test_no_evidence_is_cut_off(tabs: Tabs, tmp_path: Path, content, size, scheme) -> None:
+    page = tabs.open(saved(CONTENTS[content](), tmp_path), "", size, scheme)
     page.evaluate("document.querySelectorAll('details').forEach(part => part.open = true)")
     assert page.evaluate(CUT_OFF) == []
     assert barriers(page) == ""
