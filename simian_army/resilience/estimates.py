@@ -66,8 +66,9 @@ def expected_events(plan: Plan, test: ResilienceTest) -> list[str]:
     if dependency is None:
         return []
     routes = len(plan.endpoint.paths) or 1
+    per_route = per_route_failures()
     events = plan.failures or failures_for(plan, HTTP if dependency.scheme == "http" else "")
-    return [event for event in events for _ in range(routes if event in per_route_failures() else 1)]
+    return [event for event in events for _ in range(routes if event in per_route else 1)]
 
 
 def work_of(plan: Plan, test: ResilienceTest) -> list[Work]:

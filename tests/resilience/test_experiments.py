@@ -46,7 +46,7 @@ def test_cold_start_alone_finds_out_that_the_dependency_is_dispensable(retries):
     assert found(test) == {"needs-dependency-to-start"}
 
 
-def test_crash_while_finding_that_out_is_reported():
+def test_crash_in_the_preparatory_refusal_is_reported():
     test = World(App(exits_after_failures=1), **QUICK).fail("cold_start")
     assert found(test) == {"crashes-without-dependency"}
 

@@ -45,16 +45,16 @@ class DependencyScenario(Struct):
     survived: tuple[Outage, ...] = ()
 
     @classmethod
-    def prepare(cls, bench: Bench, dependency: Dependency, known: Mapping[str, Failure]) -> DependencyScenario:
-        """Find out how the service uses the dependency, and which of the ``known`` failures to try.
+    def prepare(cls, bench: Bench, dependency: Dependency, available: Mapping[str, Failure]) -> DependencyScenario:
+        """Find out how the service uses the dependency, and which of the ``available`` failures to try.
 
         Raises:
             NotTested: no replica serves requests through the proxy, or none of the failures applies.
         """
         replica = bench.serve(dependency.name)
         usage = survey(bench, replica, dependency)
-        selected = bench.plan.failures or known
-        failures = _applicable({name: each for name, each in known.items() if name in selected}, usage)
+        selected = bench.plan.failures or available
+        failures = _applicable({name: each for name, each in available.items() if name in selected}, usage)
         will_refuse = any(each.is_refusal for each in failures.values())
         if will_refuse or not any(needs_refusal(each, usage, bench.plan) for each in failures.values()):
             bench.offer(replica)
@@ -62,7 +62,7 @@ class DependencyScenario(Struct):
             period = _refuse_briefly(replica, usage, bench.plan)
             usage = usage.after_refusal(period)
             if period.restart:  # only an experiment can report that
-                failures = {name: each for name, each in known.items() if each.is_refusal or name in failures}
+                failures = {name: each for name, each in available.items() if each.is_refusal or name in failures}
         return cls(bench, failures, usage, replica.tick.unsupported)
 
     def experiments(self) -> Sequence[Experiment]:
