@@ -194,7 +194,10 @@ def fleet_key(loaded: LoadedConfig) -> bytes:
 
 
 def fleet_seed(loaded: LoadedConfig) -> str:
-    """Return the seed for all random choices. Unless ``seed`` is set, it is derived from the fleet key."""
+    """Return the seed for all random choices. Unless ``seed`` is set, it is derived from the fleet key.
+
+    A second stored secret could be lost, which would change the plans.
+    """
     fleet = loaded.settings.fleet
     derived = hmac.new(fleet_key(loaded), f"seed {fleet}".encode(), hashlib.sha256).hexdigest()[:16]
     return loaded.settings.seed or derived

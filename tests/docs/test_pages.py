@@ -74,9 +74,21 @@ NOTES = {
 }
 """Notes for makers, beside the code that they are about."""
 
+GUARD_RECIPE = "safety/README.md"
+MONKEY_RECIPE = "monkeys/README.md"
+FAULT_RECIPE = "simian_army/faults/README.md"
+CHECK_RECIPE = "simian_army/resilience/checks/README.md"
+FAILURE_RECIPE = "simian_army/resilience/failures/README.md"
+
 
 def read(name: str) -> str:
-    return PAGES[name].read_text()
+    return (PAGES | NOTES)[name].read_text()
+
+
+def recipe(name: str) -> list[str]:
+    """The Python blocks in the numbered steps of a recipe."""
+    blocks = re.findall(r"^   ```python\n(.*?)^   ```", read(name), re.MULTILINE | re.DOTALL)
+    return [dedent(block) for block in blocks]
 
 
 def anchors(text: str) -> set[str]:
@@ -129,7 +141,7 @@ def test_commands_to_copy_name_their_cluster() -> None:
 
 
 def test_contributors_find_all_notes() -> None:
-    contributing = read("CONTRIBUTING.md")
+    contributing = read("CONTRIBUTING.md") + read("ARCHITECTURE.md")
     assert [name for name in NOTES if f"]({name})" not in contributing] == []
 
 
@@ -202,16 +214,34 @@ def test_the_table_of_monkeys_has_them_all() -> None:
     assert {*re.findall(r"^\| `(\w+)` \|", monkeys, re.MULTILINE)} == installed("monkey").keys()
 
 
-def test_the_map_for_contributors_names_files_that_exist() -> None:
-    named = re.findall(r"`([\w./*-]+/[\w.*-]*)`", read("CONTRIBUTING.md"))
+@pytest.mark.parametrize(
+    "page",
+    [
+        "ARCHITECTURE.md",
+        "CONTRIBUTING.md",
+        "simian_army/resilience/README.md",
+        GUARD_RECIPE,
+        MONKEY_RECIPE,
+        FAULT_RECIPE,
+        CHECK_RECIPE,
+        FAILURE_RECIPE,
+    ],
+)
+def test_pages_for_contributors_name_files_that_exist(page: str) -> None:
+    named = re.findall(r"`([\w./*-]+/[\w.*-]*)`", read(page))
     paths = [path for path in named if not re.search(r"[A-Z]{4}", path)]  # NAME.py stands for a file to write
     assert paths
-    assert [path for path in paths if not list(ROOT.glob(path.rstrip("/")))] == []
+    assert [path for path in paths if not (ROOT / path).exists() and not (ROOT / "simian_army" / path).exists()] == []
+
+
+def test_the_map_has_every_package() -> None:
+    packages = [file.parent.name for file in ROOT.glob("simian_army/*/__init__.py")]
+    assert packages
+    assert [name for name in packages if f"`{name}/`" not in read("ARCHITECTURE.md")] == []
 
 
 def test_the_guard_in_the_guide_for_contributors_works(monkeypatch: pytest.MonkeyPatch) -> None:
-    blocks = re.findall(r"^   ```python\n(.*?)^   ```", read("CONTRIBUTING.md"), re.MULTILINE | re.DOTALL)
-    guard, _setting, _line, its_test, *_fault = map(dedent, blocks)
+    guard, _setting, _line, its_test = recipe(GUARD_RECIPE)
     module = ModuleType("simian_army.safety.spared_label")
     monkeypatch.setitem(sys.modules, module.__name__, module)
     exec(guard, vars(module))
@@ -221,23 +251,21 @@ def test_the_guard_in_the_guide_for_contributors_works(monkeypatch: pytest.Monke
 
 
 @pytest.mark.parametrize(
-    ("number", "file"),
+    ("page", "number", "file"),
     [
-        (0, "safety/spared_label.py"),
-        (4, "simian_army/faults/kubernetes/service_affinity.py"),
-        (8, "simian_army/resilience/failures/disconnect.py"),
+        (GUARD_RECIPE, 0, "safety/spared_label.py"),
+        (FAULT_RECIPE, 0, "simian_army/faults/kubernetes/service_affinity.py"),
+        (FAILURE_RECIPE, 2, "simian_army/resilience/failures/disconnect.py"),
     ],
 )
-def test_the_linter_is_content_with_the_files_in_the_guide(number: int, file: str) -> None:
-    blocks = re.findall(r"^   ```python\n(.*?)^   ```", read("CONTRIBUTING.md"), re.MULTILINE | re.DOTALL)
+def test_the_linter_is_content_with_the_files_in_the_guide(page: str, number: int, file: str) -> None:
     ruff = [Path(sys.executable).with_name("ruff"), "check", "--no-cache", "--stdin-filename", ROOT / file, "-"]
-    checked = subprocess.run(ruff, input=dedent(blocks[number]), cwd=ROOT, capture_output=True, text=True, check=False)
+    checked = subprocess.run(ruff, input=recipe(page)[number], cwd=ROOT, capture_output=True, text=True, check=False)
     assert checked.returncode == 0, checked.stdout
 
 
 def test_the_fault_in_the_guide_for_contributors_works() -> None:
-    text = read("CONTRIBUTING.md").partition("## Add a fault")[2].partition("\n## ")[0]
-    fault, its_parameters = map(dedent, re.findall(r"^   ```python\n(.*?)^   ```", text, re.MULTILINE | re.DOTALL))
+    fault, its_parameters = recipe(FAULT_RECIPE)
     there: dict[str, Any] = {"FaultCase": FaultCase}
     exec(fault, there)
     (cases,) = eval(f"{{{its_parameters}}}", there).values()
@@ -248,7 +276,7 @@ def test_the_fault_in_the_guide_for_contributors_works() -> None:
 
 
 def test_the_check_in_the_guide_for_contributors_works() -> None:
-    (block,) = re.findall(r'^```python\n("""The weakness.*?)^```', read("CONTRIBUTING.md"), re.MULTILINE | re.DOTALL)
+    (block,) = re.findall(r'^```python\n("""The weakness.*?)^```', read(CHECK_RECIPE), re.MULTILINE | re.DOTALL)
     there: dict[str, Any] = {}
     exec(block, there)
     results = [there["CHECK"].verdict(Startup([], 0, ready, [])).result for ready in (5, 121)]
@@ -256,9 +284,7 @@ def test_the_check_in_the_guide_for_contributors_works() -> None:
 
 
 def test_the_failure_in_the_guide_for_contributors_works(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    text = read("CONTRIBUTING.md").partition("## Add a kind of failure")[2].partition("\n## ")[0]
-    blocks = re.findall(r"^   ```python\n(.*?)^   ```", text, re.MULTILINE | re.DOTALL)
-    mode, behaviour, failure, its_test = map(dedent, blocks)
+    mode, behaviour, failure, its_test = recipe(FAILURE_RECIPE)
     names: dict[str, Any] = {}
     exec(mode + its_test, names)
     monkeypatch.setattr(messages, "DISCONNECT", names["DISCONNECT"], raising=False)

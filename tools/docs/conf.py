@@ -14,7 +14,8 @@ project = html_title = "Simian Army"
 extensions = ["myst_parser"]
 root_doc = "docs/README"
 include_patterns = ["*.md", "**/*.md"]
-exclude_patterns = [".*", "build", "dist", "simian_army/manual"]
+_LINKED_FOLDERS = [f"simian_army/{name}" for name in ("manual", "monkeys", "scheduler", "safety", "config")]
+exclude_patterns = [".*", "build", "dist", *_LINKED_FOLDERS]
 myst_heading_anchors = 4
 html_theme = "furo"
 html_show_copyright = False

@@ -3,7 +3,7 @@
 A new fault subclasses one of these:
 
 - ``MomentaryFault``: a one-off action that is not reverted, like ``pod-delete``.
-- ``FieldFault`` in ``field_change.py``: changes one field and restores it. See the example in ``CONTRIBUTING.md``.
+- ``FieldFault`` in ``field_change.py``: changes one field and restores it. See the example in ``faults/README.md``.
 - ``KubernetesFault``: a lasting fault with custom revert logic, like ``node-taint``; see ``reverts.py``.
 """
 
