@@ -39,11 +39,12 @@ from simian_army.core.payloads import (
     SteadyStateData,
     SummaryData,
 )
-from simian_army.core.targets import is_called
+from simian_army.core.targets import group_as_target, is_called
 from simian_army.core.text import quoted, suggest_or_list
 from simian_army.core.values import replace
 from simian_army.gameday.progress import event_text
 from simian_army.ledger.ledger import SqlLedger
+from simian_army.results.affected_callers import affected_callers
 from simian_army.results.closing import tested_successors
 from simian_army.results.denials import STATES
 from simian_army.results.faults import outcome_word
@@ -237,7 +238,7 @@ def _find_targets(ledger: SqlLedger, name: str, run: str, since: datetime | None
     for event in events:
         if event.target and _is_about(event, name):
             found.add((event.target, ""))
-        elif event.phase is Phase.INTENDED and _has_affected(event, name):
+        elif _has_affected(event, name):
             found.add((event.target, event.run))
     return found
 
@@ -250,10 +251,11 @@ def _is_about(event: AuditEvent, name: str) -> bool:
 
 
 def _has_affected(event: AuditEvent, name: str) -> bool:
-    """Return whether a fault affected the named workload indirectly, for example through a node.
-
-    ``event`` is the INTENDED event, which the ledger records before the fault is injected.
-    """
+    """Return whether a fault affected the named workload indirectly: through a node, for example, or as a caller."""
+    if any(is_called(name, group_as_target(caller)) for caller in affected_callers([event])):
+        return True
+    if event.phase is not Phase.INTENDED:
+        return False
     fault, _ = fault_of(event)
     members = (replace(fault.target, scope=group.rsplit("/", 2)[0], group=group) for group in fault.groups)
     return any(is_called(name, member) for member in members)

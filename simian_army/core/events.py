@@ -12,6 +12,7 @@ from typing import Any, TypeAlias
 
 from msgspec import field
 
+from simian_army.core.callers import CALLERS, callers_of
 from simian_army.core.clock import Clock
 from simian_army.core.denial_keys import explain
 from simian_army.core.model import Fault, Finding, Identity, Json, Mark, Target, Verdict
@@ -141,12 +142,16 @@ class StoppedGroup(Value):
     - ``since``: when the failure was detected.
     - ``outcome``, ``code``: what went wrong, as text and as a machine-readable code.
     - ``groups``: other workloads that did not recover from the same fault. They are blocked too.
+    - ``callers``: the callers that failed, which are blocked too. If ``only_callers_failed``, the target's own group
+      is not blocked.
     """
 
     since: datetime
     outcome: str
     groups: tuple[str, ...] = ()
     code: Code = Code.OTHER
+    callers: tuple[str, ...] = ()
+    only_callers_failed: bool = False
 
 
 class Attempt(RenamedValue):
@@ -222,7 +227,9 @@ class EventFactory(Value):
 
 def _target_row(target: Target) -> TargetRow:
     """Describe an event's target, for display and for notifying its owners."""
-    return TargetRow(platform=target.platform, kind=target.kind, name=str(target), owners=owners_of(target))
+    row = TargetRow(platform=target.platform, kind=target.kind, name=str(target), owners=owners_of(target))
+    caller_owners = {caller.group: list(caller.owners) for caller in callers_of(target)}
+    return row | TargetRow(caller_owners=caller_owners) if caller_owners else row
 
 
 def target_name(event: AuditEvent) -> str:
@@ -278,6 +285,7 @@ def intent_data(fault: Fault, deadline: datetime) -> IntentData:
         reached=fault.groups,
         workloads=workloads_in(target.facts),
         owners=owners_of(target),
+        callers=callers_of(target),
     )
     if origin:
         row = OriginRow(id=origin.id, name=origin.name, endpoint=origin.endpoint, authority=origin.authority)
@@ -336,7 +344,8 @@ def fault_of_json(target_id: str, data: Json) -> tuple[Fault, datetime]:
         KeyError, TypeError, ValueError: ``data`` is not in the format that ``fault_json`` produces.
     """
     intent = IntentData.from_json(data, strict=True)
-    facts = {OWNERS: intent.owners, WORKLOADS: intent.workloads}
+    callers = IntentData.from_json(data).callers  # not strict: unreadable callers must not block the revert
+    facts = {OWNERS: intent.owners, WORKLOADS: intent.workloads, CALLERS: callers}
     target = Target(
         platform=intent.platform,
         kind=intent.target_kind,

@@ -15,6 +15,7 @@ from datetime import UTC, datetime
 from types import NoneType
 from typing import Any, TypedDict
 
+from simian_army.core.callers import Caller
 from simian_army.core.model import Json
 from simian_army.core.older_names import GUARDS, Names
 from simian_army.core.payload_fields import (
@@ -49,12 +50,16 @@ from simian_army.core.targets import PLACES, WORKLOADS, ObjectReference, Places,
 
 
 class TargetRow(Payload):
-    """An event's target. ``name`` is its display name, such as ``pod shop/web-1``."""
+    """An event's target. ``name`` is its display name, such as ``pod shop/web-1``.
+
+    ``caller_owners`` has the owners of each known caller of a latency, route or partition fault, for notifications.
+    """
 
     platform: str = text("platform")
     kind: str = text("kind")
     name: str = text("name")
     owners: Sequence[str] = texts("owners", optional=True)
+    caller_owners: Mapping[str, Sequence[str]] = values("caller_owners", dict[str, tuple[str, ...]], NO_KEYS)
 
 
 def _derive_is_test(data: Json) -> bool:
@@ -357,6 +362,7 @@ class IntentData(FaultData):
     - ``recovery_limit``: the time allowed for recovery, in seconds. A fault without a limit gets no JUDGED event.
     - ``approved``: who approved the fault.
     - ``spare``: the kubectl command that stops the fault or excludes its workload from faults.
+    - ``callers``: the known callers of a latency, route or partition fault.
     """
 
     places: Places = stored(
@@ -387,6 +393,7 @@ class IntentData(FaultData):
     recovery_limit: float | None = seconds_or_none("recovery_limit")
     approved: str = text("approved", optional=True)
     spare: str = text("spare", optional=True)
+    callers: Sequence[Caller] = values("callers", tuple[Caller, ...], ())
 
     @property
     def is_held(self) -> bool:
@@ -533,6 +540,9 @@ class OutcomeData(EventData):
     - ``cluster_uid``: the Kubernetes cluster in which the fault was injected.
     - ``case``, ``response``: for a failed rollout, its details and the action taken.
     - ``pods``: what happened to the pods; None if they were not watched.
+    - ``failed_callers``: the callers that crashed, or whose requests failed. ``only_callers_failed``: nothing else
+      failed, so the failure does not count against the target.
+    - ``passed_callers``: the callers whose requests were measured and passed. They count only if the fault passed.
     """
 
     outcome: str = text("outcome")
@@ -550,13 +560,19 @@ class OutcomeData(EventData):
     case: CaseRow = part("case", CaseRow)
     response: str = text("response")
     pods: PodReport | None = values("pods", PodReport, None)
+    failed_callers: Sequence[str] = texts("failed_callers", optional=True)
+    only_callers_failed: bool = flag("only_callers_failed")
+    passed_callers: Sequence[str] = texts("passed_callers", optional=True)
 
 
-OUTCOME_KEYS, REACHED_KEY = ("group", "kind", "outcome", "result", "cluster", "lost"), "groups"
-"""The JSON keys that the ledger's SQL queries read from an ``OutcomeData`` payload to find the latest outcomes.
+OUTCOME_KEYS = (
+    *("group", "kind", "outcome", "result", "cluster", "lost"),
+    *("failed_callers", "only_callers_failed", "passed_callers"),
+)
+"""The JSON keys of an ``OutcomeData`` payload by which the ledger's SQL queries group, to find the latest outcomes."""
 
-``OUTCOME_KEYS`` go in the GROUP BY clause. ``REACHED_KEY`` holds the recovery time of each affected group.
-"""
+REACHED_KEY = "groups"
+"""The JSON key of ``OutcomeData.group_seconds``, which those queries also read."""
 
 
 class ResilienceData(EventData):

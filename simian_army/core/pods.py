@@ -114,6 +114,8 @@ class PodReport(Value, omit_defaults=True):
     - ``events``: the pod events, oldest first. ``omitted`` counts the less important events that were left out.
     - ``lowest_ready``: the lowest number of ready pods of each affected workload.
     - ``callers``: the monitored workloads that are clients of the affected workloads.
+    - ``unlisted_callers``: the callers that results do not name, because there are too many, or because they are
+      outside the namespace of the GameDay object that started the fault.
     - ``gaps``: messages that explain any missing measurements.
     """
 
@@ -121,6 +123,7 @@ class PodReport(Value, omit_defaults=True):
     omitted: int = 0
     lowest_ready: dict[str, int] = field(default_factory=dict)
     callers: tuple[str, ...] = ()
+    unlisted_callers: tuple[str, ...] = ()
     gaps: tuple[str, ...] = ()
 
 
@@ -140,11 +143,13 @@ class PodListener(Protocol):
 class Callers(Value):
     """The workloads that refer to a Service and are therefore assumed to be its clients.
 
-    ``gaps`` describes anything that could not be read. If there are gaps, some callers may be missing.
+    ``gaps`` describes anything that could not be read. If there are gaps, some callers may be missing. ``outside``
+    has the callers that a GameDay object may neither watch nor name, which are not in ``groups``.
     """
 
     groups: frozenset[str] = frozenset()
     gaps: tuple[str, ...] = ()
+    outside: frozenset[str] = frozenset()
 
 
 class PodSource(Protocol):

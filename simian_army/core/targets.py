@@ -111,6 +111,13 @@ def group_label(target: Target) -> str:
     return target.group or str(target)
 
 
+def group_as_target(group: str) -> Target:
+    """Return a minimal target for a Kubernetes workload of which only the full name is known."""
+    scope, _, workload = group.partition("/")
+    kind, _, name = workload.partition("/")
+    return Target("kubernetes", kind.lower(), group, name, scope, group, None, {})
+
+
 def is_daemon(pod: Any) -> bool:
     """Return True if the pod belongs to a DaemonSet, even one that is itself owned by an operator."""
     return f"/{DAEMONS}/" in pod.group or any(level.kind == DAEMONS for level in pod.levels)

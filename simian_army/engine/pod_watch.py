@@ -20,6 +20,7 @@ from simian_army.core.reasons import Code, Reason
 from simian_army.core.values import replace
 from simian_army.engine.observe import seconds_to_recover
 from simian_army.engine.pod_history import PodHistory, WorkloadHistory
+from simian_army.results.caller_outcomes import with_crashed_callers
 from simian_army.results.pods import crash_reason
 from simian_army.results.run_measurements import MeasureContext
 
@@ -226,8 +227,10 @@ class PodWatch(Struct):
         if reason := crash_reason(crashes):
             if data.outcome == BAD and data.coded_detail.code is not Code.POD_CRASHED:
                 reason = replace(reason, text=f"{reason}; {data.detail}")
-            crashed = {crash.group for crash in crashes if crash.fails}.intersection(watched.held.fault.groups)
-            data |= OutcomeData(outcome=BAD, coded_detail=reason, unrecovered=sorted({*data.unrecovered, *crashed}))
+            crashed = {crash.group for crash in crashes if crash.fails}
+            data = with_crashed_callers(data, crashed, watched.callers.groups if watched.callers else ())
+            unrecovered = crashed.intersection(watched.held.fault.groups).union(data.unrecovered)
+            data |= OutcomeData(outcome=BAD, coded_detail=reason, unrecovered=sorted(unrecovered))
         return replace(event, data=data.data)
 
     def other_fault_on(self, key: Key, caller: str) -> Fault | None:
@@ -352,11 +355,13 @@ class PodWatch(Struct):
             gaps.append(f"{unread}: the run finished before pod status could be read")
         gaps += [INTERRUPTED] if watched.is_taken_over else []
         lowest = {group: watched.lowest_ready(group) for group in affected}
+        names = sorted(callers.groups)
         return PodReport(
             events=tuple(sorted(kept, key=lambda event: event.at)),
             omitted=len(events) - len(kept),
             lowest_ready={group: count for group, count in lowest.items() if count is not None},
-            callers=tuple(sorted(callers.groups))[:MAX_NAMES],
+            callers=tuple(names[:MAX_NAMES]),
+            unlisted_callers=(*names[MAX_NAMES:], *sorted(callers.outside)),
             gaps=tuple(dict.fromkeys((*gaps, *callers.gaps)))[:MAX_NAMES],
         )
 
@@ -371,8 +376,9 @@ def find_callers(source: PodSource, run: Run, fault: Fault, pods: Sequence[Targe
     # An external host has no pods: the workloads that its fault affects are its possible callers.
     providers = frozenset() if fault.kind == "dependency-latency" else _affected_groups(fault)
     # Tenants can read a GameDay object's result, so it must not name workloads outside their namespace.
-    groups = (group for group in found.groups - providers if run.only_in in ("", group.partition("/")[0]))
-    return Callers(frozenset(groups), found.gaps)
+    groups = found.groups - providers
+    inside = frozenset(group for group in groups if run.only_in in ("", group.partition("/")[0]))
+    return Callers(inside, found.gaps, outside=groups - inside)
 
 
 _IMPORTANT = (PodChange.CRASHED, PodChange.STILL_TERMINATING)

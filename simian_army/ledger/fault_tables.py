@@ -200,4 +200,11 @@ def _to_outcomes(rows: Iterable[Row]) -> OutcomeRows:
 
 def _to_stopped(judged: AuditEvent) -> StoppedGroup:
     data = OutcomeData.of(judged)
-    return StoppedGroup(judged.at, data.detail, tuple(data.unrecovered), data.coded_detail.code)
+    return StoppedGroup(
+        since=judged.at,
+        outcome=data.detail,
+        groups=tuple(data.unrecovered),
+        code=data.coded_detail.code,
+        callers=tuple(data.failed_callers),
+        only_callers_failed=data.only_callers_failed,
+    )

@@ -29,6 +29,7 @@ from simian_army.core.payloads import OutcomeData, SteadyStateData
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.values import replace
 from simian_army.results import measuring
+from simian_army.results.caller_outcomes import with_measured_callers
 from simian_army.results.measurements import (
     JUDGE,
     Answer,
@@ -64,7 +65,7 @@ class MeasuredRun(Struct):
     - ``struck``: when the last fault was injected. It is set only if all of the run's faults are momentary, such as
       evictions. The post-fault measurement is then timed from ``struck`` instead of ``ended``.
     - ``taken_over``: true if an earlier process measured the first part of the run.
-    - ``blamed``: the callers' probes whose failure has been attributed to this run.
+    - ``blamed``: the callers' probes whose failure has been attributed to this run, each with its caller.
     """
 
     record: SteadyStateRecord
@@ -77,7 +78,7 @@ class MeasuredRun(Struct):
     taken_over: bool = False
     is_injecting: bool = False
     next_opt_in_check: float = 0.0
-    blamed: set[str] = field(default_factory=set)
+    blamed: dict[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, init=False, eq=False, repr=False, kw_only=True)
@@ -330,7 +331,7 @@ class RunMeasurements(Struct):
                 record.discard(name)
                 self.write(record.unmeasured_event(replace(why, text=f"{failure or source.group}: {why}")))
             elif failure:
-                run.blamed.add(name)
+                run.blamed[name] = source.group
 
     def _other_cause(self, record: SteadyStateRecord, source: RequestSource) -> Reason:
         """Return the reason not to attribute a caller's failed requests to this run, if there is one."""
@@ -367,8 +368,8 @@ class RunMeasurements(Struct):
         if run.taken_over:
             conclusion = _with_earlier(conclusion, earlier)
         outcomes = [
-            _with_conclusion(
-                event, record.conclude(unfinished, target) if record.causes and not run.taken_over else conclusion
+            _outcome(
+                run, event, record.conclude(unfinished, target) if record.causes and not run.taken_over else conclusion
             )
             for target, event in run.outcomes.items()
         ]
@@ -407,6 +408,14 @@ def _with_earlier(conclusion: Conclusion, earlier: Sequence[Measurement]) -> Con
     if conclusion.result == "broken" or bad:
         return replace(conclusion, result="broken", reason="; ".join(bad.values()) or conclusion.reason, probes=probes)
     return replace(conclusion, result="inconclusive", reason=reason, probes=probes)
+
+
+def _outcome(run: MeasuredRun, judged: AuditEvent, conclusion: Conclusion) -> AuditEvent:
+    """Return a fault's outcome event, updated with its callers' results and the steady-state result."""
+    record = run.record
+    callers = {name: stream.source.group for name, stream in record.streams.items() if stream.source.objection}
+    tolerated = {name for name, probe in record.probes.items() if probe.latest.tolerated}
+    return _with_conclusion(with_measured_callers(judged, conclusion, callers | run.blamed, tolerated), conclusion)
 
 
 def _with_conclusion(event: AuditEvent, conclusion: Conclusion) -> AuditEvent:
