@@ -63,7 +63,7 @@ CHECKS = (
 )
 """All conformance checks, in the order of a fault's lifecycle.
 
-The docstrings of the check functions are published in a table in docs/guides/plug-ins.md.
+Plug-in authors read the docstrings of the check functions with ``help()`` on their test class.
 """
 
 

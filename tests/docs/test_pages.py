@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import inspect
 import json
 import pkgutil
 import re
@@ -43,7 +44,6 @@ from tests.faults.suites import SUITES
 from tests.safety.scenes import pod, scene
 from tests.sources import source_files
 from tools.docs import (
-    checks,
     configuration,
     faults,
     guards,
@@ -152,7 +152,6 @@ def test_contributors_find_all_notes() -> None:
         (configuration.RULES_PAGE, configuration.part),
         (faults.PAGE, faults.part),
         (faults.TESTS, faults.part),
-        (checks.PAGE, checks.part),
         (guards.PAGE, guards.part),
         (migrating.PAGE, migrating.part),
         (install.PAGE, install.part),
@@ -164,7 +163,6 @@ def test_contributors_find_all_notes() -> None:
         "rules",
         "faults",
         "tests of faults",
-        "checks",
         "guards",
         "migrating",
         "install",
@@ -338,7 +336,8 @@ def test_authors_of_plug_ins_find_every_attribute_and_entry_point_and_examples_t
     page, _, fault = read("docs/guides/plug-ins.md").partition("## Test it")[0].partition("## A fault\n")
     told = {name for row in re.findall(r"^\| (`.*?) \|", fault, re.MULTILINE) for name in re.findall(r"`(\w+)`", row)}
     members = {name for name in vars(FaultKind) if not name.startswith("_")}
-    assert members | set(FaultOptions.__struct_fields__) == told | {"plan_tests", "run_tests"}  # only for `test-pod`
+    in_help = set(re.findall(r"^- ``(\w+)``:", inspect.getdoc(FaultOptions), re.MULTILINE))
+    assert members | set(FaultOptions.__struct_fields__) == told | in_help
     assert {*re.findall(r"simian_army\.\w+s\b", page)} >= {*KINDS.values()}
 
     guards = page[page.index("## A guard") : page.index("## A rule")]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from tools.docs import (
-    checks,
     configuration,
     faults,
     guards,
@@ -23,7 +22,6 @@ def main() -> None:
         configuration.RULES_PAGE: configuration.part,
         faults.PAGE: faults.part,
         faults.TESTS: faults.part,
-        checks.PAGE: checks.part,
         guards.PAGE: guards.part,
         migrating.PAGE: migrating.part,
         install.PAGE: install.part,
