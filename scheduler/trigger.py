@@ -1,33 +1,34 @@
-"""Run the monkeys at their scheduled times. This is the only module that uses APScheduler.
+"""Run each monkey as an APScheduler job, with the monkey's schedule as its trigger.
 
-A *fire* is one scheduled run of a monkey, backed by one in-memory APScheduler job. When a job is due, it schedules the
-next fire before running the monkey, so the schedule continues even if the run fails.
-
-A heartbeat runs every second. It restores lost jobs and detects fires that are overdue because the machine was
-suspended or its clock changed.
+APScheduler starts the runs, and detects those that are late or would overlap. It does not notice when the clock is set
+back, so a thread that waits on the monotonic clock checks for that every second.
 """
 
 from __future__ import annotations
 
-import threading
+import logging
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
-from typing import Any
 
-from apscheduler.executors.pool import ThreadPoolExecutor as Executor
-from apscheduler.jobstores.memory import MemoryJobStore
+from apscheduler.events import (
+    EVENT_JOB_MAX_INSTANCES,
+    EVENT_JOB_MISSED,
+    EVENT_JOB_SUBMITTED,
+    JobExecutionEvent,
+    JobSubmissionEvent,
+)
+from apscheduler.executors.pool import ThreadPoolExecutor as PoolExecutor
+from apscheduler.job import Job
 from apscheduler.schedulers.background import BackgroundScheduler
-from msgspec import Struct, field
+from apscheduler.triggers.base import BaseTrigger
 
 from simian_army.core.clock import Clock
+from simian_army.core.threads import PeriodicTask
 from simian_army.core.values import Value
 
 MAX_DELAY = timedelta(seconds=10)
-"""How late a scheduled run may start before it is skipped and reported as missed.
-
-A backward clock jump larger than this also causes all runs to be rescheduled.
-"""
+"""How late a scheduled run may start before it is skipped and reported as missed."""
 SOON = timedelta(seconds=6)
 """How far in advance the scheduler calls ``Callbacks.soon``, which lets the agent prepare for a run."""
 PAUSE = timedelta(seconds=0.3)
@@ -36,8 +37,8 @@ PAUSE = timedelta(seconds=0.3)
 The agent normally prepares a few seconds ahead (see ``SOON``). If runs are only seconds apart, that work would begin
 just as the previous run starts, and slow it down.
 """
-EARLY = timedelta(milliseconds=50)  # how early a job may start and still count as due
-HEARTBEAT_INTERVAL = 1.0  # seconds
+HEARTBEAT_INTERVAL = 1.0
+"""Seconds between heartbeats, and so the longest that a jump of the clock goes unnoticed."""
 
 FireTimes = Callable[[datetime], Iterator[datetime]]
 """A function that yields a monkey's scheduled run times after a given time."""
@@ -46,7 +47,7 @@ FireTimes = Callable[[datetime], Iterator[datetime]]
 class Callbacks(Value):
     """The functions that the scheduler calls. Each receives the monkey's name and the scheduled time of the run.
 
-    - ``fire`` runs the monkey.
+    - ``fire`` runs the monkey. After the clock is set back, it can receive the same time again.
     - ``missed`` is called if the run is skipped, with the reason as a third argument.
     - ``failed`` is called if ``fire`` raises an exception, with the exception as a third argument.
     - ``soon`` is called a few seconds before the run, and must return immediately.
@@ -58,136 +59,166 @@ class Callbacks(Value):
     soon: Callable[[str, datetime], None] = lambda _name, _at: None
 
 
-class MonkeyTrigger(Struct):
-    """Triggers the monkeys' runs on schedule. ``plan`` maps each monkey's name to its scheduled times."""
+class MonkeyScheduler:
+    """Runs the monkeys on schedule. ``plan`` maps each monkey's name to its scheduled times."""
 
-    plan: Mapping[str, FireTimes]
-    callbacks: Callbacks
-    clock: Clock
-    _next: dict[str, datetime] = field(default_factory=dict)
-    _later: dict[str, Iterator[datetime]] = field(default_factory=dict)  # the fire times after those in `_next`
-    _running: set[str] = field(default_factory=set)
-    _lock: threading.RLock = field(default_factory=threading.RLock)
-    _last_heartbeat: float = 0.0
-    _clock_origin: datetime | None = None
-    _scheduler: Any = None
-    _pool: ThreadPoolExecutor | None = None
-
-    def start(self) -> None:
-        """Start APScheduler and schedule each monkey's first run."""
-        # One thread per monkey, so that a slow run never delays another monkey.
-        self._pool = ThreadPoolExecutor(max(1, len(self.plan)), thread_name_prefix="fire")
-        self._last_heartbeat = self.clock.monotonic()
+    def __init__(self, plan: Mapping[str, FireTimes], callbacks: Callbacks, clock: Clock) -> None:
+        self._plan = plan
+        self._callbacks = callbacks
+        self._clock = clock
+        self._triggers: dict[str, ScheduleTrigger] = {}
+        self._last_heartbeat = clock.monotonic()
+        self._clock_watcher = PeriodicTask(self, clock, HEARTBEAT_INTERVAL)
+        # Listeners can run in APScheduler's own thread, where a slow write to the ledger would delay every monkey.
+        self._reporter = ThreadPoolExecutor(1, thread_name_prefix="missed-runs")
         self._scheduler = BackgroundScheduler(
-            jobstores={"default": MemoryJobStore()},
-            executors={"default": Executor(2)},
-            job_defaults={"coalesce": True, "max_instances": 1, "misfire_grace_time": 3600},
+            # One thread per monkey, so that a slow run never delays another monkey.
+            executors={"monkeys": _RunExecutor(max(1, len(plan))), "default": PoolExecutor(2)},
+            job_defaults={"misfire_grace_time": None},
             timezone=UTC,
         )
+
+    def start(self) -> None:
+        """Start APScheduler, with a job for each monkey."""
+        logging.getLogger("apscheduler").setLevel(logging.ERROR)  # its warnings repeat the ledger's `skipped` events
+        self._scheduler.add_listener(self._on_due, EVENT_JOB_SUBMITTED | EVENT_JOB_MAX_INSTANCES)
+        self._scheduler.add_listener(self._on_late, EVENT_JOB_MISSED)
         self._scheduler.start()
-        self._scheduler.add_job(self._heartbeat, "interval", seconds=HEARTBEAT_INTERVAL, id="heartbeat")
-        self._heartbeat()
+        for monkey in self._plan:
+            self._schedule(monkey)
+        self._clock_watcher.start()
 
     def stop(self) -> None:
         """Stop scheduling new runs, and wait for running monkeys to finish."""
-        scheduler, self._scheduler = self._scheduler, None
-        if scheduler:
-            # Remove all jobs first, because submitting a job to a closed pool kills APScheduler's thread. Shut down
-            # without waiting, because APScheduler would wait while holding a lock that a running heartbeat needs.
-            scheduler.pause()
-            scheduler.remove_all_jobs()
-            scheduler.shutdown(wait=False)
-        if self._pool:
-            self._pool.shutdown(wait=True)
+        if not self._scheduler.running:
+            return
+        self._clock_watcher.stop()
+        self._scheduler.pause()
+        # A jump forward also expires the agent's lease, so the agent may stop us before APScheduler notices the jump.
+        for monkey, at in self.next_times().items():
+            if self._clock.now() - at > MAX_DELAY:
+                self._report_late(monkey, at)
+        self._scheduler.remove_all_jobs()  # a job that is due during the shutdown would crash APScheduler's thread
+        self._scheduler.shutdown()
+        self._reporter.shutdown()
 
     def age(self) -> float:
         """Return the number of seconds since the scheduler's last heartbeat.
 
         More than a few seconds means that the scheduler is dead, even if APScheduler reports that it is running.
         """
-        return self.clock.monotonic() - self._last_heartbeat
+        return self._clock.monotonic() - self._last_heartbeat
 
     def next_times(self) -> Mapping[str, datetime]:
         """Return the next scheduled run time of each monkey that has one."""
-        with self._lock:
-            return dict(self._next)
+        jobs = self._scheduler.get_jobs()
+        return {job.id: job.next_run_time for job in jobs if job.id in self._plan and job.next_run_time}
+
+    def run_once(self) -> None:
+        """Reschedule the monkeys if the clock was set back, and request a heartbeat."""
+        for monkey in self._plan:
+            if self._triggers[monkey].is_ahead_of(self._clock):
+                self._schedule(monkey)
+        # The heartbeat is a job, so it proves that APScheduler still runs jobs. Adding it also wakes APScheduler,
+        # which would otherwise sleep through a jump forward. No monkey's name contains a slash.
+        self._scheduler.add_job(self._heartbeat, id="/heartbeat", replace_existing=True)
 
     def _heartbeat(self) -> None:
-        self._last_heartbeat = self.clock.monotonic()
-        if self._was_clock_set_back():
-            with self._lock:
-                self._next.clear()  # otherwise nothing would fire until the clock caught up
-        for monkey in self.plan:
-            self._check_plan(monkey)
+        self._last_heartbeat = self._clock.monotonic()
 
-    def _was_clock_set_back(self) -> bool:
-        """Return whether the wall clock has jumped back by more than ``MAX_DELAY`` since the last heartbeat."""
-        origin, last = self.clock.now() - timedelta(seconds=self.clock.monotonic()), self._clock_origin
-        self._clock_origin = origin
-        return last is not None and origin < last - MAX_DELAY
+    def _schedule(self, monkey: str) -> None:
+        """Add or replace the monkey's job, which follows the schedule from the current time."""
+        self._triggers[monkey] = ScheduleTrigger(self._plan[monkey])
+        self._scheduler.add_job(
+            self._fire,
+            self._triggers[monkey],
+            args=[monkey, None],  # _RunExecutor fills in the time
+            id=monkey,
+            executor="monkeys",
+            max_instances=1,
+            misfire_grace_time=MAX_DELAY.seconds,
+            coalesce=False,  # coalescing would drop runs without an event
+            replace_existing=True,
+        )
+        self._schedule_preparation(monkey)
 
-    def _check_plan(self, monkey: str) -> None:
-        """Start the monkey's overdue run or report it as missed.
+    def _schedule_preparation(self, monkey: str) -> None:
+        """Call ``Callbacks.soon`` shortly before the monkey's next run."""
+        at = self.next_times().get(monkey)
+        if at:
+            soon = max(at - SOON, self._clock.now() + PAUSE)
+            self._scheduler.add_job(self._callbacks.soon, "date", run_date=soon, args=[monkey, at])
 
-        If the monkey's APScheduler job was lost, schedule a new one.
+    def _fire(self, monkey: str, at: datetime) -> None:
+        try:
+            self._callbacks.fire(monkey, at)
+        except BaseException as error:  # noqa: BLE001 - a plug-in may raise anything, or call sys.exit()
+            self._callbacks.failed(monkey, at, error)
+
+    def _on_due(self, event: JobSubmissionEvent) -> None:
+        """Report the due runs that could not start, and prepare for the monkey's next run."""
+        if event.job_id not in self._plan:
+            return
+        has_started_first = event.code == EVENT_JOB_SUBMITTED
+        overlapping = event.scheduled_run_times[1:] if has_started_first else event.scheduled_run_times
+        for at in overlapping:
+            self._reporter.submit(self._report, event.job_id, at, "the previous run was still in progress")
+        self._schedule_preparation(event.job_id)
+
+    def _on_late(self, event: JobExecutionEvent) -> None:
+        self._report_late(event.job_id, event.scheduled_run_time)
+
+    def _report_late(self, monkey: str, at: datetime) -> None:
+        delay = self._clock.now() - at
+        reason = f"the run was skipped because it would have started {delay.total_seconds():.0f} s late"
+        self._reporter.submit(self._report, monkey, at, reason)
+
+    def _report(self, monkey: str, at: datetime, reason: str) -> None:
+        try:
+            self._callbacks.missed(monkey, at, reason)
+        except Exception:  # the pool would hide the error
+            logging.getLogger(__name__).exception("cannot record a skipped run of %s", monkey)
+
+
+class ScheduleTrigger(BaseTrigger):  # type: ignore[misc]  # APScheduler ships no types
+    """An APScheduler trigger that follows one of our schedules.
+
+    APScheduler's own triggers number weekdays differently from crontab, fire twice when daylight saving time ends, and
+    can jitter out of working hours.
+    """
+
+    def __init__(self, fire_times: FireTimes) -> None:
+        self._fire_times = fire_times
+        self._after: datetime | None = None
+        self._next: datetime | None = None  # the first run time after `_after`
+        self._later: Iterator[datetime] = iter(())
+
+    def get_next_fire_time(self, previous_fire_time: datetime | None, now: datetime) -> datetime | None:
+        """Return the run time after the previous one, or None if there is none.
+
+        If the previous run is too late to start, continue from now, so that a gap of any length is one missed run.
         """
-        with self._lock:
-            fire_time = self._next.get(monkey)
-        scheduler = self._scheduler
-        if scheduler is None:
-            return
-        if fire_time is not None and fire_time <= self.clock.now():
-            self._fire_if_due(monkey)
-        elif fire_time is None or not scheduler.get_job(monkey):
-            self._plan_next(monkey, from_now=True)
+        after = previous_fire_time
+        if after is None or now - after > MAX_DELAY:
+            after = now
+        if after == self._after:
+            return self._next
+        if after != self._next:  # a new iterator first computes up to two days of times, so reuse the current one
+            self._later = self._fire_times(after)
+        self._after = after
+        self._next = next(self._later, None)
+        return self._next
 
-    def _plan_next(self, monkey: str, *, from_now: bool) -> None:
-        """Schedule the monkey's next run, counting from now if ``from_now`` is true, or else from its previous run."""
-        with self._lock:
-            if from_now:
-                self._later[monkey] = self.plan[monkey](self.clock.now())
-            fire_time = next(self._later[monkey], None)
-            if fire_time is None:
-                self._next.pop(monkey, None)
-                return
-            self._next[monkey] = fire_time
-        scheduler = self._scheduler
-        if scheduler:
-            scheduler.add_job(
-                self._fire_if_due, "date", run_date=fire_time, args=[monkey], id=monkey, replace_existing=True
-            )
-            soon = max(fire_time - SOON, self.clock.now() + PAUSE)
-            scheduler.add_job(self.callbacks.soon, "date", run_date=soon, args=[monkey, fire_time])
+    def is_ahead_of(self, clock: Clock) -> bool:
+        """Return whether the trigger has moved past the current time, which means that the clock was set back."""
+        return self._after is not None and self._after > clock.now()
 
-    def _fire_if_due(self, monkey: str) -> None:
-        with self._lock:
-            fire_time = self._next.get(monkey)
-            if fire_time is None or fire_time > self.clock.now() + EARLY:
-                return  # the heartbeat and the job race to start each run, and this call lost
-            delay = self.clock.now() - fire_time
-            is_late = delay > MAX_DELAY
-            self._plan_next(monkey, from_now=is_late)
-        if is_late:
-            reason = f"the run was skipped because it would have started {delay.total_seconds():.0f} s late"
-            self.callbacks.missed(monkey, fire_time, reason)
-            return
-        with self._lock:
-            is_running = monkey in self._running
-            self._running.add(monkey)
-        if is_running:  # report outside the lock, because writing to the ledger can be slow
-            self.callbacks.missed(monkey, fire_time, "the previous run was still in progress")
-            return
-        try:
-            if self._pool:
-                self._pool.submit(self._fire, monkey, fire_time)
-        except RuntimeError:
-            return  # the trigger was stopped
 
-    def _fire(self, monkey: str, fire_time: datetime) -> None:
-        try:
-            self.callbacks.fire(monkey, fire_time)
-        except BaseException as error:  # noqa: BLE001 - one failure, even sys.exit(), must not stop the other fires
-            self.callbacks.failed(monkey, fire_time, error)
-        finally:
-            with self._lock:
-                self._running.discard(monkey)
+class _RunExecutor(PoolExecutor):  # type: ignore[misc]  # APScheduler ships no types
+    """Starts a monkey's earliest due run, and passes it the scheduled time, from which its ID and seed are derived."""
+
+    # APScheduler has no option for passing that time. This is the abstract method that every executor implements, and
+    # is called only while no other run of the job is in progress.
+    def _do_submit_job(self, job: Job, run_times: list[datetime]) -> None:
+        job.args = (job.id, run_times[0])
+        super()._do_submit_job(job, run_times[:1])

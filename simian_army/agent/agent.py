@@ -22,6 +22,7 @@ from simian_army.agent.requested_tests import entry_for_test
 from simian_army.agent.search_ahead import SearchAhead
 from simian_army.agent.single_fault import for_one_fault
 from simian_army.core.announcements import AnnouncementGuard, announced_for
+from simian_army.core.awaited_runs import BEGUN
 from simian_army.core.errors import LedgerError, SimianError, UsageError
 from simian_army.core.events import AuditEvent, HeldFault, Phase, Run
 from simian_army.core.log import info
@@ -242,7 +243,7 @@ class Agent(Struct):
 
         If ``group`` is given, the monkey targets only that workload.
         """
-        if self.stopping.is_set():
+        if self.stopping.is_set() or self._is_in_ledger(name, at):
             return
         halt = self.context.halts.read_now().halt
         if halt:
@@ -267,13 +268,13 @@ class Agent(Struct):
         ledger, run = self.context.ledger, self.engine.new_run(self.entries[name], at)
         if announcements := announced_for(ledger, run):
             return AnnouncementGuard.of(announcements)
-        has_reason = any(event.phase is Phase.SKIPPED for event in ledger.query(run=run.id))  # from the announcer
-        if not has_reason:
-            self.skip(name, at, "the targets' owners were not notified in advance")
+        self.skip(name, at, "the targets' owners were not notified in advance")
         return None
 
     def skip(self, name: str, at: datetime, reason: str, code: Code = Code.OTHER) -> None:
-        """Record that a monkey did not run."""
+        """Record that a monkey did not run, unless the ledger already has that run."""
+        if self._is_in_ledger(name, at):
+            return
         run = self.engine.new_run(self.entries[name], at)
         self._record(Phase.SKIPPED, run, SkipData(coded_reason=Reason(code, reason), at=at))
 
@@ -281,6 +282,11 @@ class Agent(Struct):
         """Record that a run raised an error."""
         run = self.engine.new_run(self.entries[name], at)
         self._record(Phase.FAILED, run, FailureData(error=f"{type(error).__name__}: {error}"))
+
+    def _is_in_ledger(self, name: str, at: datetime) -> bool:
+        """Return whether the run has started, failed or been skipped. Times repeat after the clock is set back."""
+        run = self.engine.new_run(self.entries[name], at)
+        return any(event.phase in BEGUN for event in self.context.ledger.query(run=run.id))
 
     def _record(self, phase: Phase, run: Run, data: EventData) -> None:
         self.context.ledger.append(self.context.event_factory.create(phase, run, payload=data))

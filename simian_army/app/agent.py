@@ -18,7 +18,7 @@ from simian_army.config.schema import Settings
 from simian_army.core.values import replace
 from simian_army.gameday.step_monkeys import entry_for_request
 from simian_army.scheduler.monkeys import Monkeys
-from simian_army.scheduler.trigger import Callbacks, MonkeyTrigger
+from simian_army.scheduler.trigger import Callbacks, MonkeyScheduler
 
 
 def build_agent(app: App) -> Agent:
@@ -46,7 +46,8 @@ def build_agent(app: App) -> Agent:
 
 def _trigger(monkeys: Monkeys, agent: Agent) -> Trigger:
     upcoming = {name: partial(monkeys.upcoming, name) for name in monkeys.entries}
-    return MonkeyTrigger(upcoming, Callbacks(agent.fire, agent.skip, agent.failed, agent.prepare), agent.context.clock)
+    callbacks = Callbacks(agent.fire, agent.skip, agent.failed, agent.prepare)
+    return MonkeyScheduler(upcoming, callbacks, agent.context.clock)
 
 
 def _runs_after_rollouts(

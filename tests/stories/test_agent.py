@@ -98,6 +98,25 @@ def test_an_agent_that_is_to_stop_waits_for_no_change_of_many_requests(shop: Sho
         assert platform.reason_to_stop() == "the agent is shutting down"
 
 
+def test_a_repeated_time_adds_nothing_to_its_run(shop: Shop) -> None:
+    """The scheduler repeats times after the clock is set back."""
+    with shop.app() as app:
+        agent = build_agent(app)
+        agent.fire("pods", NOON)
+        recorded = events(app)
+        agent.fire("pods", NOON)
+        agent.skip("pods", NOON, "the previous run was still in progress")
+        assert events(app) == recorded
+
+
+def test_a_skipped_time_does_not_run_when_it_repeats(shop: Shop) -> None:
+    with shop.app() as app:
+        agent = build_agent(app)
+        agent.skip("pods", NOON, "too late")
+        agent.fire("pods", NOON)
+        assert events(app, Phase.FIRED) == []
+
+
 def test_an_agent_waits_for_a_cluster_that_is_away(shop: Shop) -> None:
     with shop.app() as app, shop.refusing("kube-system", code=503, message="away"):
         with pytest.raises(PlatformError):
