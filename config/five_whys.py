@@ -8,6 +8,7 @@ from typing import Annotated
 
 from simian_army.config.mistakes import line_of, read_model
 from simian_army.config.model import AfterValidator, Field, Section, field_validator
+from simian_army.config.yaml_text import read_input
 from simian_army.core.errors import ConfigError, Mistake
 from simian_army.core.printed_commands import simian
 
@@ -56,7 +57,7 @@ def load_analysis(path: Path, run: str) -> tuple[Why, ...]:
     Raises:
         ConfigError: the file is invalid. The message lists every error.
     """
-    analysis, lines, _ = read_model(path, Analysis, HOW_TO_WRITE)
+    analysis, lines, _ = read_model(read_input(path, HOW_TO_WRITE), Analysis, HOW_TO_WRITE)
     if analysis.run not in ("", run):
         other = f"the file is for run {analysis.run}, not run {run}"
         hint = "change the `run` key in the file, or pass the matching run ID on the command line"

@@ -23,7 +23,7 @@ from simian_army.config.model import (
 from simian_army.config.probes import keyed, misplaced
 from simian_army.config.schema import LONGEST_HOLD
 from simian_army.config.steady_state import SteadyStateSection
-from simian_army.config.yaml_text import Lines, read_keys
+from simian_army.config.yaml_text import InputFile, Lines, read_input, read_keys
 from simian_army.core.errors import ConfigError, Mistake
 from simian_army.core.manual_pages import manual_page
 from simian_army.core.older_names import EXPECTATIONS
@@ -132,34 +132,36 @@ class KnownNames(Value):
 
 
 def load_gameday(path: Path, known: KnownNames) -> GameDayPlan:
-    """Read and validate a game day file.
+    """Read and validate a game day file. ``-`` is stdin.
 
     Raises:
         ConfigError: the file is invalid. The message lists every error.
     """
-    game_day, lines, text = read_model(path, GameDay, HOW_TO_WRITE)
+    file = read_input(path, HOW_TO_WRITE)
+    game_day, lines, text = read_model(file, GameDay, HOW_TO_WRITE)
     wrong = [
-        Mistake(str(path), line_of(lines, where), where, message, hint)
+        Mistake(str(file.path), line_of(lines, where), where, message, hint)
         for number, step in enumerate(game_day.steps)
         for where, message, hint in _check_step(f"steps[{number}]", step, known)
     ]
     wrong += [
-        Mistake(str(path), line_of(lines, where), where, message, hint)
+        Mistake(str(file.path), line_of(lines, where), where, message, hint)
         for probes in _probes(game_day).values()
         for where, message, hint in _check_probes(probes)
     ]
     if wrong:
         raise ConfigError(wrong)
     steps = tuple(_step(step, known) for step in game_day.steps)
-    return GameDayPlan(game_day.name, str(path), hashlib.sha256(text.encode()).hexdigest(), steps)
+    return GameDayPlan(game_day.name, str(file.path), hashlib.sha256(text.encode()).hexdigest(), steps, text=text)
 
 
-def steady_states_of(path: Path) -> dict[int, dict[str, SteadyStateSection]]:
+def steady_states_of(plan: GameDayPlan) -> dict[int, dict[str, SteadyStateSection]]:
     """Return a game day's probes by step number. Steps start at 1; key 0 holds the top-level probes.
 
     Raises:
         ConfigError: the file is invalid. The message lists every error.
     """
+    path = Path(plan.file)
 
     def with_secrets(values: dict[str, Any], lines: Lines) -> dict[str, Any]:
         steps = [
@@ -169,31 +171,35 @@ def steady_states_of(path: Path) -> dict[int, dict[str, SteadyStateSection]]:
         day = {KEY: insert_secrets(path, lines, values[KEY], KEY)} if KEY in values else {}
         return values | day | {"steps": steps}
 
-    game_day, _, _ = read_model(path, GameDay, HOW_TO_WRITE, with_secrets)
+    game_day, _, _ = read_model(_file_of(plan), GameDay, HOW_TO_WRITE, with_secrets)
     return {number: probes for number, probes in _probes(game_day).items() if probes}
 
 
 def misplaced_probes(
-    path: Path, sections: Mapping[str, SteadyStateSection], platforms: Collection[str]
+    plan: GameDayPlan, sections: Mapping[str, SteadyStateSection], platforms: Collection[str]
 ) -> ConfigError | None:
     """Check that a game day's probes use only configured platforms.
 
     Return a ``ConfigError`` that lists the offending probes, or None if there are none.
     """
-    _, lines, _ = read_keys(path, HOW_TO_WRITE)
+    _, lines, _ = read_keys(_file_of(plan), HOW_TO_WRITE)
     wrong = [
-        Mistake(str(path), line_of(lines, where), where, *rest) for where, *rest in misplaced(sections, platforms, ())
+        Mistake(plan.file, line_of(lines, where), where, *rest) for where, *rest in misplaced(sections, platforms, ())
     ]
     return ConfigError(wrong) if wrong else None
 
 
-def missing_targets(path: Path, reasons: Mapping[int, str]) -> ConfigError:
+def missing_targets(plan: GameDayPlan, reasons: Mapping[int, str]) -> ConfigError:
     """Build the error for game day steps whose targets do not exist. ``reasons`` is keyed by zero-based step index."""
-    _, lines, _ = read_keys(path, HOW_TO_WRITE)
+    _, lines, _ = read_keys(_file_of(plan), HOW_TO_WRITE)
     where = {number: f"steps[{number}].target" for number in reasons}
     return ConfigError(
-        [Mistake(str(path), line_of(lines, where[n]), where[n], reason, "") for n, reason in reasons.items()]
+        [Mistake(plan.file, line_of(lines, where[n]), where[n], reason, "") for n, reason in reasons.items()]
     )
+
+
+def _file_of(plan: GameDayPlan) -> InputFile:
+    return InputFile(Path(plan.file), plan.text)
 
 
 def _probes(game_day: GameDay) -> dict[int, dict[str, SteadyStateSection]]:

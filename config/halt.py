@@ -9,6 +9,7 @@ from __future__ import annotations
 from simian_army.config.model import Field, Section
 
 NAME = r"^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?)?$"
+HALT_CONFIGMAP = "simian-army-halt"
 
 
 class HaltSection(Section):
@@ -29,7 +30,7 @@ class HaltSection(Section):
         ),
     )
     configmap: str = Field(
-        default="simian-army-halt",
+        default=HALT_CONFIGMAP,
         pattern=NAME,
         min_length=1,
         description="Name of the halt ConfigMap. Annotate it with `simian-army/halt` to halt all faults.",

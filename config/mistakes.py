@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 from simian_army.config.model import LocatedError, Section
 from simian_army.config.reading import read_section
-from simian_army.config.yaml_text import Lines, read_keys
+from simian_army.config.yaml_text import InputFile, Lines, read_keys
 from simian_army.core.errors import ConfigError, Mistake
 from simian_army.core.older_names import KEYS
 
@@ -19,7 +19,7 @@ OLDER_KEYS = {today: older for names in KEYS.values() for older, today in names.
 
 
 def read_model(
-    path: Path,
+    file: Path | InputFile,
     model: type[S],
     how_to_write: str,
     prepare: Callable[[dict[str, Any], Lines], dict[str, Any]] = lambda values, _lines: values,
@@ -32,7 +32,8 @@ def read_model(
     Raises:
         ConfigError: the file is invalid. The message lists every error.
     """
-    values, lines, text = read_keys(path, how_to_write)
+    path = file.path if isinstance(file, InputFile) else file
+    values, lines, text = read_keys(file, how_to_write)
     try:
         return read_section(model, prepare(values, lines)), lines, text
     except LocatedError as error:

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import yaml
 from yaml.reader import ReaderError
 
 from simian_army.core.errors import ConfigError, Mistake
+from simian_army.core.remote_user import remote_user
 from simian_army.core.text import decode
 
 LARGEST = 1 << 20
@@ -25,7 +27,17 @@ DEEPEST = 50
 MOST_VALUES = 50_000
 """The maximum number of keys and values in a file. Without a limit, a huge file could take half a minute to parse."""
 
+STDIN = Path("/dev/stdin")
+"""The name for ``-`` in messages and in the ledger. Unlike ``-``, it can be an argument of a suggested command."""
+
 Lines = dict[str, int]
+
+
+class InputFile(NamedTuple):
+    """The name and the text of a file that is read only once, since it may be a pipe."""
+
+    path: Path
+    text: str
 
 
 class _Loader(yaml.SafeLoader):
@@ -106,10 +118,11 @@ def read(path: Path, how_to_write: str = HOW_TO_WRITE) -> str:
         ConfigError: the file is missing, unreadable, too large or not UTF-8.
     """
     try:
-        if path.stat().st_size > LARGEST:
+        content = _read_start(path)
+        if len(content) > LARGEST:
             problem = f"the file exceeds the {LARGEST // 1024} KiB size limit: check that this is the right file"
             raise _error(path, 0, problem)
-        return decode(path.read_bytes())
+        return decode(content)
     except FileNotFoundError as error:
         raise _error(path, 0, "no such file", how_to_write) from error
     except UnicodeDecodeError as error:
@@ -117,6 +130,18 @@ def read(path: Path, how_to_write: str = HOW_TO_WRITE) -> str:
         raise _error(path, line, "not UTF-8 text", "save the file as UTF-8") from error
     except OSError as error:
         raise _error(path, 0, f"cannot be read: {error.strerror}") from error
+
+
+def read_input(path: Path, how_to_write: str) -> InputFile:
+    """Read a file that a command line names: ``-`` is stdin, and ``kubectl simian`` sends the user's own file.
+
+    Raises:
+        ConfigError: the file is missing, unreadable, too large or not UTF-8.
+    """
+    path = STDIN if path == Path("-") else path
+    if user := remote_user():
+        return InputFile(path, user.files[str(path)].decode())
+    return InputFile(path, read(path, how_to_write))
 
 
 def parse(path: Path, text: str, how_to_write: str = HOW_TO_WRITE) -> tuple[Any, Lines]:
@@ -139,7 +164,7 @@ def parse(path: Path, text: str, how_to_write: str = HOW_TO_WRITE) -> tuple[Any,
     return loader.construct_document(node), reader.lines
 
 
-def read_keys(path: Path, how_to_write: str = HOW_TO_WRITE) -> tuple[dict[str, Any], Lines, str]:
+def read_keys(file: Path | InputFile, how_to_write: str = HOW_TO_WRITE) -> tuple[dict[str, Any], Lines, str]:
     """Read a YAML file, and return its top-level mapping, the line number of each key, and the raw text.
 
     ``how_to_write`` is a hint for error messages that explains how to create a valid file.
@@ -147,11 +172,19 @@ def read_keys(path: Path, how_to_write: str = HOW_TO_WRITE) -> tuple[dict[str, A
     Raises:
         ConfigError: the file cannot be read or parsed, or does not contain a mapping.
     """
-    text = read(path, how_to_write)
+    path, text = file if isinstance(file, InputFile) else (file, read(file, how_to_write))
     values, lines = parse(path, text, how_to_write)
     if not isinstance(values, dict):
         raise _error(path, 1, "the file must contain a YAML mapping", how_to_write)
     return values, lines, text
+
+
+def _read_start(path: Path) -> bytes:
+    """Return just enough of a file to detect that it is too large. A pipe has no size to check beforehand."""
+    if path == STDIN and sys.stdin:  # opening it again would fail for a socket
+        return sys.stdin.buffer.read(LARGEST + 1)
+    with path.open("rb") as file:
+        return file.read(LARGEST + 1)
 
 
 def _unreadable(path: Path, text: str, error: yaml.YAMLError) -> ConfigError:

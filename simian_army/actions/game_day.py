@@ -6,7 +6,6 @@ import threading
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
-from pathlib import Path
 
 from simian_army.actions.check.identities import check_identities
 from simian_army.actions.lead_fleet import leading
@@ -61,7 +60,7 @@ def _open_dependencies(
             else:
                 yield local
                 return
-        steady_states = closing.enter_context(open_steady_states(context, Path(plan.file)))
+        steady_states = closing.enter_context(open_steady_states(context, plan))
         watch = AgentWatch(context.lease, context.clock)
         yield RunnerDependencies(lambda log: AgentExecutor(agent, log, watch), steady_states)
 
@@ -72,7 +71,7 @@ def _lead_here(
 ) -> Iterator[RunnerDependencies]:
     with (
         build_app(context, dry_run=log.dry_run, stopping=stop) as app,
-        open_steady_states(context, Path(plan.file), app.connected) as steady_states,
+        open_steady_states(context, plan, app.connected) as steady_states,
     ):
         check_identities(app)
         if first:  # otherwise finished steps may have removed their targets
@@ -116,4 +115,4 @@ def check_targets(monkeys: Monkeys, plan: GameDayPlan, first: int = 1) -> None:
                 else str(error)
             )
     if errors:
-        raise missing_targets(Path(plan.file), errors)
+        raise missing_targets(plan, errors)

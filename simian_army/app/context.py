@@ -17,12 +17,14 @@ from simian_army.agent.config_in_force import FleetAccess
 from simian_army.app.lease import LeasePlace, day_locks_of, lease_of
 from simian_army.config.compared_settings import compared_settings
 from simian_army.config.plugin_checks import check_use
+from simian_army.core.actors import kubectl_actor
 from simian_army.core.backends import Lease
 from simian_army.core.clock import Clock, SystemClock
 from simian_army.core.errors import LedgerError, Mistake, NoLedger
 from simian_army.core.events import EventFactory, Listener
 from simian_army.core.files import beside
 from simian_army.core.printed_commands import CONTEXT, EMBEDDED, Destination, set_destination, simian
+from simian_army.core.remote_user import remote_user
 from simian_army.core.values import Value
 from simian_army.gameday.locks import DayLocks
 from simian_army.ledger.ledger import SqlLedger
@@ -180,7 +182,9 @@ def open_to_read(loaded: LoadedConfig) -> Iterator[SqlLedger]:
 
 
 def actor() -> str:
-    """Return ``user@host``, which the ledger records as the actor."""
+    """Return the actor for the ledger: ``user@host``, or the Kubernetes name of a ``kubectl simian`` user."""
+    if operator := remote_user():
+        return kubectl_actor(operator.name)
     try:
         user = getpass.getuser()
     except (KeyError, OSError):

@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from datetime import timedelta
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from simian_army.app.platforms import ConnectedPlatforms, connect
@@ -24,6 +23,7 @@ from simian_army.engine.outbox import Outbox
 from simian_army.gameday.monitor import SteadyStateMonitor
 from simian_army.gameday.running_steps import SteadyStates
 from simian_army.gameday.step_monkeys import DEFAULT_HOLD
+from simian_army.gameday.steps import GameDayPlan
 from simian_army.results.measurements import Measure
 from simian_army.results.measuring import SteadyStateRecord
 from simian_army.safety.probes.runner import ProbeRunner
@@ -56,7 +56,7 @@ def known_names(loaded: LoadedConfig) -> KnownNames:
 
 @contextmanager
 def open_steady_states(
-    context: Context, file: Path, connected: ConnectedPlatforms | None = None
+    context: Context, plan: GameDayPlan, connected: ConnectedPlatforms | None = None
 ) -> Iterator[SteadyStates]:
     """Set up the steady-state probes from a game day file, and yield a function that creates each step's monitor.
 
@@ -66,9 +66,9 @@ def open_steady_states(
     Raises:
         ConfigError: the file is invalid, or names a platform that is not configured.
     """
-    loaded, clock, found = context.loaded, context.clock, steady_states_of(file)
+    loaded, clock, found = context.loaded, context.clock, steady_states_of(plan)
     sections = {name: section for probes in found.values() for name, section in probes.items()}
-    if wrong := misplaced_probes(file, sections, loaded.settings.platforms.given):
+    if wrong := misplaced_probes(plan, sections, loaded.settings.platforms.given):
         raise wrong
     with ExitStack() as connections:
         if connected is None and any(section.kind in NEEDS for section in sections.values()):

@@ -7,6 +7,7 @@ import codecs
 import gc
 import io
 import sys
+from collections.abc import Callable
 
 gc.set_threshold(200_000, 10, 10)  # collect rarely: imports and large lists leave little cyclic garbage
 atexit.register(gc.freeze)  # skip the final collection too, since the process is about to exit
@@ -15,9 +16,21 @@ from simian_army.cli.commands import app  # noqa: E402 - after the line above
 from simian_army.cli.common.output import print_error  # noqa: E402
 from simian_army.core.errors import SimianError  # noqa: E402
 
+SESSION_COMMAND = "kubectl-session"
+"""The hidden command with which ``kubectl simian`` runs another command here. Older agents exit with a usage error."""
+
 
 def main() -> None:
-    """Run ``simian``. If it fails, print the error and exit with the matching code. Ctrl-C exits with code 130."""
+    """Run ``simian``."""
+    if len(sys.argv) == 3 and sys.argv[1] == SESSION_COMMAND:
+        from simian_army.cli.kubectl.server import serve_session
+
+        sys.exit(serve_session(sys.argv[2], lambda: run_program(app)))
+    run_program(app)
+
+
+def run_program(program: Callable[[], object]) -> None:
+    """Run a command line. If it fails, print the error and exit with the matching code. Ctrl-C exits with 130."""
     # Python decodes arguments that are not valid UTF-8 to these surrogate code points
     if any("\ud800" <= letter <= "\udfff" for word in sys.argv for letter in word):
         print("simian: the arguments are not valid UTF-8", file=sys.stderr)
@@ -26,7 +39,7 @@ def main() -> None:
         is_ascii = codecs.lookup(sys.stdout.encoding).name == "ascii"
         sys.stdout.reconfigure(encoding="utf-8" if is_ascii else None, errors="backslashreplace")
     try:
-        app()
+        program()
     except SimianError as error:
         print_error(error)
         sys.exit(error.exit_code)

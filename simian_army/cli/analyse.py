@@ -22,6 +22,7 @@ from simian_army.core.errors import UsageError
 from simian_army.core.events import Attempt, Phase, Run
 from simian_army.core.payloads import AnalysisData, CauseRow, OutcomeData
 from simian_army.core.printed_commands import simian
+from simian_army.core.remote_user import remote_user
 from simian_army.core.text import SHOWN, one_line, suggest
 from simian_army.report.remedies import causes_in, done_event
 from simian_army.report.words import remedy_state, remedy_text
@@ -177,6 +178,11 @@ def _save(run: str, causes: Sequence[Sequence[str]]) -> None:
         output.note("\nnothing was recorded")
         return
     rows = [tuple(islice((*cause, "", ""), 3)) for cause in causes]
+    if remote_user():  # the plug-in writes only the files that its command line names
+        output.note("\nnothing was recorded in the ledger. To record your answers, save them as FILE:")
+        output.document(written(run, rows))
+        output.note(f"Then run `{simian('analyse {} --file FILE', run)}`")
+        return
     names = (Path(f"analysis-{run}{end}.yaml") for end in ("", *(f"-{number}" for number in range(2, 100))))
     file = next(name for name in names if not name.exists())
     file.write_text(written(run, rows), encoding="utf-8")

@@ -16,7 +16,8 @@ from simian_army.app.gameday import known_names
 from simian_army.cli.common import output
 from simian_army.cli.common.fail_on import FailOnOption, run_test
 from simian_army.cli.common.game_day_screen import Screen
-from simian_army.cli.common.game_day_seat import Seat, has_keyboard, watch_day
+from simian_army.cli.common.game_day_seat import Seat, watch_day
+from simian_army.cli.common.keyboard import has_keyboard
 from simian_army.cli.common.options import (
     DEFAULT_CONFIG,
     AsJson,
@@ -29,6 +30,7 @@ from simian_army.cli.common.options import (
 from simian_army.config.gameday import load_gameday
 from simian_army.config.schema import LONGEST_HOLD
 from simian_army.core.errors import LedgerError, UsageError
+from simian_army.core.remote_user import remote_user
 from simian_army.core.text import span
 from simian_army.core.threads import in_background, stop_on_signals
 from simian_army.core.values import replace
@@ -48,7 +50,10 @@ WAIT_HELP = (
 
 
 def gameday(
-    file: Annotated[Path, typer.Argument(metavar="FILE", help="The game day file; `simian suggest` generates one.")],
+    file: Annotated[
+        Path,
+        typer.Argument(metavar="FILE", help="The game day file, or - for stdin. `simian suggest` generates one."),
+    ],
     *,
     config: ConfigFile = DEFAULT_CONFIG,
     from_step: Annotated[
@@ -81,7 +86,8 @@ def gameday(
     for report_file in reports:
         check_writable(report_file)
     with open_context(loaded) as context, stop_on_signals() as stop:
-        options = replace(options, stopped_by=f"{context.event_factory.actor} (Ctrl-C or a signal)")
+        cause = "Ctrl-C or a lost connection" if remote_user() else "Ctrl-C or a signal"
+        options = replace(options, stopped_by=f"{context.event_factory.actor} ({cause})")
         screen, tests = Screen(context, stop, as_json, reports), [(step.monkey, step.target) for step in plan.steps]
         return run_test(context, lambda: _lead_or_watch(screen, plan, options), fail_on, tests)
 

@@ -6,7 +6,7 @@ The agent and the watchdog each get their own service account. The watchdog reve
 from __future__ import annotations
 
 import re
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 
@@ -14,9 +14,13 @@ from simian_army.actions.rbac import RbacRequest, as_yaml, manifests
 from simian_army.app.context import read_config_for_reading
 from simian_army.cli.common.completion import fault_names
 from simian_army.cli.common.options import DEFAULT_CONFIG, AsJson, ConfigFile
-from simian_army.cli.common.output import dump
+from simian_army.cli.common.output import dump, note
+from simian_army.config.halt import HaltSection
 from simian_army.core.errors import UsageError
-from simian_army.platforms.kubernetes.rbac_objects import Account
+from simian_army.core.printed_commands import FLEET_NAMESPACE
+from simian_army.core.remote_user import remote_user
+from simian_army.platforms.kubernetes.rbac_objects import Account, operator_objects
+from simian_army.platforms.kubernetes.settings import own_namespace
 
 NAME = re.compile(r"[a-z0-9]([-a-z0-9.]*[a-z0-9])?")
 
@@ -26,8 +30,13 @@ def rbac(
     config: ConfigFile = DEFAULT_CONFIG,
     namespace: Annotated[
         str,
-        typer.Option("-n", "--namespace", metavar="NAME", help="The namespace that the agent and the watchdog run in."),
-    ] = "simian-army",
+        typer.Option(
+            "-n",
+            "--namespace",
+            metavar="NAME",
+            help=f"The namespace that the agent and the watchdog run in. Defaults to {FLEET_NAMESPACE}.",
+        ),
+    ] = "",
     agent: Annotated[
         str, typer.Option("--agent", metavar="NAME", help="The agent's service account.")
     ] = "simian-army-agent",
@@ -59,6 +68,12 @@ def rbac(
             help="Also grant read access to this kind of workload, such as argoproj.io/rollouts.",
         ),
     ] = None,
+    operators: Annotated[
+        str | None,
+        typer.Option(
+            "--operators", metavar="GROUP", help="Instead, print the Role that lets this group use `kubectl simian`."
+        ),
+    ] = None,
     as_json: AsJson = False,
 ) -> None:
     """Print the least-privilege RBAC manifests for this configuration. No cluster is contacted.
@@ -68,18 +83,30 @@ def rbac(
     for name in filter(None, (namespace, agent, watchdog, leaver)):
         if not NAME.fullmatch(name):
             raise UsageError(f"{name!r} is not a valid Kubernetes name: use lowercase letters, digits and hyphens")
+    namespace = namespace or (own_namespace() if remote_user() else FLEET_NAMESPACE)
     loaded = read_config_for_reading(config)
-    request = RbacRequest(namespace, tuple(fault or ()), tuple(map(_group_and_kinds, owner or ())), (agent, watchdog))
-    accounts = [
-        Account("agent", namespace, agent),
-        Account("watchdog", namespace, watchdog),
-        *([Account("leaver", namespace, leaver)] if leaver else ()),
-    ]
-    objects = manifests(loaded, request, accounts)
+    if operators is None:
+        owners = tuple(map(_group_and_kinds, owner or ()))
+        request = RbacRequest(namespace, tuple(fault or ()), owners, (agent, watchdog))
+        accounts = [
+            Account("agent", namespace, agent),
+            Account("watchdog", namespace, watchdog),
+            *([Account("leaver", namespace, leaver)] if leaver else ()),
+        ]
+        objects = manifests(loaded, request, accounts)
+    else:
+        objects = _operator_manifests(operators, namespace, loaded.settings.halt)
     if as_json:
         dump({"apiVersion": "v1", "kind": "List", "items": objects})
         return
     print(as_yaml(objects), end="")
+
+
+def _operator_manifests(group: str, namespace: str, halt: HaltSection) -> list[dict[str, Any]]:
+    if not group.strip():
+        raise UsageError("--operators is empty: name a group, as `kubectl auth whoami` lists it")
+    note(f"pods/exec gives the group {group} all of the agent's permissions, and access to its secrets")
+    return operator_objects(group, namespace, halt.namespace or namespace, halt.configmap)
 
 
 def _group_and_kinds(text: str) -> tuple[str, str]:

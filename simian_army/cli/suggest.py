@@ -11,7 +11,6 @@ from simian_army.app.context import open_context, read_config_for_reading
 from simian_army.app.fleet import build_fleet
 from simian_army.cli.common import output
 from simian_army.cli.common.options import DEFAULT_CONFIG, ConfigFile, Namespace, in_namespace
-from simian_army.core.errors import UsageError
 from simian_army.core.printed_commands import simian
 from simian_army.gameday.suggest import suggest_game_day
 from simian_army.gameday.suggested_steps import write_suggestion
@@ -45,13 +44,8 @@ def suggest(
     if file is None:
         output.document(text)
         return
-    try:
-        with file.open("x", encoding="utf-8") as new_file:
-            new_file.write(text)
-    except FileExistsError:
-        raise UsageError(f"{file} already exists and may contain your edits: choose another file name") from None
-    except OSError as error:
-        raise UsageError(f"{file} cannot be written: {error.strerror}") from error
+    output.check_new(file)
+    output.save(file, text)
     if suggestion.note:
         output.note(suggestion.note.strip())
     output.say(f"Wrote {file}. Preview the game day with --dry-run, then run it:")

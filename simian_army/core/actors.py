@@ -1,10 +1,13 @@
-"""Format the names of web console users for the ledger. The console has no login, so names are self-declared."""
+"""Format the self-declared names of users of the web console and of ``kubectl simian`` for the ledger."""
 
 from __future__ import annotations
 
 from simian_army.core.text import one_line
 
 LONGEST_NAME = 40  # characters
+
+LONGEST_KUBERNETES_NAME = 200
+"""Leaves room for a service account's full name, or an OpenID Connect issuer's URL followed by a subject."""
 
 ANONYMOUS = "a console user"
 
@@ -22,6 +25,14 @@ def console_actor(name: str) -> str:
     """
     name = one_line(name, LONGEST_NAME)
     return f"{name}{_CONSOLE}" if name else ANONYMOUS
+
+
+def kubectl_actor(name: str) -> str:
+    """Convert a Kubernetes user name to the actor name that the ledger records.
+
+    The user's own machine reports the name, so only the API server's audit log proves who ran a command.
+    """
+    return f"{one_line(name, LONGEST_KUBERNETES_NAME)} (kubectl, self-declared)"
 
 
 def audit_name(actor: str) -> str:

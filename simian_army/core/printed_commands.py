@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import sys
 from collections.abc import Iterator, Sequence
@@ -13,6 +14,8 @@ from pathlib import Path
 from shlex import quote
 from shutil import which
 from typing import NamedTuple, TypeAlias
+
+from simian_army.core.remote_user import remote_user
 
 EMBEDDED = "simian-embedded"
 """The dummy kubeconfig context and AWS profile name used in printed commands for the embedded demo servers.
@@ -49,9 +52,20 @@ It sets a policy under which the group continues to replace unhealthy instances 
 CommandValue: TypeAlias = str | Sequence[str]
 """One or more arguments of a command."""
 
+PLUGIN = "kubectl simian"
+
+FLEET_NAMESPACE = "simian-army"
+"""The namespace in which the plug-in looks for the agent by default."""
+
+CHART_CONFIG = Path("/etc/simian-army/simian.yaml")
+"""The path of the agent's configuration in every release of the chart."""
+
+LOCAL_COMMANDS = frozenset({"demo", "init", "judge", "leave", "run", "sandbox", "serve", "watchdog"})
+"""The commands that the plug-in does not run in the agent's pod."""
+
 PROGRAM = "simian"
 _ACCEPT_CONTEXT = frozenset({"test", "revert", "report", "coverage"})
-_IN_TEXT = re.compile(rf"(^|`){PROGRAM} (?=[a-z])")
+_IN_TEXT = re.compile(rf"(^|`){PROGRAM} (?=([a-z]+))")
 _KIND = re.compile(r"[A-Za-z][A-Za-z0-9.-]{0,252}")
 _PLAIN_IN_AWS = re.compile(r"[\w.:/+@-]*")
 
@@ -111,7 +125,8 @@ def thread_destination(destination: Destination) -> Iterator[None]:
 def simian(template: str, *values: CommandValue) -> str:
     """Build a ``simian`` command line by inserting ``values`` into ``template``.
 
-    For example, ``simian("why {}", "shop/web")`` returns ``simian why shop/web -c /etc/simian.yaml``.
+    For example, ``simian("why {}", "shop/web")`` returns ``simian why shop/web -c /etc/simian.yaml``. In a pod of the
+    chart, it returns ``kubectl simian --context CONTEXT why shop/web``.
 
     The template is trusted, but values such as object names are untrusted, so each is quoted as a single argument. The
     result is empty if a value looks like an option or is not printable. The other command builders in this module treat
@@ -120,7 +135,34 @@ def simian(template: str, *values: CommandValue) -> str:
     command, destination = _fill(template, values), current_destination()
     if destination.is_personal and command.partition(" ")[0] in _ACCEPT_CONTEXT:
         return f"simian {command} --context {quote(destination.context)}"
-    return f"simian {command}{config_option()}" if command else ""
+    return with_plugin(f"simian {command}{config_option()}") if command else ""
+
+
+def plugin_command(context: str, fleet_namespace: str) -> str:
+    """Return the start of a ``kubectl simian`` command for one fleet."""
+    namespace_option = "" if fleet_namespace == FLEET_NAMESPACE else f" --fleet-namespace {quote(fleet_namespace)}"
+    return f"{PLUGIN} --context {quote(context)}{namespace_option}"
+
+
+def with_plugin(text: str) -> str:
+    """In a pod of the chart, rewrite the ``simian`` commands in ``text`` so that they work on the reader's machine."""
+    namespace = _chart_namespace()
+    if not namespace:
+        return text
+
+    def rewrite(match: re.Match[str]) -> str:
+        return match[0] if match[2] in LOCAL_COMMANDS else f"{match[1]}{plugin_command(CONTEXT, namespace)} "
+
+    return _IN_TEXT.sub(rewrite, text)
+
+
+def _chart_namespace() -> str:
+    """Return the release's namespace if this process runs in a pod of the chart, and otherwise an empty string."""
+    namespace = os.environ.get("SIMIAN_NAMESPACE", "")
+    if not namespace or remote_user():
+        return namespace
+    config = current_destination().config
+    return namespace if config and config.absolute().parent == CHART_CONFIG.parent else ""
 
 
 def setting(key: str, option: str = "") -> str:
@@ -136,6 +178,9 @@ def as_called(text: str) -> str:
     This is needed because ``simian`` may not be on PATH. Use this function only for local output, not for text
     that others will read, such as ledger events and notifications.
     """
+    text = with_plugin(text)
+    if user := remote_user():
+        return text.replace(f"--context {CONTEXT} ", f"--context {quote(user.context)} ")
     program = _program()
     return text if program == PROGRAM else _IN_TEXT.sub(lambda found: f"{found[1]}{program} ", text)
 
@@ -153,6 +198,8 @@ def _program() -> str:
 
 def config_option() -> str:
     """Return the ``-c`` option for printed commands. Its path is absolute, so that it works from any directory."""
+    if _chart_namespace():  # the plug-in needs no configuration
+        return ""
     config = current_destination().config
     if config == UNKNOWN.config:
         return f" -c {CONFIG}"
@@ -189,7 +236,7 @@ def without_context(command: str) -> str:
     The reader's kubeconfig may use a different context name for the same cluster. Commands for the embedded demo
     cluster keep the option, so that they fail instead of running against a real cluster.
     """
-    context = current_destination().context
+    context = CONTEXT if command.startswith(PLUGIN) else current_destination().context
     return command if context == EMBEDDED else command.replace(f"--context {quote(context)} ", "", 1)
 
 

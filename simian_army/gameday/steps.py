@@ -75,7 +75,7 @@ def step_of(data: Mapping[str, Any]) -> Step:
 class GameDayPlan(Value):
     """The definition of a game day, including all its steps.
 
-    ``digest`` is the SHA-256 hash of the game day file.
+    ``text`` is the content of the game day file, and ``digest`` is its SHA-256 hash.
 
     A plan can also come from a GameDay resource. In that case, ``file`` is only a display name, and ``key`` is an
     idempotency key. The ledger accepts each key only once, so the game day cannot start twice.
@@ -86,3 +86,4 @@ class GameDayPlan(Value):
     digest: str
     steps: tuple[Step, ...]
     key: str = ""
+    text: str = ""

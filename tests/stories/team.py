@@ -98,7 +98,7 @@ def leading_day(shop: Shop, *steps: str, steady_state: str = "[]", **options: An
             wait([led], BUSY)
 
 
-AT_TERMINAL = "import fcntl, termios; fcntl.ioctl(0, termios.TIOCSCTTY, 0); from simian_army.cli import main; main()"
+AT_TERMINAL = "import fcntl, termios; fcntl.ioctl(0, termios.TIOCSCTTY, 0); from {} import main; main()"
 
 
 @dataclass
@@ -128,11 +128,11 @@ class Terminal:
 
 
 @contextmanager
-def terminal(folder: Path, *words: str) -> Iterator[Terminal]:
+def terminal(folder: Path, *words: str, program: str = "simian_army.cli") -> Iterator[Terminal]:
     """Start ``simian`` as a person does. It is killed at the end if it still runs."""
     device, theirs = os.openpty()
     environment = {name: value for name, value in os.environ.items() if name != "CI"} | {"TERM": "xterm"}
-    command = [sys.executable, "-c", AT_TERMINAL, *words]
+    command = [sys.executable, "-c", AT_TERMINAL.format(program), *words]
     with subprocess.Popen(
         command, cwd=folder, env=environment, stdin=theirs, stdout=theirs, stderr=theirs, start_new_session=True
     ) as process:

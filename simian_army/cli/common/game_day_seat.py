@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from simian_army.cli.common import output
 from simian_army.cli.common.game_day_screen import Screen
+from simian_army.cli.common.keyboard import has_keyboard
 from simian_army.core.errors import SimianError
 from simian_army.core.printed_commands import simian
 from simian_army.gameday.control import OrderRequest, give_order, offers
@@ -46,13 +47,6 @@ SILENT_FOR = 900.0
 Normally, the game day's lock shows whether its process is alive. This timeout is a fallback for when the lock cannot be
 checked.
 """
-
-
-def has_keyboard() -> bool:
-    """Return whether the process is interactive: in the foreground of a terminal, and not running in CI."""
-    with suppress(AttributeError, OSError, ValueError):  # the stream is closed, or is not a terminal
-        return os.tcgetpgrp(sys.stdin.fileno()) == os.getpgrp() and sys.stderr.isatty() and not os.environ.get("CI")
-    return False
 
 
 class Seat(Struct):

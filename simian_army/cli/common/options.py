@@ -11,6 +11,7 @@ import typer
 
 from simian_army.cli.common import output
 from simian_army.core.errors import Mistake, UsageError
+from simian_army.core.remote_user import remote_user
 from simian_army.scheduler.windows import parse_duration
 
 if TYPE_CHECKING:
@@ -101,6 +102,8 @@ def check_writable(file: Path) -> None:
 
     This check makes the command fail before it injects any faults.
     """
+    if remote_user():  # the plug-in has checked the file on the user's machine
+        return
     is_new = not file.exists()
     try:
         file.open("a").close()

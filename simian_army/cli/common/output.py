@@ -25,6 +25,7 @@ from simian_army.core.masking import without_request_values
 from simian_army.core.older_names import EVENT_JSON, with_older_fields, with_todays_fields
 from simian_army.core.payloads import EVENT_DATA
 from simian_army.core.printed_commands import EMBEDDED, SHELL_COMMANDS, as_called
+from simian_army.core.remote_user import remote_user
 from simian_army.core.text import counted, span
 
 if TYPE_CHECKING:
@@ -315,15 +316,24 @@ def event_json(event: AuditEvent) -> dict[str, Any]:
 
 
 def save(file: Path, text: str) -> None:
-    """Write text to an output file that the user named.
+    """Write text to an output file that the user named. With ``kubectl simian``, the file is on the user's machine.
 
     Raises:
         UsageError: the file cannot be written.
     """
+    if user := remote_user():
+        user.save(str(file), text)
+        return
     try:
         file.write_text(text, encoding="utf-8")
     except OSError as error:
         raise UsageError(f"{file} cannot be written: {error.strerror}") from error
+
+
+def check_new(file: Path) -> None:
+    """Raise ``UsageError`` if the file exists. ``kubectl simian`` has already checked this on the user's machine."""
+    if not remote_user() and os.path.lexists(file):
+        raise UsageError(f"{file} already exists and may contain your edits: choose another file name")
 
 
 # --- numbers and times

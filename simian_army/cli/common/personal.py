@@ -147,7 +147,7 @@ def _ask_for_context() -> str:
     from simian_army.platforms.kubernetes.auth import current_context
 
     current = current_context()
-    command = shlex.join(["simian", *_without_credentials(sys.argv[1:]), "--context", current or CONTEXT])
+    command = shlex.join(["simian", *without_credentials(sys.argv[1:]), "--context", current or CONTEXT])
     lead = "To use your current context" if current else "With a name from `kubectl config get-contexts`"
     raise UsageError(
         f"there is no {DEFAULT_CONFIG} here, so name the cluster with --context, or a configuration with -c FILE. "
@@ -155,7 +155,8 @@ def _ask_for_context() -> str:
     )
 
 
-def _without_credentials(words: Sequence[str]) -> Iterator[str]:
+def without_credentials(words: Sequence[str]) -> Iterator[str]:
+    """Yield the words of a command line, with any secrets in their values masked."""
     for previous, word in zip(("", *words), words, strict=False):
         option, equals, value = word.partition("=")
         yield f"{option}={_masked(option, value)}" if equals and option.startswith("--") else _masked(previous, word)

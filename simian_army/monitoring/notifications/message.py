@@ -31,7 +31,7 @@ from simian_army.core.payloads import (
     OutcomeData,
     PendingData,
 )
-from simian_army.core.printed_commands import config_option
+from simian_army.core.printed_commands import config_option, with_plugin
 from simian_army.core.protocols import Notice
 from simian_army.core.spare import SPARE_ON
 from simian_army.core.text import one_line
@@ -191,7 +191,7 @@ def _next_step(event: AuditEvent) -> str:
         step = default
     if event.phase is Phase.PENDING and not _COMMAND.fullmatch(approve):
         step = "run `simian status{config}` to see how to approve the fault."
-    return step.format(run=run, approve=approve, config=config_option())
+    return with_plugin(step.format(run=run, approve=approve, config=config_option()))
 
 
 def _how_to_spare(workloads: Sequence[AnnouncedWorkloadRow]) -> str:

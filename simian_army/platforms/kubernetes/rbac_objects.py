@@ -1,4 +1,4 @@
-"""Generate service accounts and the roles that they need, for `simian rbac`."""
+"""Generate the roles for service accounts and for operators, for `simian rbac`."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.permissions import Grant, Program
 
 RBAC = "rbac.authorization.k8s.io"
+OPERATOR_ROLE = "simian-army-operator"
 LABELS = {"app.kubernetes.io/name": "simian-army", "app.kubernetes.io/managed-by": "simian-army"}
 
 
@@ -23,10 +24,41 @@ class Account(Value):
 def account_objects(account: Account, grants: Sequence[Grant]) -> Iterator[dict[str, Any]]:
     """Yield a service account with its roles and their bindings."""
     yield {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": _metadata(account.name, account.namespace)}
+    subject = {"kind": "ServiceAccount", "name": account.name, "namespace": account.namespace}
+    yield from _bound_roles(account.name, account.namespace, subject, grants)
+
+
+def operator_objects(group: str, home: str, halt_namespace: str, halt_configmap: str) -> list[dict[str, Any]]:
+    """Return the Roles and bindings that let a group use ``kubectl simian`` with the agent in namespace ``home``."""
+    grants = [
+        Grant(home, "", "pods", "get"),
+        Grant(home, "", "pods", "list"),
+        # kubectl opens a WebSocket with `get`, and the older SPDY connection with `create`
+        Grant(home, "", "pods/exec", "get"),
+        Grant(home, "", "pods/exec", "create"),
+        Grant(home, "", "pods/portforward", "get"),
+        Grant(home, "", "pods/portforward", "create"),
+        # the chart's configuration has the console's port and the halt ConfigMap's name
+        Grant(home, "", "configmaps", "list"),
+        # to halt while no agent is running; RBAC cannot limit `create` to one name
+        Grant(halt_namespace, "", "configmaps", "create"),
+        Grant(halt_namespace, "", "configmaps", "get", halt_configmap),
+        Grant(halt_namespace, "", "configmaps", "patch", halt_configmap),
+    ]
+    subject = {"apiGroup": RBAC, "kind": "Group", "name": group}
+    return list(_bound_roles(OPERATOR_ROLE, home, subject, grants))
+
+
+def cluster_role(name: str, rules: Sequence[dict[str, Any]]) -> dict[str, Any]:
+    """Return a ClusterRole without a binding."""
+    return {"apiVersion": f"{RBAC}/v1", "kind": "ClusterRole", "metadata": _metadata(name, ""), "rules": list(rules)}
+
+
+def _bound_roles(name: str, home: str, subject: dict[str, str], grants: Sequence[Grant]) -> Iterator[dict[str, Any]]:
     for scope in dict.fromkeys(grant.scope for grant in grants):
         kind = "Role" if scope else "ClusterRole"
         # a ClusterRole has no namespace, so its name must contain it
-        metadata = _metadata(account.name if scope else f"{account.namespace}-{account.name}", scope)
+        metadata = _metadata(name if scope else f"{home}-{name}", scope)
         rules = list(_rules([grant for grant in grants if grant.scope == scope]))
         yield {"apiVersion": f"{RBAC}/v1", "kind": kind, "metadata": metadata, "rules": rules}
         yield {
@@ -34,13 +66,8 @@ def account_objects(account: Account, grants: Sequence[Grant]) -> Iterator[dict[
             "kind": f"{kind}Binding",
             "metadata": metadata,
             "roleRef": {"apiGroup": RBAC, "kind": kind, "name": metadata["name"]},
-            "subjects": [{"kind": "ServiceAccount", "name": account.name, "namespace": account.namespace}],
+            "subjects": [dict(subject)],
         }
-
-
-def cluster_role(name: str, rules: Sequence[dict[str, Any]]) -> dict[str, Any]:
-    """Return a ClusterRole without a binding."""
-    return {"apiVersion": f"{RBAC}/v1", "kind": "ClusterRole", "metadata": _metadata(name, ""), "rules": list(rules)}
 
 
 def _metadata(name: str, namespace: str) -> dict[str, Any]:

@@ -1,0 +1,166 @@
+"""Parse the plug-in's command line, and refuse whatever cannot work in the agent's pod."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import typer
+
+from simian_army.cli.commands import app
+from simian_army.cli.common.personal import without_credentials
+from simian_army.core.errors import UsageError
+from simian_army.core.printed_commands import CONTEXT, FLEET_NAMESPACE, LOCAL_COMMANDS, PLUGIN
+from simian_army.core.values import Value
+
+OWN_OPTIONS = ("--context", "--kubeconfig", "--fleet-namespace")
+
+INPUT_FILES = {"gameday": "file", "analyse": "file"}
+"""The parameter that names a file to send to the agent, by command."""
+
+OUTPUT_OPTIONS = frozenset({"--report", "--output"})
+"""The options that name a file to receive from the agent."""
+
+OTHER_FILE_OPTIONS = frozenset({"--filename"})
+"""The options that name a file, although their type is not a path."""
+
+LOCAL_TEST_OPTIONS = ("compose", "job")
+"""The parameters that make `simian test` run something on the user's machine."""
+
+STARTED_BY_CHART = ("run", "serve", "watchdog")
+
+_ParserError: Any = typer.BadParameter.__base__  # click's UsageError, which Typer does not export
+
+
+class Invocation(Value):
+    """One call of the plug-in. ``words`` is the ``simian`` command line, without the plug-in's own options."""
+
+    words: tuple[str, ...]
+    context: str = ""
+    kubeconfig: str = ""
+    fleet_namespace: str = FLEET_NAMESPACE
+
+
+class FleetCommand(Value):
+    """A command that can run in the agent's pod.
+
+    - ``values``: the arguments and options that the user typed, unconverted, by the name of the command's parameter.
+    - ``inputs`` and ``outputs``: the files on the user's machine that the command reads and writes.
+    """
+
+    name: str
+    arguments: tuple[str, ...]
+    values: Mapping[str, Any]
+    inputs: tuple[Path, ...] = ()
+    outputs: tuple[Path, ...] = ()
+
+    @property
+    def words(self) -> tuple[str, ...]:
+        """The command line, without the program's name."""
+        return (self.name, *self.arguments)
+
+
+def parse_invocation(words: Sequence[str]) -> Invocation:
+    """Separate the plug-in's own options, which may come before or after the command's name.
+
+    Raises:
+        UsageError: an option has no value. An unset shell variable must not select the current context.
+    """
+    options: dict[str, str] = {}
+    others: list[str] = []
+    remaining = iter(words)
+    for word in remaining:
+        option, equals, value = word.partition("=")
+        if word == "--":
+            others += [word, *remaining]
+        elif option in OWN_OPTIONS:
+            value = value if equals else next(remaining, "")
+            if not value or value.startswith("-"):
+                raise UsageError(f"{option} requires a value")
+            options[option.removeprefix("--").replace("-", "_")] = value
+        else:
+            others.append(word)
+    return Invocation(tuple(others), **options)
+
+
+def parse_command(invocation: Invocation) -> FleetCommand | None:
+    """Parse the command with its own parser. Return None if the user requested its help.
+
+    Raises:
+        UsageError: the command line is invalid, or cannot work in the agent's pod.
+    """
+    if invocation.words[0].startswith("-"):
+        option = invocation.words[0].partition("=")[0]
+        raise UsageError(f"{option} cannot precede the command; only {', '.join(OWN_OPTIONS)} can")
+
+    name, parameters, values = _parse(invocation.words)
+    if values.get("help"):
+        return None
+
+    _refuse_local_command(name, values, invocation)
+    inputs: list[Path] = []
+    outputs: list[Path] = []
+    for parameter in parameters:
+        paths = list(_paths(parameter, values))
+        if INPUT_FILES.get(name) == parameter.name:
+            inputs += paths
+        elif OUTPUT_OPTIONS.intersection(parameter.opts):
+            outputs += paths
+        elif paths:
+            raise _file_refusal(name, parameter, invocation)
+    return FleetCommand(name, invocation.words[1:], values, tuple(inputs), tuple(outputs))
+
+
+def _parse(words: Sequence[str]) -> tuple[str, Sequence[Any], dict[str, Any]]:
+    """Return the command's name, its parameters, and their values."""
+    group: Any = typer.main.get_command(app)
+    root = group.context_class(group, info_name=PLUGIN, **group.context_settings)
+    try:
+        _, command, arguments = group.resolve_command(root, list(words))
+        context = command.context_class(command, info_name=command.name, parent=root, **command.context_settings)
+        context.allow_interspersed_args = True  # so that the options of `audit verify` are seen too
+        context.ignore_unknown_options = hasattr(command, "commands")
+        values, _, _ = command.make_parser(context).parse_args(list(arguments))
+    except _ParserError as error:
+        raise UsageError(error.format_message()) from error
+    return command.name, command.params, values
+
+
+def _paths(parameter: Any, values: Mapping[str, Any]) -> Iterator[Path]:
+    if parameter.type.name != "path" and not OTHER_FILE_OPTIONS.intersection(parameter.opts):
+        return
+    value = values.get(parameter.name)
+    if isinstance(value, str):
+        yield Path(value)
+    elif isinstance(value, list | tuple):
+        yield from map(Path, value)
+
+
+def _refuse_local_command(name: str, values: Mapping[str, Any], invocation: Invocation) -> None:
+    if name in STARTED_BY_CHART:
+        raise UsageError(f"the chart already starts `{name}`; to see the agent's state, use the command `status`")
+    if name == "leave":
+        place = shlex.join(["--kube-context", invocation.context or CONTEXT, "-n", invocation.fleet_namespace])
+        raise UsageError(f"`leave` cannot run in the pod that it stops; run `helm uninstall RELEASE {place}`")
+
+    has_local_subject = "--" in invocation.words or any(values.get(option) for option in LOCAL_TEST_OPTIONS)
+    if name == "test" and has_local_subject:
+        raise UsageError(f"a local test cannot run in the agent's pod; run `{_local_command(invocation)}`")
+    if name in LOCAL_COMMANDS:
+        raise UsageError(f"`{name}` does not use the installed fleet; run `{_local_command(invocation)}`")
+
+
+def _file_refusal(name: str, parameter: Any, invocation: Invocation) -> UsageError:
+    if name == "console" and parameter.param_type_name == "argument":
+        return UsageError("the agent's console cannot list your files; run a game day with the command `gameday FILE`")
+    option = max(parameter.opts, key=len)
+    return UsageError(
+        f"{option} names a file that the agent's pod cannot use. Omit the option, or run the command on this machine "
+        f"instead of in the fleet: `{_local_command(invocation)}`"
+    )
+
+
+def _local_command(invocation: Invocation) -> str:
+    return shlex.join(["simian", *without_credentials(invocation.words)])

@@ -1,0 +1,189 @@
+"""Find the chart's agent with the user's kubectl, so that the plug-in logs in exactly as kubectl does."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import subprocess
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from shutil import which
+from typing import Any
+
+from simian_army.app.context import actor
+from simian_army.cli.common import output
+from simian_army.cli.kubectl.arguments import Invocation
+from simian_army.config.halt import HALT_CONFIGMAP
+from simian_army.config.yaml_text import parse
+from simian_army.core.errors import PlatformError, SimianError, UsageError
+from simian_army.core.printed_commands import plugin_command
+from simian_army.core.values import Value, replace
+
+CHART_OBJECTS = "app.kubernetes.io/name=simian-army"
+AGENT_PODS = f"{CHART_OBJECTS},app.kubernetes.io/component=agent"
+AGENT_CONTAINER = "agent"
+
+REQUEST_TIMEOUT = 20.0
+"""Seconds for one call of kubectl. An operator who wants to halt must soon learn that the cluster is unreachable."""
+
+LOGIN_TIMEOUT = 120.0
+"""Seconds for the first call, during which the user may have to log in with a browser."""
+
+
+class ChartSettings(Value):
+    """The installed fleet's settings that the plug-in needs. ``console_port`` is 0 if the agent serves no console."""
+
+    halt_namespace: str
+    halt_configmap: str
+    console_port: int
+
+
+class Cluster(Value):
+    """A kubeconfig context, and the namespace in which the chart is installed."""
+
+    context: str
+    fleet_namespace: str
+    kubeconfig: str = ""
+
+    @classmethod
+    def of(cls, invocation: Invocation) -> Cluster:
+        """Return the cluster that the user named. The default is the current context, whose name is then printed.
+
+        Raises:
+            UsageError: kubectl is not installed, or there is no current context.
+        """
+        if not which("kubectl"):
+            raise UsageError("kubectl was not found on PATH")
+        cluster = cls(invocation.context, invocation.fleet_namespace, invocation.kubeconfig)
+        if cluster.context:
+            return cluster
+        try:
+            context = cluster.read("config", "current-context").strip()
+        except PlatformError as error:
+            raise UsageError(f"name the cluster with --context: {error}") from error
+        output.note(f"using the current context, {context}")
+        return replace(cluster, context=context)
+
+    @property
+    def program(self) -> list[str]:
+        """The start of every kubectl command line for this cluster."""
+        kubeconfig = ["--kubeconfig", self.kubeconfig] if self.kubeconfig else []
+        context = ["--context", self.context] if self.context else []
+        return ["kubectl", *kubeconfig, *context]
+
+    def kubectl(self, *words: str, namespace: str = "") -> list[str]:
+        """Return a kubectl command line. ``namespace`` defaults to the fleet's."""
+        return [*self.program, "-n", namespace or self.fleet_namespace, *words]
+
+    def plugin(self, *words: str) -> str:
+        """Return a ``kubectl simian`` command for this fleet, for the user to copy."""
+        kubeconfig = ["--kubeconfig", self.kubeconfig] if self.kubeconfig else []
+        return f"{plugin_command(self.context, self.fleet_namespace)} {shlex.join([*kubeconfig, *words])}"
+
+    def read(self, *words: str, namespace: str = "") -> str:
+        """Run kubectl, and return its output.
+
+        Raises:
+            PlatformError: kubectl failed or timed out.
+        """
+        done = self._run(self.kubectl(*words, namespace=namespace), REQUEST_TIMEOUT, subprocess.PIPE)
+        if done.returncode:
+            raise PlatformError(done.stderr.strip() or f"no result from context {self.context}")
+        return done.stdout
+
+    def may_exec(self) -> bool:
+        """Return whether the user may run commands in the fleet's pods.
+
+        This is the first request, so kubectl's stderr stays on the terminal, where a login prompt may appear.
+
+        Raises:
+            PlatformError: the API server did not decide.
+        """
+        done = self._run(self.kubectl("auth", "can-i", "create", "pods", "--subresource=exec"), LOGIN_TIMEOUT, None)
+        # kubectl exits with 1 for a denial and for an error, but prints a decision only for the denial
+        if done.returncode and not done.stdout:
+            raise PlatformError(f"cannot reach the cluster of context {self.context}")
+        return done.returncode == 0
+
+    def user_name(self) -> str:
+        """Return the user's name in Kubernetes. If it is unavailable, return ``user@host``, so that a halt proceeds."""
+        with suppress(PlatformError):
+            if name := self.read("auth", "whoami", "-o", "jsonpath={.status.userInfo.username}").strip():
+                return name
+        output.note(f"`kubectl auth whoami` failed, so the ledger records you as {actor()}")
+        return actor()
+
+    def find_agent(self) -> str:
+        """Return the name of a running agent's pod. Any replica will do, since replicas share their ledger.
+
+        Raises:
+            PlatformError: no agent is running, or the pods cannot be listed.
+            UsageError: the namespace has the agents of several releases.
+        """
+        pods = self._list("pods", AGENT_PODS)
+        releases = sorted({pod["metadata"]["labels"].get("app.kubernetes.io/instance", "") for pod in pods})
+        if len(releases) > 1:
+            raise UsageError(
+                f"namespace {self.fleet_namespace} has the agents of several releases ({', '.join(releases)}); "
+                "install each release in its own namespace"
+            )
+        running = [pod for pod in pods if _is_running(pod)]
+        if running:
+            return str(max(running, key=_is_ready)["metadata"]["name"])
+
+        problem = f"no agent is running in namespace {self.fleet_namespace} of context {self.context}"
+        if pods:
+            raise PlatformError(f"{problem}; see `{shlex.join(self.kubectl('describe', 'pods', '-l', AGENT_PODS))}`")
+        raise PlatformError(f"{problem}; if the chart is in another namespace, name it with --fleet-namespace")
+
+    def chart_settings(self) -> ChartSettings | None:
+        """Read the settings from the chart's ConfigMap. Return None if it is missing or unreadable."""
+        with suppress(SimianError):
+            for configmap in self._list("configmaps", CHART_OBJECTS):
+                if text := configmap.get("data", {}).get("simian.yaml"):
+                    config, _ = parse(Path("simian.yaml"), text)
+                    return self._settings_in(config)
+        return None
+
+    def _settings_in(self, config: Mapping[str, Any]) -> ChartSettings:
+        halt = config.get("halt") or {}
+        console = config.get("console") or {}
+        port = (console.get("listen") or "").rpartition(":")[2]
+        return ChartSettings(
+            halt_namespace=halt.get("namespace") or self.fleet_namespace,
+            halt_configmap=halt.get("configmap") or HALT_CONFIGMAP,
+            console_port=int(port or 0),
+        )
+
+    def _list(self, kind: str, selector: str) -> list[dict[str, Any]]:
+        return list(json.loads(self.read("get", kind, "-l", selector, "-o", "json"))["items"])
+
+    def _run(self, command: Sequence[str], timeout: float, stderr: int | None) -> subprocess.CompletedProcess[str]:
+        try:
+            return subprocess.run(
+                command, stdout=subprocess.PIPE, stderr=stderr, text=True, timeout=timeout, check=False
+            )
+        except subprocess.TimeoutExpired as error:
+            raise PlatformError(f"no response from context {self.context} within {timeout:g} s") from error
+
+
+def exec_command(cluster: Cluster, pod: str, words: Sequence[str], *, with_stdin: bool = False) -> list[str]:
+    """Return the command line that runs ``simian WORDS`` in the agent's container, without a TTY."""
+    stdin = ["-i"] if with_stdin else []
+    return cluster.kubectl("exec", *stdin, pod, "-c", AGENT_CONTAINER, "--", "simian", *words)
+
+
+def _agent_status(pod: Mapping[str, Any]) -> Mapping[str, Any]:
+    statuses = pod.get("status", {}).get("containerStatuses", ())
+    return next((status for status in statuses if status["name"] == AGENT_CONTAINER), {})
+
+
+def _is_running(pod: Mapping[str, Any]) -> bool:
+    return "running" in _agent_status(pod).get("state", {}) and not pod["metadata"].get("deletionTimestamp")
+
+
+def _is_ready(pod: Mapping[str, Any]) -> bool:
+    """Return whether the pod is ready. On a lost node, only this condition changes, not the container's status."""
+    conditions = pod["status"].get("conditions", ())
+    return any(condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions)

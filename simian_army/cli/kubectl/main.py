@@ -1,0 +1,127 @@
+"""The entry point of ``kubectl simian``: check the command, find the agent, and run the command there."""
+
+from __future__ import annotations
+
+import shlex
+import subprocess
+import sys
+from collections.abc import Sequence
+
+from simian_army.cli import run_program
+from simian_army.cli.commands import COMMANDS, app
+from simian_army.cli.common import output
+from simian_army.cli.kubectl.arguments import STARTED_BY_CHART, FleetCommand, parse_command, parse_invocation
+from simian_army.cli.kubectl.client import OlderAgent, read_files, run_in_agent
+from simian_army.cli.kubectl.cluster import Cluster, exec_command
+from simian_army.config.halt import HALT_CONFIGMAP
+from simian_army.core.errors import Forbidden, PlatformError, SimianError, UsageError
+from simian_army.core.printed_commands import CHART_CONFIG, FLEET_NAMESPACE, LOCAL_COMMANDS, PLUGIN
+
+WORK_WITH_OLDER_AGENTS = ("halt", "revert")
+
+OLDER_AGENT_TIMEOUT = 600.0
+"""Seconds to wait for an older agent, which sends no heartbeat. A revert may wait minutes for its verification."""
+
+HELP = f"""\
+Usage: {PLUGIN} [OPTIONS] COMMAND [ARGS]...
+
+  Run a command in the fleet that the Helm chart installed, under its guards and with its ledger.
+
+    {PLUGIN} --context prod once pods --target shop/web
+    {PLUGIN} --context prod gameday day.yaml --report day.html
+    {PLUGIN} --context prod halt --reason "incident 412"
+
+  Game day files, `analyse --file`, --report and -o are files on this machine.
+
+  You need pods/exec in the fleet's namespace, which gives you all of the agent's permissions.
+  `{PLUGIN} rbac --operators GROUP` prints a Role that grants it.
+
+Options:
+  --context NAME          The kubeconfig context. Defaults to the current one.
+  --fleet-namespace NAME  The namespace of the chart's agent. Defaults to {FLEET_NAMESPACE}.
+  --kubeconfig FILE       The kubeconfig file.
+  --version               Print the plug-in's version and exit.
+  -h, --help              Show this message and exit.
+
+Commands:"""
+
+
+def main() -> None:
+    """Run ``kubectl simian``, and exit with the command's exit code."""
+    run_program(lambda: sys.exit(_run(sys.argv[1:])))
+
+
+def _run(words: Sequence[str]) -> int:
+    invocation = parse_invocation(words)
+    if not invocation.words or invocation.words[0] in ("-h", "--help"):
+        _print_help()
+        return 0 if invocation.words else UsageError.exit_code
+
+    command = None if invocation.words[0] == "--version" else parse_command(invocation)
+    if command is None:
+        return int(app(list(invocation.words), prog_name=PLUGIN))
+
+    files = read_files(command)
+    cluster = Cluster.of(invocation)
+    try:
+        if not cluster.may_exec():
+            return _run_without_exec(cluster, command)
+        return _run_with_exec(cluster, command, files)
+    except SimianError as error:
+        if command.name != "halt":
+            raise
+        output.print_error(error)
+        _show_halt_without_agent(cluster, command)
+        return error.exit_code
+
+
+def _run_without_exec(cluster: Cluster, command: FleetCommand) -> int:
+    """Handle a user who may not exec in the fleet's namespace, and perhaps may not even list its pods."""
+    apply = shlex.join([*cluster.program, "apply", "-f", "-"])
+    grant = f"{cluster.plugin('rbac', '--operators', 'GROUP')} | {apply}"
+    raise Forbidden(
+        f"`{command.name}` needs pods/exec in namespace {cluster.fleet_namespace}, which you do not have. If the chart "
+        "is in another namespace, name it with --fleet-namespace.\n"
+        f"That permission gives all of the agent's powers. An administrator can grant it with `{grant}`"
+    )
+
+
+def _run_with_exec(cluster: Cluster, command: FleetCommand, files: dict[str, bytes]) -> int:
+    pod = cluster.find_agent()
+    if command.name == "console":
+        from simian_army.cli.kubectl.console import forward_console  # its imports would slow down a halt
+
+        return forward_console(cluster, pod, command)
+    try:
+        return run_in_agent(cluster, pod, command, files)
+    except OlderAgent as error:
+        plain_exec = exec_command(cluster, pod, [*command.words, "-c", str(CHART_CONFIG)])
+        if command.name not in WORK_WITH_OLDER_AGENTS:
+            raise UsageError(f"{error}; upgrade the chart, or run `{shlex.join(plain_exec)}`") from error
+        output.note(f"{error}, so the ledger records the pod's name instead of yours")
+    try:
+        return subprocess.run(plain_exec, stdin=subprocess.DEVNULL, timeout=OLDER_AGENT_TIMEOUT, check=False).returncode
+    except subprocess.TimeoutExpired as error:
+        raise PlatformError(f"no response from pod {pod} within {OLDER_AGENT_TIMEOUT:g} s") from error
+
+
+def _show_halt_without_agent(cluster: Cluster, command: FleetCommand) -> None:
+    settings = cluster.chart_settings()
+    namespace = settings.halt_namespace if settings else cluster.fleet_namespace
+    name = settings.halt_configmap if settings else HALT_CONFIGMAP
+    annotation = f"simian-army/halt={command.values.get('reason') or 'incident'}"
+
+    output.note("The fleet may NOT be halted. These commands halt it without an agent:")
+    create = cluster.kubectl("create", "configmap", name, "--from-literal=for=simian", namespace=namespace)
+    annotate = cluster.kubectl("annotate", "--overwrite", "configmap", name, annotation, namespace=namespace)
+    for words in (create, annotate):
+        output.note(f"  {shlex.join(words)}", wraps=False)
+    if not settings:
+        output.note("The chart's values could not be read. If they set config.halt, use that namespace and ConfigMap.")
+
+
+def _print_help() -> None:
+    print(HELP)
+    for name, summary in COMMANDS.items():
+        if name not in (*LOCAL_COMMANDS, *STARTED_BY_CHART):
+            print(f"  {name:<9} {summary}")

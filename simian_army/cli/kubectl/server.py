@@ -1,0 +1,181 @@
+"""Run one command in the agent's pod, connected to the terminal and the files of a ``kubectl simian`` user."""
+
+from __future__ import annotations
+
+import io
+import os
+import signal
+import sys
+import threading
+import traceback
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from queue import Full, Queue
+from typing import TYPE_CHECKING
+
+from simian_army.cli.kubectl.protocol import (
+    SILENCE_LIMIT,
+    Channel,
+    Exit,
+    File,
+    Hello,
+    Input,
+    Interrupt,
+    Message,
+    Output,
+    Start,
+)
+from simian_army.core.remote_user import RemoteUser, set_remote_user
+from simian_army.core.threads import start_thread
+
+if TYPE_CHECKING:
+    from _typeshed import ReadableBuffer
+
+FINISH_UNATTENDED = ("halt", "revert")
+"""The commands that continue if the connection is lost. Any other command is interrupted, as by Ctrl-C."""
+
+QUEUED_MESSAGES = 1000
+"""How far the output may be ahead of a slow reader, such as a pager. The agent's memory limit covers this process."""
+
+RECHECK_INTERVAL = 0.1
+"""Seconds after which a thread that waits for the connection checks whether it was lost."""
+
+
+def serve_session(command: str, run: Callable[[], None]) -> int:
+    """Receive the arguments of ``command``, put them into ``sys.argv``, call ``run``, and return the exit code."""
+    channel, keyboard = _take_standard_streams()
+    channel.send(Hello())
+    start = channel.receive(SILENCE_LIMIT)
+    if not isinstance(start, Start):
+        return 1
+
+    session = _Session(channel, keyboard, stops_when_lost=command not in FINISH_UNATTENDED)
+    sys.argv = ["simian", command, *start.arguments]
+    _connect_to_user(session, start)
+    code = 130
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # the container runtime may have left it ignored
+    with suppress(KeyboardInterrupt):
+        session.open()
+        code = _exit_code_of(run)
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    session.close(code)
+    return code
+
+
+class _Session:
+    """The connection to the plug-in. Once it is lost, output is discarded, so that no revert can block on it."""
+
+    def __init__(self, channel: Channel, keyboard: int, *, stops_when_lost: bool) -> None:
+        self._channel = channel
+        self._keyboard = keyboard
+        self._stops_when_lost = stops_when_lost
+        self._outbox: Queue[Message] = Queue(QUEUED_MESSAGES)
+        self._is_over = threading.Event()
+
+    def open(self) -> None:
+        start_thread(self._send_queued)
+        start_thread(partial(self._channel.send_heartbeats, self._is_over))
+        start_thread(self._listen)
+
+    def send(self, message: Message) -> None:
+        while not self._is_over.is_set():
+            with suppress(Full):
+                self._outbox.put(message, timeout=RECHECK_INTERVAL)
+                return
+
+    def close(self, code: int) -> None:
+        """Send the exit code, and wait until all output has been sent or the connection is lost."""
+        self.send(Exit(code))
+        self._is_over.wait()
+
+    def _send_queued(self) -> None:
+        while not self._is_over.is_set():
+            message = self._outbox.get()
+            self._channel.send(message)
+            if isinstance(message, Exit):
+                self._is_over.set()
+
+    def _listen(self) -> None:
+        while message := self._channel.receive(SILENCE_LIMIT):
+            if isinstance(message, Interrupt):
+                _interrupt()
+            elif isinstance(message, Input):
+                self._type(message.data)
+        self._is_over.set()
+        if self._stops_when_lost:
+            _interrupt()
+
+    def _type(self, data: bytes) -> None:
+        if not data:
+            os.close(self._keyboard)
+            return
+        with suppress(BlockingIOError):  # like a terminal, drop what does not fit; blocking would hide a Ctrl-C
+            os.write(self._keyboard, data)
+
+
+class _UserStream(io.RawIOBase):
+    """The user's stdout or stderr."""
+
+    def __init__(self, session: _Session, *, is_stderr: bool, is_tty: bool) -> None:
+        self._session = session
+        self._is_stderr = is_stderr
+        self._is_tty = is_tty
+
+    def writable(self) -> bool:
+        return True
+
+    def isatty(self) -> bool:
+        return self._is_tty
+
+    def write(self, data: ReadableBuffer, /) -> int:
+        content = bytes(data)
+        self._session.send(Output(content, self._is_stderr))
+        return len(content)
+
+
+def _take_standard_streams() -> tuple[Channel, int]:
+    """Reserve stdin and stdout for the channel, so that neither the command nor a child process can disturb it.
+
+    Return the channel, and the file descriptor that feeds the new stdin.
+    """
+    channel = Channel(os.dup(0), os.dup(1))
+    new_stdin, keyboard = os.pipe()
+    os.set_blocking(keyboard, False)
+    os.dup2(new_stdin, 0)
+    os.dup2(2, 1)
+    return channel, keyboard
+
+
+def _connect_to_user(session: _Session, start: Start) -> None:
+    def text_stream(*, is_stderr: bool, is_tty: bool) -> io.TextIOWrapper:
+        stream = io.BufferedWriter(_UserStream(session, is_stderr=is_stderr, is_tty=is_tty))
+        return io.TextIOWrapper(stream, "utf-8", "backslashreplace", line_buffering=True)
+
+    def save(path: str, text: str) -> None:
+        session.send(File(path, text))
+
+    terminal = start.terminal
+    os.environ.update(terminal.environment)
+    sys.stdout = text_stream(is_stderr=False, is_tty=terminal.stdout_is_tty)
+    sys.stderr = text_stream(is_stderr=True, is_tty=terminal.stderr_is_tty)
+    set_remote_user(RemoteUser(start.user, start.context, terminal.has_keyboard, start.files, save))
+
+
+def _exit_code_of(run: Callable[[], None]) -> int:
+    try:
+        run()
+    except SystemExit as end:
+        return int(end.code or 0)
+    except Exception:  # noqa: BLE001 - the user must see the crash and its exit code, as on their own machine
+        traceback.print_exc()
+        return 1
+    finally:
+        sys.stdout.flush()
+        sys.stderr.flush()
+    return 0
+
+
+def _interrupt() -> None:
+    """Deliver Ctrl-C to the main thread, so that it also ends a blocking call there."""
+    signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGINT)

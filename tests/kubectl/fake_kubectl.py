@@ -1,0 +1,56 @@
+"""A stand-in for kubectl, whose cluster is described by the JSON file that ``FAKE_CLUSTER`` names.
+
+Its ``exec`` runs ``simian`` in the agent's folder. As in a real cluster, that process gets no signals and survives
+kubectl. `tests/helm/test_plugin_node.py` uses the real kubectl.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+import threading
+from pathlib import Path
+from typing import Any
+
+
+def kubectl(words: list[str], cluster: dict[str, Any]) -> int:
+    with Path(cluster["log"]).open("a") as log:
+        log.write(json.dumps(words) + "\n")
+    namespace = words[words.index("-n") + 1]
+    verb, *arguments = words[words.index("-n") + 2 :]
+    if verb == "config":
+        print("current")
+    elif not cluster["is_reachable"]:
+        print("Unable to connect to the server", file=sys.stderr)
+        return 1
+    elif arguments[0] == "can-i":
+        print("yes" if cluster["may_exec"] else "no")
+        return 0 if cluster["may_exec"] else 1
+    elif arguments[0] == "whoami":
+        print(cluster["user"])
+        return 0 if cluster["user"] else 1
+    elif verb == "get":
+        print(json.dumps({"items": cluster[arguments[0]] if namespace == cluster["namespace"] else []}))
+    elif verb == "port-forward":
+        print("Forwarding", flush=True)
+        threading.Event().wait()
+    else:
+        return run_in_pod(arguments[arguments.index("--") + 2 :], cluster)
+    return 0
+
+
+def run_in_pod(words: list[str], cluster: dict[str, Any]) -> int:
+    folder = cluster["folder"]
+    words = [word.replace("/etc/simian-army", folder) for word in words]
+    environment = {"KUBECONFIG": f"{folder}/kubeconfig", "SIMIAN_NAMESPACE": cluster["namespace"]}
+    command = [sys.executable, "-c", cluster["program"], *words]
+    code = subprocess.run(command, cwd=folder, env=environment, start_new_session=True, check=False).returncode
+    if code:
+        print(f"command terminated with exit code {code}", file=sys.stderr)
+    return code
+
+
+if __name__ == "__main__":
+    sys.exit(kubectl(sys.argv[1:], json.loads(Path(os.environ["FAKE_CLUSTER"]).read_text())))

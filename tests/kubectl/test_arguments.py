@@ -1,0 +1,77 @@
+"""The plug-in finds the files on a command line, and refuses what cannot work in the agent's pod."""
+
+from __future__ import annotations
+
+import shlex
+from pathlib import Path
+
+import pytest
+
+from simian_army.cli.kubectl.arguments import FleetCommand, Invocation, parse_command, parse_invocation
+from simian_army.core.errors import UsageError
+
+
+def parse(line: str) -> FleetCommand | None:
+    return parse_command(parse_invocation(shlex.split(line)))
+
+
+def test_own_options_may_come_before_or_after_the_command() -> None:
+    invocation = parse_invocation(["--context", "prod", "halt", "--fleet-namespace=chaos", "--reason", "x"])
+    assert invocation == Invocation(("halt", "--reason", "x"), context="prod", fleet_namespace="chaos")
+
+
+@pytest.mark.parametrize(
+    ("line", "inputs", "outputs"),
+    [
+        ("gameday --from 2 day.yaml --report a.html --report=b.xml", ["day.yaml"], ["a.html", "b.xml"]),
+        ("gameday -", ["-"], []),
+        ("analyse run-1 --file why.yaml", ["why.yaml"], []),
+        ("suggest shop/web -oday.yaml", [], ["day.yaml"]),
+        ("coverage --output coverage.html", [], ["coverage.html"]),
+        ("test shop/web --report test.html", [], ["test.html"]),
+        ("halt --reason --report", [], []),
+        ("audit verify --hash abc", [], []),
+    ],
+)
+def test_files_on_the_users_machine(line: str, inputs: list[str], outputs: list[str]) -> None:
+    command = parse(line)
+    assert command
+    assert command.inputs == tuple(map(Path, inputs))
+    assert command.outputs == tuple(map(Path, outputs))
+
+
+@pytest.mark.parametrize(
+    ("line", "advice"),
+    [
+        ("--context prod test --request / -- npm start", "`simian test --request / -- npm start`"),
+        ("test --compose web", "`simian test --compose web`"),
+        ("test shop/web --env-file .env", "--env-file"),
+        ("conform -f web.yaml", "`simian conform -f web.yaml`"),
+        ("status -c other.yaml", "`simian status -c other.yaml`"),
+        ("audit verify -c other.yaml", "--config"),
+        ("-c other.yaml status", "-c cannot precede"),
+        ("console day.yaml", "gameday FILE"),
+        ("demo", "`simian demo`"),
+        ("run", "the chart already starts"),
+        ("--context prod leave", "`helm uninstall RELEASE --kube-context prod -n simian-army`"),
+        ("statsu", "status"),
+        ("halt --raeson x", "--reason"),
+        ("--context '' halt", "--context requires a value"),
+        ("halt --context", "--context requires a value"),
+    ],
+)
+def test_refusals_show_what_to_do(line: str, advice: str) -> None:
+    with pytest.raises(UsageError) as refusal:
+        parse(line)
+    assert advice in str(refusal.value)
+
+
+def test_a_refusal_does_not_repeat_credentials() -> None:
+    with pytest.raises(UsageError) as refusal:
+        parse("test --header 'Authorization: Bearer hunter2' -- npm start")
+    assert "hunter2" not in str(refusal.value)
+
+
+@pytest.mark.parametrize("line", ["gameday --help", "once -h", "audit verify --help"])
+def test_help_needs_no_cluster(line: str) -> None:
+    assert parse(line) is None
