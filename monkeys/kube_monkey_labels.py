@@ -77,20 +77,28 @@ def pace_from_labels(members: Sequence[Target]) -> LabelledPace | str:
 def _read_labels(target: Target) -> LabelledPace | str:
     if any(level.labels is None for level in target.levels):
         return "cannot read the labels of the pod's workload or namespace"
-    identifiers = list(_values(target, IDENTIFIER))
-    if not identifiers:
-        return f"the label {IDENTIFIER} is missing; add it to the pod or its workload"
-    first = identifiers[0]
-    other = next((label for label in identifiers if label.value != first.value), None)
-    if other:
-        return (
-            f"{IDENTIFIER} is {first.value} on {first.place} and {other.value} on {other.place}; use the same value "
-            "on both"
-        )
+    if problem := _identifier_problem(target):
+        return problem
     mtbf = next(_values(target, MTBF), None)
     # Read the kill mode only from the object that has the mtbf label. Pods keep the labels they were created with, even
     # after their workload's labels change.
     return _parse(mtbf, _on_same_object(mtbf, target, MODE), _on_same_object(mtbf, target, VALUE))
+
+
+def _identifier_problem(target: Target) -> str:
+    """Return why kube-monkey would not connect the pod with its workload, or an empty string if it would."""
+    # A ReplicaSet copies the labels of its pod template, so it does not show that the workload is enrolled.
+    workloads = [level for level in target.levels if level.kind not in ("ReplicaSet", "Namespace")]
+    advice = "set it to the same value on the workload and its pod template"
+    if not any(IDENTIFIER in (workload.labels or ()) for workload in workloads):
+        return f"the label {IDENTIFIER} is missing on the pod's workload; {advice}"
+    if IDENTIFIER not in target.labels:
+        return f"the label {IDENTIFIER} is missing on the pod; {advice}"
+    first, *others = _values(target, IDENTIFIER)
+    for other in others:
+        if other.value != first.value:
+            return f"{IDENTIFIER} is {first.value} on {first.place} and {other.value} on {other.place}; {advice}"
+    return ""
 
 
 def _values(target: Target, key: str) -> Iterator[LabelValue]:

@@ -91,9 +91,22 @@ def test_a_missing_or_invalid_label_selects_no_pod(given: dict[str, str], reason
     assert count == 0
 
 
-def test_pods_without_an_identifier_or_with_different_labels_are_not_selected() -> None:
-    pace, _ = select(pods({"kube-monkey/mtbf": "1"}, {"app": "web"}))
-    assert "the label kube-monkey/identifier is missing" in str(pace)
+@pytest.mark.parametrize(
+    ("deployment", "pod", "place"),
+    [
+        (labels(), {"app": "web"}, "the pod"),
+        ({"kube-monkey/mtbf": "1"}, ENROLLED, "the pod's workload"),  # the ReplicaSet only copies the pod's labels
+    ],
+)
+def test_identifier_is_required_on_workload_and_pods(
+    deployment: dict[str, str], pod: dict[str, str], place: str
+) -> None:
+    pace, count = select(pods(deployment, pod))
+    assert f"kube-monkey/identifier is missing on {place};" in str(pace)
+    assert count == 0
+
+
+def test_pods_with_different_labels_are_not_selected() -> None:
     pace, count = select([*pods(ENROLLED, labels("1"))[:2], *pods(ENROLLED, labels("2"))[2:]])
     assert "have different values" in str(pace) and count == 0
 

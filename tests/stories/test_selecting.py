@@ -124,6 +124,8 @@ def test_the_labels_of_kube_monkey_say_how_often_and_how_many(shop: Shop) -> Non
     for name, own in labels.items():
         enrolled = {"kube-monkey/enabled": "enabled", "kube-monkey/identifier": name}
         shop.change("Deployment", name, {"metadata": {"labels": enrolled | {f"kube-monkey/{k}": own[k] for k in own}}})
+        for pod in shop.pods(name):
+            shop.label("Pod", pod, "kube-monkey/identifier", name)
     shop.configure(
         monkey("some", "pod-delete, labels: kube-monkey", schedule="{every: 1h, between: '10:00-16:00'}"),
         safety="opt_in: {also: [{label: kube-monkey/enabled, value: enabled, faults: [pod-delete]}]}",
