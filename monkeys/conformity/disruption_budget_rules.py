@@ -1,4 +1,4 @@
-"""PodDisruptionBudget rules: a workload should have a budget, and the budget should not block node drains."""
+"""PodDisruptionBudget rules: a workload's budget should keep some pods running, and not block node drains."""
 
 from __future__ import annotations
 
@@ -18,17 +18,16 @@ POD_QUERY = "selects"
 
 
 def check_budget(target: Target) -> Problem | None:
-    """Report a workload with several pods but no PodDisruptionBudget."""
+    """Report a workload with several pods but no PodDisruptionBudget, or one that lets every pod go."""
     count = least_pods(target)
-    if count is None or count <= 1 or target.facts.get(BUDGETS) != []:
+    if count is None or count <= 1:
         return None
-    selects = target.facts.get(POD_QUERY)
-    create = "create poddisruptionbudget {} -n {} --selector={} --max-unavailable=1"
-    return Problem(
-        f"no PodDisruptionBudget selects the workload's pods, so a drain may evict all {count} at the same time; "
-        "create a budget in the same namespace with spec.maxUnavailable: 1 and a spec.selector that matches the pods",
-        kubectl(create, target.name, target.scope, selects) if isinstance(selects, str) else "",
-    )
+    if target.facts.get(BUDGETS) == []:
+        return _missing_budget(target, count)
+    budgets = budget_status_of(target.facts) or []
+    if len(budgets) == 1 and _allows_every_eviction(budgets[0]):  # several budgets block every eviction
+        return _ineffective_budget(target, budgets[0])
+    return None
 
 
 def check_drain(target: Target) -> Problem | None:
@@ -40,32 +39,62 @@ def check_drain(target: Target) -> Problem | None:
     budgets = budget_status_of(target.facts) or []
     if len(budgets) > 1:
         return _several_budgets(target, budgets)
-    return next((_blocking_budget(target, budget) for budget in budgets if _lets_nobody_go(budget)), None)
+    return next((_blocking_budget(target, budget) for budget in budgets if _allows_no_eviction(budget)), None)
 
 
-def _lets_nobody_go(budget: BudgetStatus) -> bool:
+def _missing_budget(target: Target, count: int) -> Problem:
+    selects = target.facts.get(POD_QUERY)
+    create = "create poddisruptionbudget {} -n {} --selector={} --max-unavailable=1"
+    return Problem(
+        f"no PodDisruptionBudget selects the workload's pods, so a drain may evict all {count} at the same time; "
+        "create a budget in the same namespace with spec.maxUnavailable: 1 and a spec.selector that matches the pods",
+        kubectl(create, target.name, target.scope, selects) if isinstance(selects, str) else "",
+    )
+
+
+def _allows_every_eviction(budget: BudgetStatus) -> bool:
+    if budget.disruptions_allowed is None or budget.current_healthy is None:
+        return False
+    return budget.disruptions_allowed >= budget.current_healthy > 0
+
+
+def _ineffective_budget(target: Target, budget: BudgetStatus) -> Problem:
+    when = " at the autoscaler's minimum" if autoscalers_of(target.facts) else ""
+    return Problem(
+        f"{_describe(budget)} keeps no pod running{when}, so a drain may evict all of them at the same time; "
+        "set spec.maxUnavailable: 1 instead",
+        _allow_one_eviction(target, budget),
+    )
+
+
+def _allows_no_eviction(budget: BudgetStatus) -> bool:
     if budget.expected_pods is None or budget.current_healthy is None:
         return False
     return budget.disruptions_allowed == 0 and budget.current_healthy >= budget.expected_pods > 0
 
 
 def _blocking_budget(target: Target, budget: BudgetStatus) -> Problem:
-    asks = f"spec.minAvailable: {budget.min_available}"
-    if budget.min_available is None:
-        asks = f"spec.maxUnavailable: {budget.max_unavailable}"
     when = " at the autoscaler's minimum," if autoscalers_of(target.facts) else ""
-    found = (
-        f"PodDisruptionBudget {budget.name} ({asks}) allows no evictions{when} even when all pods are healthy, "
-        "so a drain never completes"
+    problem = (
+        f"{_describe(budget)} allows no evictions{when} even when all pods are healthy, so a drain never completes"
     )
     if budget.expected_pods == 1:  # evicting the only pod causes an outage, so the block may be intentional
         return Problem(
-            f"{found}; if the workload's only pod can safely be evicted at any time, set spec.maxUnavailable: 1 instead"
+            f"{problem}; if the workload's only pod can safely be evicted at any time, "
+            "set spec.maxUnavailable: 1 instead"
         )
-    return Problem(
-        f"{found}; set spec.maxUnavailable: 1 instead",
-        patch(target, {"spec": {"minAvailable": None, "maxUnavailable": 1}}, "poddisruptionbudget", budget.name),
-    )
+    return Problem(f"{problem}; set spec.maxUnavailable: 1 instead", _allow_one_eviction(target, budget))
+
+
+def _describe(budget: BudgetStatus) -> str:
+    if budget.min_available is None:
+        return f"PodDisruptionBudget {budget.name} (spec.maxUnavailable: {budget.max_unavailable})"
+    return f"PodDisruptionBudget {budget.name} (spec.minAvailable: {budget.min_available})"
+
+
+def _allow_one_eviction(target: Target, budget: BudgetStatus) -> str:
+    """Return the command that makes the budget allow one eviction at a time."""
+    return patch(target, {"spec": {"minAvailable": None, "maxUnavailable": 1}}, "poddisruptionbudget", budget.name)
 
 
 def _several_budgets(target: Target, budgets: Sequence[BudgetStatus]) -> Problem:
@@ -91,9 +120,9 @@ RULES = (
     Rule(
         "disruption-budget",
         "warning",
-        "No PodDisruptionBudget selects the pods, so a drain may evict all of them at the same time.",
+        "No PodDisruptionBudget protects the pods, so a drain may evict all of them at the same time.",
         check_budget,
-        facts=(*SCALING, BUDGETS, POD_QUERY),
+        facts=(*SCALING, BUDGETS, BUDGET_STATUS, POD_QUERY),
     ),
     Rule(
         BLOCKED_DRAIN,

@@ -83,9 +83,9 @@ def check_liveness(target: Target) -> Problem | None:
     ]
     return change_pods(
         target,
-        f"the liveness and readiness probes are identical in container{'s' * (len(same) > 1)} "
-        f"{', '.join(map(_name, same))}; set a higher failureThreshold on livenessProbe, so that a slow dependency "
-        "takes pods out of service without restarting them",
+        f"in container{'s' * (len(same) > 1)} {', '.join(map(_name, same))}, the liveness probe runs the same check "
+        "as the readiness probe, and fails at least as quickly; set a higher failureThreshold on livenessProbe, so "
+        "that a slow dependency takes pods out of service without restarting them",
         {"containers": patient},
         _parts(target, same, "livenessProbe"),
     )
@@ -144,8 +144,8 @@ RULES = (
     Rule(
         "liveness-probe",
         "warning",
-        "The liveness probe is the same as the readiness probe, so all pods restart together when a dependency "
-        "is slow.",
+        "The liveness probe runs the same check as the readiness probe, so all pods restart together when a "
+        "dependency is slow.",
         check_liveness,
         facts=(CONTAINERS, *ROLLOUT),
         kinds=ALL_WORKLOADS,
@@ -199,7 +199,11 @@ def _restarts_too_soon(container: Mapping[str, Any]) -> bool:
         return False
     numbers = {port.get("name"): port.get("containerPort") for port in _ports(container)}
     questions = [_question(probe, numbers) for probe in (liveness, readiness)]
-    return bool(questions[0]) and questions[0] == questions[1] and _seconds(liveness) <= _seconds(readiness)
+    if not questions[0] or questions[0] != questions[1]:
+        return False
+    if _seconds(liveness) == _seconds(readiness):  # a longer timeout tolerates responses that fail the readiness probe
+        return _number(liveness, "timeoutSeconds", 1) <= _number(readiness, "timeoutSeconds", 1)
+    return _seconds(liveness) < _seconds(readiness)
 
 
 def _question(probe: Mapping[str, Any], numbers: Mapping[Any, object]) -> Mapping[str, object]:

@@ -1,4 +1,4 @@
-"""Rules about PodDisruptionBudgets that keep drains from ending."""
+"""Rules about PodDisruptionBudgets that block drains, or protect no pod."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from simian_army.monkeys.conformity import ConformityMonkey
 BUDGET = BudgetStatus("web", 2, None, 1, 3, 3)
 
 
-def find(*budgets: BudgetStatus) -> list[Finding]:
+def find(*budgets: BudgetStatus, rule: str = "blocked-drain") -> list[Finding]:
     """Return the findings at a Deployment with three pods that these budgets select."""
     facts = msgspec.to_builtins({"budget_status": budgets, "replicas": 3})
     target = Target("kubernetes", "deployment", "u", "web", "shop", "shop/Deployment/web", None, {}, (), facts)
-    return list(ConformityMonkey(["blocked-drain"]).propose([target], Random("0")))
+    return list(ConformityMonkey([rule]).propose([target], Random("0")))
 
 
 @pytest.mark.parametrize(
@@ -47,3 +47,9 @@ def test_of_two_budgets_the_one_for_these_pods_alone_is_deleted() -> None:
     shared = msgspec.structs.replace(BUDGET, expected_pods=5)
     (finding,) = find(shared, whole_namespace)
     assert finding.remedy == "", "each of them may protect other pods"
+
+
+def test_budget_that_keeps_no_pod_is_patched_even_while_a_pod_is_down() -> None:
+    lax = BudgetStatus("lax", min_available=0, disruptions_allowed=2, current_healthy=2, expected_pods=3)
+    (finding,) = find(lax, rule="disruption-budget")
+    assert finding.remedy.startswith("kubectl patch poddisruptionbudget lax -n shop")

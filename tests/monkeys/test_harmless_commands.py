@@ -146,7 +146,7 @@ def test_probes_at_a_named_port_and_at_its_number_are_the_same() -> None:
         "readinessProbe": {"httpGet": {"path": "/", "port": "http"}},
         "livenessProbe": {"httpGet": {"path": "/", "port": 80}},
     }
-    assert "identical in container db" in find("liveness-probe", **{CONTAINERS: [container]}).detail
+    assert "in container db" in find("liveness-probe", **{CONTAINERS: [container]}).detail
 
 
 def test_a_budget_may_keep_the_only_pod_of_a_workload() -> None:

@@ -249,3 +249,33 @@ def test_shared_budget_counts_every_minimum(needed: int, expected: list[str]) ->
     cart_scaler = autoscaler(minReplicas=2, scaleTargetRef={"kind": "Deployment", "name": "cart"})
     cart = deployment(name="cart", replicas=5), cart_scaler
     assert rules_under_load(10, *web, *cart, budget(minAvailable=needed, selector={})) == expected
+
+
+@pytest.mark.parametrize(
+    ("limit", "expected"),
+    [
+        ({"minAvailable": 0}, ["disruption-budget"]),
+        ({"minAvailable": "0%"}, ["disruption-budget"]),
+        ({"maxUnavailable": 2}, ["disruption-budget"]),
+        ({"maxUnavailable": "100%"}, ["disruption-budget"]),
+        ({"maxUnavailable": "51%"}, ["disruption-budget"]),  # Kubernetes rounds up
+        ({"maxUnavailable": "50%"}, []),
+        ({"minAvailable": "1%"}, []),
+    ],
+)
+def test_budget_must_keep_a_pod(tmp_path: Path, limit: dict[str, Any], expected: list[str]) -> None:
+    assert rules(tmp_path, deployment(replicas=2), budget(**limit)) == expected
+
+
+def test_budget_must_keep_a_pod_at_the_autoscalers_minimum() -> None:
+    objects = (deployment(replicas=9), budget(maxUnavailable=2), autoscaler(minReplicas=2))
+    assert rules_under_load(9, *objects) == ["disruption-budget"]
+
+
+@pytest.mark.parametrize(
+    ("liveness", "expected"),
+    [({"timeoutSeconds": 5}, []), ({"timeoutSeconds": 5, "failureThreshold": 1}, ["liveness-probe"])],
+)
+def test_probe_timeouts_are_compared(tmp_path: Path, liveness: dict[str, int], expected: list[str]) -> None:
+    probe = {"httpGet": {"port": 80, "path": "/"}, **liveness}
+    assert rules(tmp_path, deployment({"livenessProbe": probe}, replicas=2), budget()) == expected
