@@ -106,5 +106,5 @@ def no_answer(seconds: float) -> UsageError:
     return UsageError(
         f"the agent did not respond within {seconds:.0f} s. Run `{simian('status')}` to check that it is running. If "
         "it is, this command and the agent are probably using different ledgers: see "
-        f"{manual_page('guides/cluster.md#leader')}"
+        f"{manual_page('guides/ledger.md#leader')}"
     )

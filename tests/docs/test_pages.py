@@ -128,7 +128,7 @@ def test_messages_alerts_and_values_name_pages_and_sections_that_exist() -> None
     files = [*(ROOT / file for file in source_files()), *ROOT.glob("helm/**/*.yaml"), *ROOT.glob("examples/**/*.yaml")]
     pattern = r"(?:docs/|manual_page\(['\"])([a-z/-]+\.md)(?:#([\w-]+))?"
     named = {found for file in files for found in re.findall(pattern, file.read_text())}
-    assert ("guides/cluster.md", "leader") in named
+    assert ("guides/ledger.md", "leader") in named
     for page, anchor in named:
         assert anchor in {"", *anchors(Path(manual_page(page)).read_text())}, page
 

@@ -23,7 +23,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: No agent is the leader, so no faults are injected.
-          runbook: docs/guides/cluster.md#leader
+          runbook: docs/guides/ledger.md#leader
       - alert: SimianLedgerAway
         expr: simian_ledger_reachable * on (job, instance) group_left (fleet) simian_build_info{fleet=~".+"} < 1
         for: 5m

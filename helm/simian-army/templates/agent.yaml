@@ -63,7 +63,7 @@ spec:
             failureThreshold: 2
           volumeMounts:
             {{- if eq $ledger "postgresql" }}
-            - name: ledger # the agent writes next to its configuration, see docs/guides/cluster.md#postgresql
+            - name: ledger # the agent writes next to its configuration, see docs/guides/ledger.md#postgresql
               mountPath: /etc/simian-army
             - name: config
               mountPath: /etc/simian-army/simian.yaml
