@@ -185,7 +185,7 @@ def _open_fleet(config: Path) -> Iterator[Fleet]:
 def _expect_agents_ledger(context: Context) -> None:
     with suppress(Forbidden):
         if agent := agent_with_other_ledger(context):
-            advice = "Run this command in the agent's pod, or share a PostgreSQL ledger with the agent"
+            advice = "Run this command with `kubectl simian`, or share a PostgreSQL ledger with the agent"
             raise LedgerError(f"the in-cluster agent {agent} uses a different ledger. {advice}")
 
 

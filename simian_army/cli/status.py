@@ -121,7 +121,7 @@ def _status(file: Path, *, as_json: bool, brief: bool) -> FleetResult:
     if as_json or brief:
         return result
     section("fleet", [f"{loaded.settings.fleet} ({mode})"])
-    in_pod = f"{remote}; for the full status, run this command in the agent's pod"
+    in_pod = f"{remote}; for the full status, run this command with `kubectl simian`"
     section("agent", [in_pod if remote else _agent_text(agent, agent_error, now, zone)])
     if agent and agent.config and not agent.config.by_command:
         section("config", [agent.config.text(zone)], "red" if agent.config.different or agent.config.refused else "")

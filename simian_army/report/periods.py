@@ -50,7 +50,7 @@ NOT_YET = "not yet"
 RESILIENCE_TEST = "resilience test"
 """The name that replaces a fault kind for the tests of `simian test` and the resilience monkey."""
 
-EMPTY = "This ledger is empty. If an in-cluster agent uses a different ledger, run this command in that agent's pod."
+EMPTY = "This ledger is empty. If an in-cluster agent uses a different ledger, run this command with `kubectl simian`."
 
 NAMED = 10
 """The maximum number of items, such as untested workloads, to list by name in the report's summary."""

@@ -71,7 +71,7 @@ class Status(Struct, frozen=True, rename="camel", omit_defaults=True):
     start_time: Annotated[str, Meta(description="When the game day started.")] = ""
     completion_time: Annotated[str, Meta(description="When the game day ended.")] = ""
     next_time: Annotated[str, Meta(description="When the next game day is scheduled to start.")] = ""
-    report: Annotated[str, Meta(description="The command that prints the report. Run it in the agent's pod.")] = ""
+    report: Annotated[str, Meta(description="The command with which an operator prints the report.")] = ""
     commands: Annotated[dict[str, str], Meta(description="The available commands.")] = field(default_factory=dict)
     order: Annotated[
         OrderStatus | None, Meta(description="The agent's response to the last command, such as pause or skip.")

@@ -13,6 +13,7 @@ from simian_army.core.backends import Ledger
 from simian_army.core.conversion import convert
 from simian_army.core.events import Phase as EventPhase
 from simian_army.core.model import Json
+from simian_army.core.printed_commands import with_plugin, without_context
 from simian_army.core.reasons import Code
 from simian_army.core.text import one_line
 from simian_army.gameday.objects.messages import (
@@ -88,7 +89,8 @@ def day_status(day: GameDayProgress, ledger: Ledger, probes: Collection[str]) ->
         steps=steps,
         start_time=timestamp(day.started),
         completion_time=timestamp(day.ended),
-        report=f"simian report {day.id}",  # without --config: the agent's path means nothing to tenants
+        # without --config: the agent's path means nothing to tenants
+        report=without_context(with_plugin(f"simian report {day.id}")),
     )
 
 
