@@ -11,6 +11,7 @@ from typing import Any
 
 import yaml
 
+from simian_army.cli.kubectl.arguments import parse_command, parse_invocation
 from tests.stories.shop import Shop
 from tools.command import Done, run_simian
 from tools.docs.tables import DOCS
@@ -41,8 +42,13 @@ def commands(page: str, folder: Path | None = None) -> list[list[str]]:
 
 
 def simian(words: list[str], folder: Path) -> Done:
-    """Run a `simian` command, which must succeed."""
-    done = run_simian(*words[words.index("simian") + 1 :], cwd=folder)
+    """Run a `simian` command, which must succeed. For `kubectl simian`, the folder stands for the agent's pod."""
+    arguments = words[words.index("simian") + 1 :]
+    if words[0] == "kubectl":
+        invocation = parse_invocation(arguments)
+        assert parse_command(invocation), "the plug-in accepts the command"
+        arguments = list(invocation.words)
+    done = run_simian(*arguments, cwd=folder)
     assert done.returncode == 0, done.stdout + done.stderr
     return done
 

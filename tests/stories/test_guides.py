@@ -121,7 +121,8 @@ def test_many_clusters_are_halted_and_resumed(tmp_path: Path, monkeypatch: pytes
         assert simian(status, tmp_path).stdout.count("incident 7") == 2
         simian(resume, tmp_path)
         assert exit_codes("--dry-run") == [0, 0]
-        simian([*status_in_pod, "-c", "eu.yaml"], tmp_path)
+        monkeypatch.setenv("SIMIAN_CONFIG", "eu.yaml")
+        simian(status_in_pod, tmp_path)
         assert (eu.evictions(), us.evictions()) == (0, 0)
 
 
