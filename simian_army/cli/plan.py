@@ -208,14 +208,27 @@ def _print_monkey(upcoming: UpcomingRuns, monkey: str, explained: dict[str, str]
     if len(useful) > SHOWN:
         until = output.local(useful[-1].at, upcoming.zone)
         output.say(f"  and {len(useful) - SHOWN} more (the last on {until}); use --json to see them all")
-    if useless := [run for run in runs if not (run.faults or run.reports_only)]:
-        guards = ", ".join(row["guard"] for row in refusals(useless))
-        reasons = f"denied by {guards}" if guards else "for the reasons below"
-        output.say(f"  {output.count(len(useless), 'run')} will inject nothing, {reasons}")
+    _print_runs_without_faults([run for run in runs if not (run.faults or run.reports_only)])
     first = next((run for run in runs if run.faults), runs[0])
     _print_eligible(first, upcoming.monkeys[monkey], monkey, explained)
     if first.candidates.found:
         _print_denials(runs, upcoming.schedule_fixes.get(monkey, ""), halted=upcoming.halt is not None)
+
+
+def _print_runs_without_faults(runs: Sequence[Forecast]) -> None:
+    """Print how many runs will inject nothing, with one line per cause."""
+    guards = ", ".join(row["guard"] for row in refusals(runs))
+    causes = Counter(f"denied by {guards}" if run.refused else _why_nothing_is_selected(run) for run in runs)
+    for cause, count in causes.most_common():
+        output.say(f"  {output.count(count, 'run')} will inject nothing, {cause}")
+
+
+def _why_nothing_is_selected(run: Forecast) -> str:
+    if run.candidates.eligible:
+        return "because the monkey selects none of the eligible targets"
+    if run.rates:  # only a monkey that paces each group has rates
+        return "because no group is due"
+    return "because no target is eligible"
 
 
 def _what_owners_do(upcoming: UpcomingRuns, monkey: str) -> str:

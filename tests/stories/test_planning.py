@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -140,3 +141,15 @@ def test_a_plan_knows_that_held_faults_will_be_over(shop: Shop, monkeypatch: pyt
         times = FireList(app.monkeys.upcoming, now, now + timedelta(hours=8))
         forecasts = list(Simulation.of(app.engine.context, app.entries, now).fires(times))
         assert any(run.faults for run in forecasts), "3 of 4 pods of web are ready, and one will be back"
+
+
+def test_runs_with_nothing_due_are_not_called_denied(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
+    """The workload `checkout` is denied whenever it is due, which is once a day."""
+    shop.configure(monkey("daily", "pod-evict", schedule="{every: 1h}", each_group="{mean: 1 day}"))
+    runs = json.loads(printed(capsys, shop, days=2, as_json=True))["fires"]
+    without_faults = [run for run in runs if not run["faults"]]
+    denied = sum(run["refused"] > 0 for run in without_faults)
+    text = printed(capsys, shop, days=2)
+    assert 0 < denied < len(without_faults)
+    assert re.findall(r"(\d+) runs? will inject nothing, denied", text) == [str(denied)]
+    assert f"{len(without_faults) - denied} runs will inject nothing, because no group is due" in text
