@@ -13,7 +13,7 @@ from simian_army.config.schema import MonkeyEntry, Settings
 from simian_army.core.errors import ParameterError
 from simian_army.core.fault_options import FaultOptions
 from simian_army.core.model import Fault, Target
-from simian_army.core.optional_methods import default_fault_of
+from simian_army.core.optional_methods import HasDefaultFaults, default_fault_of
 from simian_army.core.plugins import Plugin, installed, pick
 from simian_army.core.protocols import Monkey, missing_members
 from simian_army.core.resilience import TEST_POD
@@ -51,6 +51,7 @@ def check_use(kind: str, name: str, arguments: Mapping[str, Any], on: str = "") 
     if kind != "monkey":
         return None
     if wrong := _unusable_faults(created.needs.faults, on):
+        _check_implied_faults(plugin, arguments, created.needs.faults, on)
         problems = [(_key_of(arguments, fault), text, hint) for fault, text, hint in wrong]
     elif default_fault_of(plugin.make, on):
         refused = _refused_by_fault(created)
@@ -60,6 +61,23 @@ def check_use(kind: str, name: str, arguments: Mapping[str, Any], on: str = "") 
     if problems:
         raise _located(problems)
     return created
+
+
+def _check_implied_faults(plugin: Plugin, arguments: Mapping[str, Any], faults: Sequence[str], on: str) -> None:
+    """Blame ``on`` if the monkey's own fault needs another platform, since the user did not name that fault.
+
+    Raises:
+        LocatedError: the monkey cannot run on this platform as it is configured.
+    """
+    if "fault" in arguments or "faults" in arguments or any(fault not in installed("fault") for fault in faults):
+        return
+    defaults = plugin.make.default_faults if isinstance(plugin.make, HasDefaultFaults) else ()
+    platforms = defaults or {installed("fault")[fault].options.platform for fault in faults} - {"", on}
+    hint = (
+        f"set `on` to {' or '.join(sorted(platforms))}, or use a chaos monkey and set `with.fault` to one of "
+        f"{', '.join(_faults_on(on))}"
+    )
+    raise LocatedError([("on", f"the {plugin.name} monkey has no default fault for {on}", hint)])
 
 
 def _located(problems: Sequence[Problem]) -> LocatedError:
@@ -169,16 +187,18 @@ def _key_of(arguments: Mapping[str, Any], fault: str) -> str:
 
 
 def _check_platform(fault: str, on: str) -> Problem | None:
-    faults = installed("fault")
-    platform = faults[fault].options.platform or on
+    platform = installed("fault")[fault].options.platform or on
     if not on or platform == on:
         return None
-    fitting = [name for name, plugin in faults.items() if plugin.options.platform == on]
     return (
         fault,
         f"{fault} requires {platform}, but this monkey's platform is {on}",
-        f"available: {', '.join(fitting) or 'none'}",
+        f"available: {', '.join(_faults_on(on)) or 'none'}",
     )
+
+
+def _faults_on(platform: str) -> list[str]:
+    return [name for name, plugin in installed("fault").items() if plugin.options.platform == platform]
 
 
 def _refused_by_fault(monkey: Monkey) -> Iterator[Problem]:

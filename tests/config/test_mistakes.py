@@ -320,6 +320,16 @@ def test_hint_for_too_few_samples_gives_valid_config(tmp_path: Path, judge: str,
     assert mistakes(**{key: value}) == []
 
 
+@pytest.mark.parametrize(
+    ("use", "platforms"),
+    [("latency", "kubernetes or toxiproxy"), ("chaos", "kubernetes"), ("resilience", "kubernetes")],
+)
+def test_monkey_without_a_fault_for_aws_is_a_mistake_in_on(tmp_path: Path, use: str, platforms: str) -> None:
+    monkey = f"{{name: late, use: {use}, on: aws, schedule: {{every: 2h}}}}"
+    (mistake,) = mistakes_with(tmp_path, {"monkeys[2]": monkey})
+    assert mistake.startswith(f"monkeys[2].on: the {use} monkey has no default fault for aws; set `on` to {platforms},")
+
+
 def test_only_runs_with_a_time_can_be_announced_and_only_to_somebody(tmp_path: Path) -> None:
     (mistake,) = mistakes_with(tmp_path, {"monkeys[1].schedule": "{after: rollout}"})
     assert mistake.startswith("monkeys[1].announce: a run triggered by a rollout cannot be announced in advance")
