@@ -11,6 +11,12 @@ from simian_army.core.values import replace
 MOST = 10
 """The maximum number of suggested fixes to list when a guard denies a fault. Any others are summarised as a count."""
 
+KEEP_MIN_SIZE = "safety.quorum.min_size"
+"""The setting that protects an Auto Scaling group at its MinSize."""
+
+KEEP_MIN_REPLICAS = "safety.quorum.hpa"
+"""The setting that protects a workload at its autoscaler's minReplicas."""
+
 _MEMBERS = "members"
 """The ``Fix.key`` that identifies a suggestion to scale up a workload."""
 

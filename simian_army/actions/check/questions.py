@@ -13,7 +13,7 @@ from random import Random
 from typing import TYPE_CHECKING
 from zoneinfo import ZoneInfo
 
-from simian_army.actions.check.reach import limits_on_reach
+from simian_army.actions.check.reach import groups_at_minimum, limits_on_reach
 from simian_army.app.schedule_warnings import schedule_warnings
 from simian_army.config.plugin_checks import fault_names
 from simian_army.core.errors import CalendarError, SimianError
@@ -25,6 +25,7 @@ from simian_army.core.targets import OPT_OUT, OWNER, owners_of
 from simian_army.core.text import join_first, span
 from simian_army.core.workload_facts import SOURCES
 from simian_army.engine.screen import screen_targets
+from simian_army.engine.select import pace_of
 from simian_army.monkeys.conformity import ConformityMonkey
 from simian_army.platforms.kubernetes.permissions import is_powerful
 from simian_army.scheduler.calendars.blackout_windows import covering_windows, free_from_all
@@ -121,8 +122,10 @@ def _about_limits(
     elif max_percent and found[0].kind == "pod" and len(largest) * max_percent < 100:
         yield _about_share(max_percent, len(largest))
     eligible = screen_targets(context, entry, found).eligible
-    yield from _about_cooldown(loaded, number, eligible)
+    if pace_of(entry, ()) is None:  # a paced monkey runs often on purpose, and most of its runs have nothing due
+        yield from _about_cooldown(loaded, number, eligible)
     yield from limits_on_reach(loaded.settings, number, eligible, context)
+    yield from groups_at_minimum(entry, eligible, context)
 
 
 def _about_share(max_percent: int, pods: int) -> OddSetting:

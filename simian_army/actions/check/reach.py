@@ -1,21 +1,27 @@
-"""Warn if the fault budget is too small for a monkey to cover all of its workloads."""
+"""Warn if the fault budget or a minimum size prevents a monkey from covering all of its workloads."""
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 from math import ceil
 from typing import TYPE_CHECKING
 
+from simian_army.core.fault_options import NOBODY
+from simian_army.core.fixes import KEEP_MIN_REPLICAS, KEEP_MIN_SIZE
 from simian_army.core.model import Target
 from simian_army.core.text import counted, join_first
+from simian_army.engine.check import health_of_groups
 
 if TYPE_CHECKING:
     from simian_army.config.schema import MonkeyEntry, Settings
+    from simian_army.core.protocols import ConfiguredMonkey
     from simian_army.engine.context import EngineContext
 
 NAMED = 3
+MINIMUMS = {KEEP_MIN_SIZE: "MinSize", KEEP_MIN_REPLICAS: "the autoscaler's minReplicas"}
+"""The minimum size that each setting enforces."""
 
 
 def limits_on_reach(
@@ -56,6 +62,29 @@ def limits_on_reach(
             )
             advice = f"run {ceil(100 / percent)} or more pods per workload, or opt these workloads out"
             yield f"{key}.max_percent", problem, advice
+
+
+def groups_at_minimum(
+    entry: ConfiguredMonkey, eligible: Sequence[Target], context: EngineContext
+) -> Iterator[tuple[str, str, str]]:
+    """Yield a warning if healthy groups run at their minimum size, so that the quorum guard denies every fault.
+
+    Each warning is ``(configuration key, problem, suggestion)``.
+    """
+    options = [context.kinds.options.get(fault) for fault in entry.monkey.needs.faults]
+    stops_members = any(fault and fault.unavailable != NOBODY for fault in options)
+    members = {target.group: target for target in eligible if target.group}
+    if not stops_members or not members:
+        return
+
+    blocked: defaultdict[str, list[str]] = defaultdict(list)
+    for group, health in sorted(health_of_groups(entry, members, floors=True).items()):
+        for floor in health.floors:
+            if health.whole and floor.fix and floor.fix.key in MINIMUMS:
+                blocked[floor.fix.key].append(group)
+    for key, groups in blocked.items():
+        problem = f"{entry.name} is denied on every group that runs at {MINIMUMS[key]}: {join_first(groups, NAMED)}"
+        yield key, problem, "run these groups above their minimum, or set this to false to let faults go below it"
 
 
 def _demand(monkey: MonkeyEntry, groups: int, context: EngineContext) -> tuple[int, float]:

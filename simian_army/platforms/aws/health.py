@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from math import ceil
 
+from simian_army.core.fixes import KEEP_MIN_SIZE
 from simian_army.core.model import Fix, Floor, Health, Json, Selector
 from simian_army.platforms.aws import facts
 from simian_army.platforms.aws.finder import Finder
@@ -91,7 +92,8 @@ def _min_size(group: Group, obj: Json) -> Floor:
         if capacity < minimum:
             break
         room += 1
-    fix = Fix("other", f"raise the desired capacity of {name} above its MinSize")
+    advice = f"raise the desired capacity of {name} above its MinSize, or set {KEEP_MIN_SIZE} to false"
+    fix = Fix("setting", advice, KEEP_MIN_SIZE, "false")
     return Floor(name, room, f"{name}: MinSize {minimum}, {sum(weights)} in service", None if room else fix)
 
 

@@ -8,7 +8,7 @@ from typing import TypeAlias
 
 from simian_army.core.amounts import Amount
 from simian_army.core.errors import Gone, PlatformError
-from simian_army.core.fixes import more_members
+from simian_army.core.fixes import KEEP_MIN_REPLICAS, more_members
 from simian_army.core.label_selectors import LabelMatcher, compile_selector
 from simian_army.core.log import warn
 from simian_army.core.model import NOTHING, Fix, Floor, Json
@@ -290,6 +290,7 @@ def _autoscaler(autoscaler: Json, workload: LimitedWorkload, ready: int | None) 
         return Floor(name, None, f"{name}: spec.minReplicas is not set")
     if ready is None:
         return Floor(name, None, f"{name}: minReplicas is {minimum}, but the number of ready pods is unknown")
-    fix = Fix("wait", f"wait until {name} has scaled the workload above minReplicas")
+    advice = f"wait until {name} has scaled the workload above minReplicas, or set {KEEP_MIN_REPLICAS} to false"
+    fix = Fix("wait", advice, KEEP_MIN_REPLICAS)
     detail = f"{name}: minReplicas is {minimum}, and {ready} {'pod is' if ready == 1 else 'pods are'} ready"
     return Floor(name, ready - minimum, detail, fix if ready <= minimum else None)
