@@ -15,25 +15,21 @@ so import this module only where a request is about to be sent.
 from __future__ import annotations
 
 import http.client
-import io
 import logging
-import socket
 import ssl
 from base64 import b64encode
 from collections.abc import Mapping
 from contextlib import closing
-from contextvars import ContextVar
 from functools import lru_cache
 from pathlib import Path
-from typing import Any, Literal, cast
+from typing import Any, Literal
 from urllib.parse import SplitResult, unquote, urljoin, urlsplit
 from urllib.request import getproxies, proxy_bypass
 
 import urllib3
-from msgspec import Struct
-from urllib3.connection import HTTPConnection, HTTPSConnection
 
 from simian_army.core.clock import SystemClock
+from simian_army.core.http_deadline import Exchange, root_cause, with_deadline
 from simian_army.core.text import DEFAULT_PORTS, one_line, split_url
 from simian_army.core.values import Value
 
@@ -83,7 +79,7 @@ class HttpClient:
             self._pool = manager.connection_from_host(_bracketed(parts), parts.port, parts.scheme)
         except ValueError:  # its text would quote the URL
             raise HttpError("the server URL or the proxy URL is invalid", "other", sent=False) from None
-        self._pool.ConnectionCls = _TlsConnection if self._pool.scheme == "https" else _Connection
+        self._pool.ConnectionCls = with_deadline(self._pool.ConnectionCls)
         self._prefix = f"http://{_host(parts)}" if proxy and not tls else ""  # a proxy needs the whole URL
 
     def request(  # noqa: PLR0913 - both limits are deliberately required
@@ -103,26 +99,24 @@ class HttpClient:
         Raises:
             HttpError: no complete response arrived within the limits.
         """
-        exchange = _Exchange(_CLOCK.monotonic() + timeout)
-        token = _exchange.set(exchange)
+        exchange = Exchange.within(timeout)
         try:
-            response = self._pool.urlopen(
-                method,
-                self._prefix + target,
-                body,
-                {"User-Agent": "simian-army", **(headers or {})},
-                retries=False,
-                redirect=False,
-                assert_same_host=False,
-                timeout=timeout,
-                preload_content=False,
-                decode_content=False,
-            )
+            with exchange.sending():
+                response = self._pool.urlopen(
+                    method,
+                    self._prefix + target,
+                    body,
+                    {"User-Agent": "simian-army", **(headers or {})},
+                    retries=False,
+                    redirect=False,
+                    assert_same_host=False,
+                    timeout=timeout,
+                    preload_content=False,
+                    decode_content=False,
+                )
             content = _read_body(response, limit)
         except (urllib3.exceptions.HTTPError, http.client.HTTPException, OSError, ValueError) as error:
-            raise _translate(error, timeout, sent=exchange.sent) from error
-        finally:
-            _exchange.reset(token)
+            raise _translate(error, timeout, sent=exchange.is_sent) from error
         if len(content) > limit:
             raise HttpError(f"the response is larger than {limit / 2**20:g} MiB", "too large", sent=True)
         return HttpResponse(response.status, response.headers, content)
@@ -196,9 +190,7 @@ def _read_body(response: urllib3.BaseHTTPResponse, limit: int) -> bytes:
 
 def _translate(error: BaseException, timeout: float, *, sent: bool) -> HttpError:
     """Convert an exception to an ``HttpError``."""
-    # Report the root cause, because urllib3's own messages include the URL, which may contain secrets.
-    while isinstance(error, urllib3.exceptions.HTTPError) and (cause := error.__cause__ or error.__context__):
-        error = cause
+    error = root_cause(error)
     if isinstance(error, TimeoutError):
         return HttpError(f"the request did not complete within {round(timeout, 2):g} s", "timeout", sent=sent)
     if isinstance(error, ssl.SSLCertVerificationError):
@@ -206,65 +198,3 @@ def _translate(error: BaseException, timeout: float, *, sent: bool) -> HttpError
     reason = (error.strerror or str(error)) if isinstance(error, OSError) else type(error).__name__
     code: Literal["refused", "other"] = "refused" if isinstance(error, ConnectionRefusedError) else "other"
     return HttpError(one_line(reason or type(error).__name__, 200), code, sent=sent)
-
-
-# urllib3's timeouts restart with every byte. The classes below give each socket operation only the remaining time.
-
-
-class _Exchange(Struct):
-    """Thread-local state for the HTTP request in progress."""
-
-    deadline: float
-    sent: bool = False
-
-
-_exchange: ContextVar[_Exchange] = ContextVar("exchange")
-
-
-def _apply_deadline(sock: socket.socket) -> socket.socket:
-    left = _exchange.get().deadline - _CLOCK.monotonic()
-    if left <= 0:
-        raise TimeoutError
-    sock.settimeout(left)
-    return sock
-
-
-class _Reader(io.RawIOBase):
-    def __init__(self, stream: io.RawIOBase, sock: socket.socket) -> None:
-        self._stream, self._sock = stream, sock
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: Any) -> int | None:
-        _apply_deadline(self._sock)
-        return self._stream.readinto(buffer)
-
-    def close(self) -> None:
-        self._stream.close()
-        super().close()
-
-
-class _Response(http.client.HTTPResponse):
-    def __init__(self, sock: socket.socket, *args: Any, **kwargs: Any) -> None:
-        super().__init__(sock, *args, **kwargs)
-        self.fp = io.BufferedReader(_Reader(self.fp.detach(), sock))
-
-
-class _Connection(HTTPConnection):
-    response_class = _Response
-
-    def _new_conn(self) -> socket.socket:
-        self.sock = super()._new_conn()
-        return _apply_deadline(self.sock)  # for the TLS handshake
-
-    def send(self, data: Any) -> None:
-        if self.sock is None:
-            self.connect()
-        _apply_deadline(cast("socket.socket", self.sock))
-        _exchange.get().sent = True
-        super().send(data)
-
-
-class _TlsConnection(_Connection, HTTPSConnection):
-    pass

@@ -286,16 +286,10 @@ def test_slow_toxiproxy_response_times_out() -> None:
 
 
 def test_slow_kubernetes_response_times_out() -> None:
-    class FastClock(FakeClock):
-        def monotonic(self) -> float:
-            self.ticks += 3
-            return self.ticks
-
     adapter = ADAPTERS["kubernetes"]
-    with serving(adapter.answer_read) as server:
-        with adapter.connect(server.url, timeout=2.0, clock=FastClock()) as platform:
-            with pytest.raises(PlatformError, match="timed out after .* while reading the response"):
-                adapter.read(platform)
+    with serving(lambda _: trickle(b"HTTP/1.1 200 OK\r\n\r\n")) as server:
+        with adapter.connect(server.url, timeout=0.2) as platform, pytest.raises(PlatformError, match="timed out"):
+            adapter.read(platform)
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from difflib import get_close_matches
 from functools import cache
 from typing import Any
 
-from kubernetes.client import models
+import kubernetes
 
 from simian_army.core.kubernetes_rules import is_quantity
 from simian_army.core.model import Json
@@ -140,7 +140,7 @@ def _same_word(name: str, content: Json) -> str:
 
 @cache
 def _model(name: str) -> Any:
-    return getattr(models, name)
+    return getattr(kubernetes.client.models, name)
 
 
 @cache

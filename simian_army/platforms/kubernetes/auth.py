@@ -1,8 +1,7 @@
 """Authenticate to an API server from a kubeconfig, in the same way as kubectl.
 
 The official Python client's kubeconfig loader is used only for passwords and ``auth-provider``. That loader ignores
-impersonation and runs exec plugins without a timeout. It also takes 0.2 s to import, which would nearly double the time
-that ``simian once`` takes to send its first request.
+impersonation and runs exec plugins without a timeout.
 
 tests/platforms/kubernetes/test_credentials.py checks that this module and the official loader agree on every feature
 that both support.
@@ -34,7 +33,7 @@ _SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
 def login(settings: ClusterSettings) -> Session:
-    """Load the configured credentials and create the connection pool, without connecting yet.
+    """Load the configured credentials and open a session, without connecting yet.
 
     Raises:
         ConfigError: the context or URL is missing or unusable.
@@ -199,20 +198,19 @@ T = TypeVar("T")
 def official_access(path: str, context: Context, timeout: float) -> Access:
     """Load a context's credentials with the official Kubernetes client.
 
-    That client supports every authentication method, but is slow to import. ``path`` may list several kubeconfig files.
+    ``path`` may list several kubeconfig files.
 
     Raises:
         ValueError: the context cannot be used.
         PlatformError: there are no credentials, or loading takes more than three times the request ``timeout``.
     """
-    from kubernetes.client import Configuration
-    from kubernetes.config import load_kube_config
+    import kubernetes
 
-    configuration = Configuration()
+    configuration = kubernetes.client.Configuration()
 
     def load() -> None:
         try:
-            load_kube_config(path, context=context.name, client_configuration=configuration)  # type: ignore[no-untyped-call]
+            kubernetes.config.load_kube_config(path, context=context.name, client_configuration=configuration)  # type: ignore[no-untyped-call]
         except Exception as error:  # the client propagates any exception that its parsers raise
             raise ValueError(" ".join(str(error).split())) from error
 

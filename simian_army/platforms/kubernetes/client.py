@@ -7,22 +7,17 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from io import BytesIO
-from typing import TYPE_CHECKING, Any, TypeAlias
-
-from msgspec import json
+from typing import Any, TypeAlias
 
 from simian_army.core.clock import Clock, ServerDate, server_date
 from simian_army.core.errors import Gone, PlatformError, Unknown
 from simian_army.core.text import whole_number
 from simian_army.core.values import Value, replace
 from simian_army.platforms import user_agent
-from simian_army.platforms.kubernetes.connections import Header, Message, NotSentError, Session
-from simian_army.platforms.kubernetes.errors import decode_object, error_for_status
-from simian_army.platforms.kubernetes.request import Call
+from simian_army.platforms.kubernetes.connections import Session
+from simian_army.platforms.kubernetes.errors import NotSentError, decode_object, error_for_status
+from simian_army.platforms.kubernetes.request import Call, Header, Message
 from simian_army.platforms.kubernetes.settings import ObjectDefaults
-
-if TYPE_CHECKING:
-    from http.client import HTTPResponse
 
 TRIES = 3
 """The maximum number of attempts for a read request."""
@@ -33,14 +28,13 @@ QUICK = 2.0
 Giving up early is safe even while reverting a fault, because a failed revert is itself retried.
 """
 
-_CHUNK = 1 << 16
-"""The buffer size for reading responses, in bytes. Every read allocates a new buffer, so a larger one is slower."""
 _HEADERS_VALID = 1.0
 """How long to cache authentication headers, in seconds. Building them may read a file or run an exec plugin."""
 
 Started: TypeAlias = Callable[[bytes], None]
 """A callback that receives the first bytes of a successful response, before the rest has arrived."""
 
+_INVALID_CREDENTIALS = "cannot send the request: this context's credentials contain invalid HTTP header characters"
 _RETRIED_STATUS = frozenset({429, 500, 502, 503, 504})
 
 
@@ -130,14 +124,14 @@ class KubernetesClient:
             call.method, call.location, [*self.headers(), *call.headers.items()], None, seconds + self.timeout
         )
         try:
-            with self.session.connections.send(message) as response:
+            with self.session.transport.send(message) as response:
                 if response.status != HTTPStatus.OK:
-                    raise error_for_status(self.host, call, response.status, response.read(_CHUNK))
-                yield from iter(response.readline, b"")
+                    raise error_for_status(self.host, call, response.status, _read_body(response.chunks))
+                yield from _lines(response.chunks)
         except OSError as error:
             raise self._no_answer(call, error) from error
         except ValueError:  # the error message may contain the token
-            raise PlatformError(f"{self.host}: {call}: could not build the request or parse the response") from None
+            raise PlatformError(f"{self.host}: {call}: {_INVALID_CREDENTIALS}") from None
 
     def read_object(self, call: Call, *, retry: bool = True) -> dict[str, Any] | None:
         """Read an object, or return None if it does not exist. With ``retry=False``, the request is sent only once.
@@ -184,29 +178,18 @@ class KubernetesClient:
 
     def _send(self, session: Session, call: Call, started: Started | None) -> ApiResponse:
         headers = [("User-Agent", user_agent()), *call.headers.items(), *self._credentials(session)]
-        body = None if call.body is None else json.encode(call.body)
+        message = Message(call.method, call.location, headers, call.body, self.timeout)
         sent = self.clock.monotonic()
         try:
-            with session.connections.send(Message(call.method, call.location, headers, body, self.timeout)) as response:
+            with session.transport.send(message) as response:
                 self.dated = server_date(response.headers.get("Date", ""), sent, self.clock.monotonic())
                 notify = started if response.status == HTTPStatus.OK else None
-                content = self._read_whole(response, sent + self.timeout, notify)
+                content = _read_body(response.chunks, notify)
                 return ApiResponse(response.status, content, response.headers.get("Retry-After", ""))
         except OSError as error:
             raise self._no_answer(call, error) from error
         except ValueError:  # the error message and traceback would contain the token
-            problem = "cannot send the request: this context's credentials contain invalid HTTP header characters"
-            raise PlatformError(f"{self.host}: {call}: {problem}") from None
-
-    def _read_whole(self, response: HTTPResponse, deadline: float, started: Started | None) -> bytes:
-        body = BytesIO()  # joining a list of chunks would need twice the memory
-        while chunk := response.read1(_CHUNK):
-            if started and not body.tell():
-                started(chunk)
-            body.write(chunk)
-            if self.clock.monotonic() > deadline:  # the socket timeout restarts with every byte
-                raise TimeoutError(f"timed out after {self.timeout:g} s while reading the response")
-        return body.getvalue()
+            raise PlatformError(f"{self.host}: {call}: {_INVALID_CREDENTIALS}") from None
 
     def _no_answer(self, call: Call, error: Exception) -> PlatformError:
         if isinstance(error, NotSentError):
@@ -215,3 +198,22 @@ class KubernetesClient:
         if call.method == "GET":
             return PlatformError(f"{self.host}: {call}: the request failed: {error} (timeout: {self.timeout:g} s)")
         return Unknown.after(f"{self.host}: {call}: the request was sent, but no response arrived ({error})")
+
+
+def _read_body(chunks: Iterator[bytes], started: Started | None = None) -> bytes:
+    body = BytesIO()  # joining a list of chunks would need twice the memory
+    for chunk in chunks:
+        if started and not body.tell():
+            started(chunk)
+        body.write(chunk)
+    return body.getvalue()
+
+
+def _lines(chunks: Iterator[bytes]) -> Iterator[bytes]:
+    """Yield each line as soon as it is complete. urllib3's own iterator waits for 64 KB unless the body is chunked."""
+    incomplete = b""
+    for chunk in chunks:
+        *lines, incomplete = (incomplete + chunk).split(b"\n")
+        yield from lines
+    if incomplete:
+        yield incomplete

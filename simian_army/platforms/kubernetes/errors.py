@@ -22,6 +22,10 @@ followed by ``User`` or, for an exec request, ends the message.
 _ANONYMOUS = 'User "system:anonymous"'
 
 
+class NotSentError(OSError):
+    """A request failed before it was sent, so the server has received nothing."""
+
+
 class Expired(PlatformError):
     """A paginated list cannot continue, because its continue token has expired (410). It must be restarted."""
 

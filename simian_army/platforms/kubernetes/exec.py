@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
 from typing import Any
 
 import websocket
@@ -14,8 +15,7 @@ from simian_army.core.model import Target
 from simian_army.core.ports.kubernetes import CommandResult
 from simian_army.core.text import whole_number
 from simian_army.platforms.kubernetes.client import KubernetesClient
-from simian_army.platforms.kubernetes.connections import CONNECT_TIMEOUT, NotSentError
-from simian_army.platforms.kubernetes.errors import error_for_status
+from simian_army.platforms.kubernetes.errors import NotSentError, error_for_status
 from simian_army.platforms.kubernetes.kinds import POD
 from simian_army.platforms.kubernetes.request import Call
 
@@ -31,26 +31,22 @@ def run(client: KubernetesClient, pod: Target, container: str, argv: Sequence[st
     query = [*(("command", word) for word in argv), ("container", container), ("stdout", "true"), ("stderr", "true")]
     call = Call("create", POD, pod.scope, pod.name, "exec", query=tuple(query))
     deadline = client.clock.monotonic() + seconds
-    socket = _connect(client, call)
-    try:
+    with ExitStack() as closing:
+        socket = _connect(client, call, closing)
         return _parse_status(client, call, _read_status(client, call, socket, deadline))
-    finally:
-        socket.shutdown()  # type: ignore[no-untyped-call]  # the library has no types for it
 
 
-def _connect(client: KubernetesClient, call: Call) -> WebSocket:
+def _connect(client: KubernetesClient, call: Call, closing: ExitStack) -> WebSocket:
     session = client.session
     url = session.host.replace("http", "ws", 1) + call.location
-    timeout = min(client.timeout, CONNECT_TIMEOUT)
     try:
         return websocket.create_connection(
             url,
-            timeout=timeout,
             header=[f"{key}: {value}" for key, value in client.headers()],
             subprotocols=PROTOCOLS,
             suppress_origin=True,
             redirect_limit=0,
-            socket=session.connections.open_socket(timeout),
+            socket=closing.enter_context(session.transport.open_socket(client.timeout)),
         )
     except websocket.WebSocketBadStatusException as error:
         raise error_for_status(session.host, call, error.status_code, error.resp_body or b"") from error

@@ -11,7 +11,7 @@ import msgspec
 from msgspec import yaml
 
 from simian_army.core.values import Value, replace
-from simian_army.platforms.kubernetes.connections import Header
+from simian_army.platforms.kubernetes.request import Header
 
 Entry = dict[str, Any]
 T = TypeVar("T")

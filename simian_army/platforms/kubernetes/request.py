@@ -1,12 +1,15 @@
-"""The ``Call`` class, which describes one request to the API server."""
+"""Describe one request to the API server: as a ``Call`` in Kubernetes terms, and as a ``Message`` in HTTP terms."""
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Sequence
+from typing import Any, TypeAlias
 from urllib.parse import urlencode
 
 from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.kinds import Kind
+
+Header: TypeAlias = tuple[str, str]
 
 _METHODS = {"create": "POST", "update": "PUT", "patch": "PATCH", "delete": "DELETE"}
 """Maps each Kubernetes write verb to its HTTP method. All other verbs use GET."""
@@ -69,6 +72,16 @@ class Call(Value):
         """Return a short description of the request, such as ``get pods shop/web-1``."""
         place = "/".join(part for part in (self.scope, self.name) if part)
         return f"{self.verb} {self.resource} {place}".rstrip()
+
+
+class Message(Value):
+    """An HTTP request. ``body`` is sent as JSON. ``timeout`` is in seconds, and includes the entire response."""
+
+    method: str
+    location: str
+    headers: Sequence[Header]
+    body: Any
+    timeout: float
 
 
 FEW = 3

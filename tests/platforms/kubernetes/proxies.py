@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from socketserver import StreamRequestHandler, ThreadingTCPServer
 
 from tests.stub_server import Answer, Reply, Request, serving
+from tools.cluster.trust import Authority
 
 LOGIN = "ann:p@ss"
 
@@ -25,6 +26,12 @@ class TestedProxy:
 
     url: str = ""
     tunnels: list[str] = field(default_factory=list)
+
+
+def tls_of(authority: Authority, host: str) -> ssl.SSLContext:
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(*authority.issue("server", hosts=[host]))
+    return tls
 
 
 def relay(client: socket.socket, port: int) -> None:

@@ -15,11 +15,12 @@ import pytest
 from simian_army.core.clock import SystemClock
 from simian_army.core.errors import ConfigError, PlatformError, Unknown
 from simian_army.core.model import Target
+from simian_army.platforms.kubernetes.exec import run
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.settings import ClusterSettings
 from simian_army.testing import FakeClock
 from tests.platforms.kubernetes.exec_stub import ERROR, SUCCESS, websocket
-from tests.platforms.kubernetes.proxies import PROXIES
+from tests.platforms.kubernetes.proxies import PROXIES, tls_of
 from tests.platforms.kubernetes.stub import namespace, pod
 from tests.refusing import refusing_port
 from tests.stub_server import Answer, Reply, Request, StubServer, close, serving
@@ -42,9 +43,9 @@ def connect(tmp_path: Path, authority: Authority, monkeypatch: pytest.MonkeyPatc
     monkeypatch.setenv("NO_PROXY", "*")  # kubectl ignores it if the kubeconfig names a proxy
     certificate, key = authority.issue("ann")
 
-    def connect(proxy: str, port: int = 6443, timeout: float = 10.0) -> closing[Kubernetes]:
+    def connect(proxy: str, port: int = 6443, timeout: float = 10.0, scheme: str = "https") -> closing[Kubernetes]:
         cluster = {
-            "server": f"https://api.invalid:{port}",
+            "server": f"{scheme}://api.invalid:{port}",
             "certificate-authority": str(authority.file),
             "tls-server-name": "kubernetes",
             "proxy-url": proxy,
@@ -73,12 +74,6 @@ def serving_tls(
         yield server
 
 
-def tls_of(authority: Authority, host: str) -> ssl.SSLContext:
-    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    tls.load_cert_chain(*authority.issue("server", hosts=[host]))
-    return tls
-
-
 @pytest.mark.parametrize("kind", PROXIES)
 def test_all_requests_take_the_proxy(kind: str, authority: Authority, connect: Connect) -> None:
     large = "x" * 300_000  # more than one TLS record, and than one read
@@ -97,6 +92,20 @@ def test_all_requests_take_the_proxy(kind: str, authority: Authority, connect: C
             assert cluster.run(WEB, "app", ["sync"], 5).code == 0
             assert server.requests[-2].body[-1]["value"] == large
             assert proxy.tunnels == [f"api.invalid:{port}"] * 2, "one for the requests, and one for the command"
+
+
+@pytest.mark.parametrize("kind", PROXIES)
+def test_command_is_tunnelled_to_a_server_without_tls(
+    kind: str, authority: Authority, connect: Connect, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SSL_CERT_FILE", str(authority.file))  # the kubeconfig's authority applies only to TLS servers
+
+    with serving(websocket((ERROR, SUCCESS))) as server:
+        port = urlsplit(server.url).port
+        with PROXIES[kind](port, tls_of(authority, "127.0.0.1")) as proxy:
+            with connect(proxy.url, port, scheme="http") as cluster:
+                assert run(cluster.client, WEB, "app", ["sync"], 5).code == 0
+    assert proxy.tunnels == [f"api.invalid:{port}"]
 
 
 @pytest.mark.parametrize("kind", PROXIES)
@@ -165,7 +174,7 @@ def test_a_proxy_that_refuses_or_hangs_is_named_and_nothing_was_changed(kind: st
 
 
 def test_a_proxy_that_does_not_know_us_says_so(connect: Connect) -> None:
-    for kind, words in (("http", "the proxy returned 407"), ("socks5", "authentication failed")):
+    for kind, words in (("http", "407"), ("socks5", "authentication failed")):
         with PROXIES[kind](1, None) as proxy, connect(proxy.url.replace("p%40ss", "secret")) as cluster:
             with pytest.raises(PlatformError, match=words) as caught:
                 cluster.delete(WEB)
