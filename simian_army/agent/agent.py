@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import partial
 from typing import Protocol
 
@@ -15,11 +15,13 @@ from msgspec import Struct, field
 from simian_army.agent.approvals import POLL_INTERVAL as APPROVALS_INTERVAL
 from simian_army.agent.approvals import ApprovalWatcher
 from simian_army.agent.audience import Audience, NullAudience
+from simian_army.agent.client import ONCE_WITH_HOLD
 from simian_army.agent.compared_settings import ComparedSettings
 from simian_army.agent.force_close import ForceClose
 from simian_army.agent.request_handler import POLL_INTERVAL, RequestHandler, RequestReader
 from simian_army.agent.requested_tests import entry_for_test
 from simian_army.agent.search_ahead import SearchAhead
+from simian_army.agent.shorter_hold import with_shorter_hold
 from simian_army.agent.single_fault import for_one_fault
 from simian_army.core.announcements import AnnouncementGuard, announced_for
 from simian_army.core.awaited_runs import BEGUN
@@ -300,7 +302,7 @@ class Agent(Struct):
             UsageError: the request is invalid, or the sender's settings differ from this agent's.
         """
         verb = RequestData.of(request).verb
-        if verb not in ("once", "test"):
+        if verb not in ("once", ONCE_WITH_HOLD, "test"):
             raise UsageError(f"unknown request {verb!r}")
         self.settings.check(request, self.context.event_factory.config)
         self._workers.submit(self._run_once, self._requested_entry(request), request)
@@ -314,7 +316,9 @@ class Agent(Struct):
         if request.entry not in self.entries:
             hint = suggest(request.entry, self.entries) or f"available monkeys: {', '.join(self.entries)}"
             raise UsageError(f"the agent's configuration has no monkey named {request.entry!r}; {hint}")
-        return for_one_fault(self.entries[request.entry], data.fault, self.context.kinds)
+        entry = for_one_fault(self.entries[request.entry], data.fault, self.context.kinds)
+        hold = timedelta(seconds=data.hold) if data.verb == ONCE_WITH_HOLD else None
+        return with_shorter_hold(entry, hold, self.context.kinds)
 
     def _run_once(self, entry: ConfiguredMonkey, request: AuditEvent) -> None:
         name = RequestData.of(request).only

@@ -21,6 +21,13 @@ POLL_INTERVAL = 0.2  # seconds
 COMMAND_TIMEOUT = timedelta(seconds=10)
 """How long a command waits for an agent to accept its request."""
 
+ONCE_WITH_HOLD = "once --hold"
+"""The verb of a request for a run with a shorter hold.
+
+Older agents ignore fields that they do not know, and would keep the fault active for the monkey's full ``hold``. They
+do refuse an unknown verb, and quote it to the user.
+"""
+
 LOOK_EVERY, MISSED = 5.0, 30.0
 """While a CLI command waits for the agent, it checks every ``LOOK_EVERY`` seconds that an agent is still running.
 
@@ -74,7 +81,7 @@ class AgentClient(Value):
     settings: Json | None = None
 
     def request(self, verb: str, monkey: str = "", details: RequestData | None = None) -> AuditEvent:
-        """Write a request to the ledger and return its event. ``verb`` is ``once``, ``test``, ``revert`` or ``force``.
+        """Write a request to the ledger and return its event. ``RequestData`` lists the verbs.
 
         Raises:
             LedgerError: the request cannot be written.
@@ -85,6 +92,16 @@ class AgentClient(Value):
         event = self.event_factory.create(Phase.REQUESTED, payload=data)
         (request,) = self.ledger.append(replace(event, entry=monkey))
         return request
+
+    def request_run(self, monkey: str, details: RequestData, hold: timedelta | None = None) -> AuditEvent:
+        """Request one run of a monkey, with a shorter ``hold`` if one is given, and return the request's event.
+
+        Raises:
+            LedgerError: the request cannot be written.
+        """
+        if hold is None:
+            return self.request("once", monkey, details)
+        return self.request(ONCE_WITH_HOLD, monkey, details | RequestData(hold=hold.total_seconds()))
 
     def answers(self, request: AuditEvent) -> list[AuditEvent]:
         """Return the agent's responses to a request, oldest first."""

@@ -14,6 +14,7 @@ from typing import Annotated
 
 import typer
 
+from simian_army.agent.client import ONCE_WITH_HOLD
 from simian_army.app.context import open_context, read_config_for_reading
 from simian_army.cli.audit_copy import copy
 from simian_army.cli.common import output
@@ -312,9 +313,11 @@ def _request_text(event: AuditEvent) -> str:
     """Describe a request that was sent to the agent, including who sent it and why."""
     data = RequestData.of(event)
     verb, only, which = data.verb, data.only, data.run or "everything"
+    run_once = f"run once on {only}" if only else "run once"
     what = {
         "test": f"test {only}",
-        "once": f"run once on {only}" if only else "run once",
+        "once": run_once,
+        ONCE_WITH_HOLD: f"{run_once} with a hold of {data.hold:g} s",
         "revert": f"revert {which}",
         "force": f"mark {which} as ended without reverting it",
     }

@@ -10,6 +10,7 @@ import typer
 
 from simian_army.actions.check.identities import check_identities
 from simian_army.agent.config_in_force import agent_for_run
+from simian_army.agent.shorter_hold import with_shorter_hold
 from simian_army.agent.single_fault import for_one_fault
 from simian_army.app.context import Context, open_context, read_config
 from simian_army.app.fleet import build_fleet
@@ -56,6 +57,14 @@ def once(
             "--fault", metavar="NAME", help="Which of the monkey's faults to inject.", autocompletion=fault_names
         ),
     ] = None,
+    hold: Annotated[
+        str | None,
+        typer.Option(
+            "--hold",
+            metavar="TIME",
+            help="Revert the faults after this time, such as 30s. It cannot exceed the monkey's `hold`.",
+        ),
+    ] = None,
     config: ConfigFile = DEFAULT_CONFIG,
     reason: Reason = "",
     dry_run: DryRun = False,
@@ -82,9 +91,10 @@ def once(
         in_namespace(only, namespace),
         _value("--fault", fault),
         reason,
-        _duration(wait),
+        _duration("--wait", wait),
         as_paths(report),
         as_json,
+        hold=None if hold is None else _duration("--hold", hold),
     )
     loaded = read_config(config)
     dry_run = dry_run or loaded.settings.is_dry_run(monkey)
@@ -115,6 +125,7 @@ def _run(context: Context, options: RunOptions, *, dry_run: bool) -> Result:
 def _run_without_agent(context: Context, options: RunOptions, *, dry_run: bool) -> Result:
     with output.working("reading the targets ..."), build_fleet(context, dry_run=dry_run) as fleet:
         monkey = for_one_fault(fleet.monkeys.get(options.monkey), options.fault, fleet.kinds)
+        monkey = with_shorter_hold(monkey, options.hold, fleet.kinds)
         search = in_background(monkey.search)  # list the targets in parallel with the remaining setup
         wait([search], 0.02)  # let the search send its request first, so that the server works meanwhile
         check_identities(fleet)
@@ -135,8 +146,8 @@ def _value(option: str, value: str | None) -> str:
     return value or ""
 
 
-def _duration(text: str) -> timedelta:
+def _duration(option: str, text: str) -> timedelta:
     try:
         return parse_duration(text)
     except ValueError as error:
-        raise UsageError(f"--wait: {error}") from error
+        raise UsageError(f"{option}: {error}") from error

@@ -192,6 +192,11 @@ class FaultOptions(Value):
         """The kinds of object that may carry the fault's mark, the signed record that is used to revert it."""
         return (*(() if self.run_tests else self.target_kinds), *map(str, self.other_marked_kinds))
 
+    @property
+    def has_hold(self) -> bool:
+        """True if the fault lasts for its monkey's ``hold``, unlike an eviction or a resilience test."""
+        return self.reversible and not self.is_test
+
     def find_param_problems(self, kind: str, params: Json, *, allow_unknown: bool = False) -> Iterator[ParamProblem]:
         """Yield the problems with a fault's parameters that can be detected without a target."""
         problems: list[ParamProblem] = []

@@ -58,7 +58,7 @@ class RequestedRun(Struct):
         """Send the request to the agent, print the run's progress until it ends, and return the result."""
         options = self.options
         details = RequestData(only=options.target, fault=options.fault, reason=options.reason)
-        request = self.agent.request("once", options.monkey, details)
+        request = self.agent.request_run(options.monkey, details, options.hold)
         if not options.as_json:
             output.say(f"request {request.seq} sent to the running agent")
         with stop_on_signals() as stop:

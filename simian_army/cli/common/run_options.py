@@ -13,7 +13,10 @@ from simian_army.core.values import Value
 
 
 class RunOptions(Value):
-    """The arguments of `simian once`. ``target`` and ``fault`` are empty if the monkey chooses them."""
+    """The arguments of `simian once`.
+
+    ``target`` and ``fault`` are empty if the monkey chooses them. ``hold`` is None if the monkey's own applies.
+    """
 
     monkey: str
     target: str
@@ -22,3 +25,4 @@ class RunOptions(Value):
     approval_wait: timedelta
     reports: Sequence[Path]
     as_json: bool
+    hold: timedelta | None = None
