@@ -24,7 +24,8 @@ class ConsoleSection(Section):
     start: bool = Field(
         default=False,
         description=(
-            "Allow console users to start or resume game days and to lift halts. Stopping faults is always allowed."
+            "Allow console users to run monkeys, tests and game days, and to lift halts. Stopping faults is always "
+            "allowed."
         ),
     )
     game_days: Names = Field(

@@ -10,8 +10,8 @@ from typing import Any
 from msgspec import Struct, field
 
 from simian_army.actions.check.identities import check_identities
+from simian_army.actions.follow_run import wait_for_end, wait_for_start
 from simian_army.actions.lead_fleet import leading
-from simian_army.agent.client import COMMAND_TIMEOUT, AgentWatch, no_answer
 from simian_army.agent.config_in_force import agent_for_run
 from simian_army.agent.requested_tests import BY_COMMAND, entry_for_test
 from simian_army.app.build import build_app
@@ -19,17 +19,14 @@ from simian_army.app.context import Context
 from simian_army.app.fleet import build_fleet
 from simian_army.config.yaml_text import documents
 from simian_army.core.errors import LeaseTaken, PlatformError, Refused, UsageError
-from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.events import AuditEvent
 from simian_army.core.model import NOTHING, Fault, Json, Verdict
-from simian_army.core.payloads import EventData, RequestData, SkipData
+from simian_army.core.payloads import RequestData
 from simian_army.core.resilience import TEST_POD, VerifiedPatch
 from simian_army.core.targets import find_by_name
 from simian_army.engine.advice import CommandBuilder, changes
 from simian_army.engine.screen import early_guards
-from simian_army.results.model import EXIT_CODES
-from simian_army.results.record import RunRecord, read_record
-
-POLL_INTERVAL = 0.5  # seconds
+from simian_army.results.record import RunRecord
 
 
 class WorkloadTest(Struct):
@@ -101,44 +98,14 @@ class WorkloadTest(Struct):
             raise Refused("the agent has just stopped; run the command again")
         details = RequestData(only=self.workload, params={**self.params, "attended": True}, seconds=self._seconds)
         request = agent.request("test", BY_COMMAND, details)
-        run = self._wait_for_start(request)
+        run = wait_for_start(self.context, request)
         yield run
         if self.stop.is_set():
             agent.request("revert", details=RequestData(run=run, reason="the command was interrupted"))
             self._follow(run, threading.Event())
 
-    def _wait_for_start(self, request: AuditEvent) -> str:
-        """Return the run ID once the agent has created the test pod or denied the test."""
-        context, newest, has_responded = self.context, request.seq, False
-        watch, deadline = AgentWatch(context.lease, context.clock), request.at + 3 * COMMAND_TIMEOUT
-        while has_responded or context.clock.now() < deadline:
-            for event in context.ledger.query(after=newest):
-                newest = event.seq
-                if EventData.of(event).request != request.seq:
-                    continue
-                if event.phase is Phase.SKIPPED:
-                    refusal = SkipData.of(event)
-                    error = {UsageError.exit_code: UsageError, EXIT_CODES["not tested"]: Refused}
-                    raise error.get(refusal.exit_code or 0, PlatformError)(refusal.reason)
-                if event.phase is Phase.CLOSED:
-                    return event.run
-                has_responded = True
-            watch.check()
-            context.clock.wait(threading.Event(), POLL_INTERVAL)
-        raise no_answer((3 * COMMAND_TIMEOUT).total_seconds())
-
     def _follow(self, run: str, stop: threading.Event | None = None) -> None:
-        context, events = self.context, list[AuditEvent]()
-        watch, record = AgentWatch(context.lease, context.clock), RunRecord()
-        while True:
-            if new := list(context.ledger.query(run=run, after=events[-1].seq if events else 0)):
-                events += new
-                record = read_record(events, all_injected=True)
-                self.on_progress(record)
-            if all(fault.over for fault in record.injected) or context.clock.wait(stop or self.stop, POLL_INTERVAL):
-                return
-            if context.lease.seconds_left() <= 0:
-                watch.check()
+        wait_for_end(self.context, run, stop or self.stop, self.on_progress)
 
 
 def patch_yaml(patch: VerifiedPatch) -> str:

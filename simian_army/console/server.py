@@ -16,6 +16,7 @@ from simian_army.console.dependency import dependency_view
 from simian_army.console.fleet_state import Readings
 from simian_army.console.game_day.view import game_day_view
 from simian_army.console.model import Console, View
+from simian_army.console.monkeys import monkeys_view
 from simian_army.console.now import now_view
 from simian_army.console.routes import console_app
 from simian_army.console.was_it_us import was_it_us_view
@@ -58,6 +59,7 @@ def _views(console: Console) -> list[View]:
     coverage = CoverageSource.of(console)
     return [
         now_view(console, coverage),
+        monkeys_view(console),
         game_day_view(console),
         was_it_us_view(console),
         dependency_view(console),

@@ -1,0 +1,73 @@
+"""Run a monkey once for the console: through the agent, or in this process if no agent is running."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from datetime import timedelta
+from functools import partial
+
+from simian_army.actions.check.identities import check_identities
+from simian_army.actions.follow_run import wait_for_end, wait_for_start
+from simian_army.actions.lead_fleet import leading, wait_until_settled
+from simian_army.agent.client import AgentClient
+from simian_army.agent.config_in_force import agent_for_run
+from simian_army.agent.shorter_hold import with_shorter_hold
+from simian_army.app.build import build_app
+from simian_army.app.context import Context
+from simian_army.core.errors import PlatformError
+from simian_army.core.payloads import RequestData
+from simian_army.core.values import Value
+from simian_army.results.record import RunRecord, read_record
+
+
+class MonkeyRun(Value):
+    """One run of a configured monkey.
+
+    - ``target``: empty if the monkey selects its targets.
+    - ``hold``: None if the monkey's own applies.
+    - ``on_start``: receives the run's state once its faults have been injected or denied.
+    - ``stop``: reverts the faults of a run in this process. A run in the agent continues, and is no longer followed.
+    """
+
+    context: Context
+    monkey: str
+    target: str
+    hold: timedelta | None
+    reason: str
+    on_start: Callable[[RunRecord], None]
+    stop: threading.Event
+
+    def run(self) -> RunRecord:
+        """Run the monkey, wait until its faults have ended, and return the run's state.
+
+        Raises:
+            SimianError: the run did not start, or the agent stopped during it.
+        """
+        dry_run = self.context.loaded.settings.is_dry_run(self.monkey)
+        agent = None if dry_run else agent_for_run(self.context.fleet_access)
+        run = self._run_in_agent(agent) if agent else self._run_here(dry_run=dry_run)
+        return self._read(run)
+
+    def _run_in_agent(self, agent: AgentClient) -> str:
+        request = agent.request_run(self.monkey, RequestData(only=self.target, reason=self.reason), self.hold)
+        run = wait_for_start(self.context, request, self.stop)
+        self.on_start(self._read(run))
+        wait_for_end(self.context, run, self.stop)
+        return run
+
+    def _run_here(self, *, dry_run: bool) -> str:
+        with build_app(self.context, dry_run=dry_run, stopping=self.stop) as app:
+            monkey = with_shorter_hold(app.monkeys.get(self.monkey), self.hold, app.kinds)
+            check_identities(app)
+            with leading(app, "the console was stopped"):
+                fire = partial(app.engine.fire_at, self.target) if self.target else app.engine.fire
+                outcome = fire(monkey, self.context.clock.now())
+                if outcome.error:
+                    raise PlatformError(f"the run did not start: {outcome.error}")
+                self.on_start(self._read(outcome.run.id))
+                wait_until_settled(app, outcome.run.id, self.stop)
+        return outcome.run.id
+
+    def _read(self, run: str) -> RunRecord:
+        return read_record(self.context.ledger.query(run=run), all_injected=True)

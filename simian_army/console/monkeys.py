@@ -1,0 +1,171 @@
+"""The console page that lists the monkeys, with a button that runs one as `simian once` does."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Mapping
+from concurrent.futures import FIRST_COMPLETED, Future, wait
+from datetime import datetime, timedelta
+from functools import partial
+
+from msgspec import Struct, field
+
+from simian_army.actions.monkey_run import MonkeyRun
+from simian_army.app.monkeys import next_runs
+from simian_army.config.plugin_checks import fault_names
+from simian_army.config.schema import MonkeyEntry
+from simian_army.console.model import Action, Answer, Console, View, Visit
+from simian_army.core.errors import Refused, UsageError
+from simian_army.core.plugins import installed
+from simian_army.core.text import join_first, quoted
+from simian_army.core.threads import in_background
+from simian_army.core.values import Value
+from simian_army.report.model import STATUS_OF_WORD
+from simian_army.results.record import RunRecord
+from simian_army.results.runs import run_result
+from simian_army.scheduler.windows import parse_duration
+
+NAMED_FAULTS = 3
+"""How many of a run's faults are named. The run's report lists them all."""
+
+
+class StartedRun(Value):
+    """A run that this console started. ``begun`` has its state after the injection, and ``ended`` at the end."""
+
+    begun: Future[RunRecord]
+    ended: Future[RunRecord]
+
+    @property
+    def id(self) -> str:
+        """The run's ID, or an empty string if the run has not begun."""
+        return self.begun.result().run if self.begun.done() else ""
+
+    @property
+    def state(self) -> Answer:
+        """The run's progress or result."""
+        if self.ended.done():
+            error = self.ended.exception()
+            return Answer("No result:", str(error), "inconclusive") if error else _result_of(self.ended.result())
+        if self.begun.done():
+            return Answer("Running:", f"{_faults_of(self.begun.result()) or 'finishing'} …", "skipped")
+        return Answer("Starting:", "selecting targets and checking the guards …", "skipped")
+
+
+class MonkeyCard(Value):
+    """A monkey as the page shows it.
+
+    ``hold`` is None if the monkey's faults have no duration. ``latest`` is its last run from this console.
+    """
+
+    entry: MonkeyEntry
+    faults: tuple[str, ...]
+    hold: timedelta | None
+    is_dry_run: bool
+    next_run: datetime | None
+    latest: StartedRun | None
+
+
+class RunButton(Struct):
+    """Runs each monkey that a user starts in a thread, and remembers the monkey's latest run."""
+
+    console: Console
+    latest: dict[str, StartedRun] = field(default_factory=dict)
+    _lock: threading.Lock = field(default_factory=threading.Lock)
+
+    def press(self, visit: Visit) -> Answer:
+        """Run the monkey that the request names, and return once its faults have been injected or denied.
+
+        Raises:
+            SimianError: the run did not start.
+        """
+        name = visit.values.get("monkey", "")
+        if name not in (entry.name for entry in self.console.context.loaded.settings.monkeys):
+            raise UsageError(f"the configuration has no monkey named {quoted(name)}; reload the page")
+        target = _read_target(visit)
+        hold = _read_hold(visit)
+        begun: Future[RunRecord] = Future()
+
+        def run() -> RunRecord:
+            with visit.open_context() as context:
+                reason = visit.values.get("reason", "")
+                return MonkeyRun(context, name, target, hold, reason, begun.set_result, self.console.stopping).run()
+
+        with self._lock:
+            if self.console.stopping.is_set():
+                raise Refused("the console is shutting down, so nothing was started")
+            if name in self.latest and not self.latest[name].ended.done():
+                return Answer("Already running:", f"monkey {name}.", "skipped")
+            ended = in_background(run)
+            self.latest[name] = StartedRun(begun, ended)
+
+        wait([begun, ended], return_when=FIRST_COMPLETED)
+        if not begun.done():
+            ended.result()  # raises the error that prevented the start
+        record = begun.result()
+        if record.injected:
+            return Answer("Started:", f"{_faults_of(record)} (run {record.run}).")
+        return _result_of(ended.result())
+
+    def wait_for_runs(self) -> None:
+        """Wait until the runs have noticed that the console is stopping, and those in this process are reverted."""
+        with self._lock:
+            threads = [run.ended for run in self.latest.values()]
+        wait(threads)
+
+
+def monkeys_view(console: Console) -> View:
+    """Create the view that lists the configured monkeys."""
+    button = RunButton(console)
+    console.closing.callback(button.wait_for_runs)
+    actions = [Action("/monkeys/run", button.press)]
+    return View("/monkeys", "Monkeys", "monkeys.html", partial(_read, button), is_live=True, actions=actions)
+
+
+def _read(button: RunButton, _query: Mapping[str, str]) -> Mapping[str, object]:
+    context = button.console.context
+    settings = context.loaded.settings
+    upcoming = next_runs(context)
+    cards = [
+        MonkeyCard(
+            entry=entry,
+            faults=fault_names(entry),
+            hold=entry.hold if _has_hold(entry) else None,
+            is_dry_run=settings.is_dry_run(entry.name),
+            next_run=upcoming.get(entry.name),
+            latest=button.latest.get(entry.name),
+        )
+        for entry in settings.monkeys
+    ]
+    return {"cards": cards, "halt": button.console.readings.get().fleet_halt}
+
+
+def _has_hold(entry: MonkeyEntry) -> bool:
+    plugins = map(installed("fault").get, fault_names(entry))
+    return any(plugin and plugin.make and plugin.options.has_hold for plugin in plugins)
+
+
+def _read_target(visit: Visit) -> str:
+    target = visit.values.get("target", "").strip()
+    if not target.isprintable():
+        raise UsageError(f"{quoted(target)} is not a valid target; use a name such as shop/web")
+    return target
+
+
+def _read_hold(visit: Visit) -> timedelta | None:
+    text = visit.values.get("hold", "").strip()
+    try:
+        return parse_duration(text) if text else None
+    except ValueError as error:
+        raise UsageError(f"hold: {error}") from error
+
+
+def _faults_of(record: RunRecord) -> str:
+    return join_first([f"{fault.kind} on {fault.name}" for fault in record.injected], NAMED_FAULTS)
+
+
+def _result_of(record: RunRecord) -> Answer:
+    if record.pending and not record.injected:
+        commands = [f"To approve the fault on {name}: `{command}`" for name, command in record.pending.values()]
+        return Answer("Approval requested.", "The agent injects each fault once it is approved.", "skipped", commands)
+    result = run_result(record)
+    return Answer(f"{result.label.capitalize()}.", str(result), STATUS_OF_WORD[result.tone])
