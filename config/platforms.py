@@ -23,7 +23,7 @@ from simian_army.core.ports.kubernetes import TOXIPROXY
 from simian_army.core.text import normalize_server_url, quoted, split_url, suggest_or_list
 
 _ACCOUNT = re.compile(r"\d{12}")
-_REGION = re.compile(r"[a-z]{2,6}(-[a-z]+)+-\d+")
+AWS_REGION = re.compile(r"[a-z]{2,6}(-[a-z]+)+-\d+")
 _ROLE = re.compile(r"arn:aws[a-z-]*:iam::(\d{12}|\{account\}):role/\S+")
 _IMAGE = re.compile(r"[\w.:/@\[\]-]+")
 _HOST = re.compile(r"!?[a-z0-9.*?\[\]!-]+")
@@ -190,7 +190,7 @@ class Aws(Section):
     @classmethod
     def _check_regions(cls, value: Names) -> Names:
         for region in value:
-            if not _REGION.fullmatch(region):
+            if not AWS_REGION.fullmatch(region):
                 raise ValueError(f"{region!r} is not an AWS region: use a value such as eu-west-1")
         return value
 

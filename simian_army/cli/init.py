@@ -2,72 +2,27 @@
 
 from __future__ import annotations
 
-import json
 import secrets
 import shlex
 from base64 import b64encode
 from contextlib import closing
 from pathlib import Path
-from string import Template
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from simian_army.cli.common.options import DEFAULT_CONFIG, ConfigFile
 from simian_army.cli.common.output import command, note, say
+from simian_army.cli.common.starter_config import Account, Cluster, starter_config
+from simian_army.config.platforms import AWS_REGION
 from simian_army.core.clock import SystemClock
 from simian_army.core.errors import ConfigError, Conflict, Forbidden, Refused, UsageError
 from simian_army.core.printed_commands import Destination, set_destination, simian
-from simian_army.core.resilience import LOST_JOBS
 from simian_army.core.text import quoted
 from simian_army.platforms.kubernetes.settings import IN_CLUSTER, KUBE_SYSTEM, ClusterSettings, own_namespace
 
 if TYPE_CHECKING:
     from simian_army.core.ports.kubernetes import SecretsPort
-
-TEMPLATE = Template("""\
-# Simian Army configuration. In a dry run, tests and faults are planned, checked and logged, but change nothing.
-fleet: my-fleet                # any name; it labels everything that Simian Army writes
-dry_run: $dry_run
-timezone: UTC                  # for schedules and blackouts, for example Europe/Berlin
-ledger: sqlite:///simian.db
-key: $${file:simian.key}        # signs the ledger and fault annotations or tags; back it up, and do not commit it
-platforms:
-  kubernetes:
-    $context # as in `kubectl config get-contexts`, or in-cluster
-    $cluster_uid # required when dry_run is false; `simian check` prints it
-    namespaces: ["*"]          # names or patterns; prefix one with ! to exclude it
-  # aws: {regions: [eu-west-1], accounts: ["123456789012"]}    # instances opt in with a tag
-  # toxiproxy: {endpoints: ["http://127.0.0.1:8474"], opt_in: [shop-*]}
-safety:
-  blackouts:                   # no faults at these times
-    - {weekdays: [sat, sun]}
-    - {daily: "17:00-09:00"}
-  budget: {concurrent: 3, per_day: 20, per_group: 1, max_percent: 34, cooldown: 1h}
-  min_age: 0s
-  protected: [kube-system, kube-public, kube-node-lease]
-monkeys:
-  # Test each opted-in workload on an extra pod that gets no traffic, as `simian test` does.
-  # A test pod can lose real jobs, so switch off queue consumers when SIMIAN_TEST=1 is set. To opt in:
-  #   $kubectl -n NAMESPACE label deployment NAME simian-army/resilience=enabled
-  # - {name: tests, use: resilience, on: kubernetes, schedule: {every: 30m}}
-  # Every 2 hours, evict one pod of a workload that has opted in. To opt in:
-  #   $kubectl -n NAMESPACE label deployment NAME simian-army/chaos=enabled
-  - name: pods
-    use: chaos
-    on: kubernetes
-    schedule: {every: 2h}
-    with: {fault: pod-evict, mode: {fixed: 1}}
-    # traffic: true            # from inside the cluster, send requests to the workload's Service; errors fail the run
-    #   $kubectl -n NAMESPACE annotate deployment NAME simian-army/request=/PATH
-  # Read-only. Reports workloads that would not survive a fault, such as those with a single replica
-  - {name: rules, use: conformity, on: kubernetes, schedule: {cron: "0 8 * * mon-fri"}}
-# Notifications when a fault starts or fails; `simian check --notify` sends a test message
-# notices:
-#   - {use: apprise, on: [injected, judged, stuck, halted, pending], with: {urls: ["$${env:SLACK_URL}"]}}
-""")
-COMMENT_COLUMN = 26
-"""The width of the cluster's settings in ``TEMPLATE``, which aligns their comments with the others."""
 
 
 def init(
@@ -80,9 +35,20 @@ def init(
             help="Fill in this kubeconfig context, and the UID of its cluster. Nothing in the cluster is changed.",
         ),
     ] = None,
+    aws_region: Annotated[
+        str | None,
+        typer.Option(
+            "--aws-region",
+            metavar="REGION",
+            help="Write monkeys for this AWS region, in the account of your current credentials. Nothing in the "
+            "account is changed.",
+        ),
+    ] = None,
     live: Annotated[
         bool,
-        typer.Option("--live", help="Write `dry_run: false`, so that tests and faults really run. Requires --context."),
+        typer.Option(
+            "--live", help="Write `dry_run: false`, so that faults really run. Requires --context or --aws-region."
+        ),
     ] = False,
     config: ConfigFile = DEFAULT_CONFIG,
     key_secret: Annotated[
@@ -102,8 +68,11 @@ def init(
         ),
     ] = "",
 ) -> None:
-    """Create a commented configuration file and a fleet key. Existing files are never overwritten."""
-    _check_options(context, live=live, key_secret=key_secret)
+    """Create a commented configuration file with a chaos and a conformity monkey, and a fleet key.
+
+    The configuration is for Kubernetes, for AWS, or for both. Existing files are never overwritten.
+    """
+    _check_options(context, aws_region, live=live, key_secret=key_secret)
     if key_secret:
         from simian_army.monitoring import log
 
@@ -116,7 +85,11 @@ def init(
     for file in (config, key):
         if file.exists():
             raise UsageError(f"{file} already exists; move it, or use -c to specify a file in another directory")
-    text = _starter_config(context, live=live)
+    account = Account(_read_account_id(aws_region), aws_region) if aws_region else None
+    cluster = Cluster(context, _read_cluster_uid(context)) if context else None
+    if not (cluster or account):
+        cluster = Cluster()
+    text = starter_config(cluster, account, live=live)
     try:
         config.parent.mkdir(parents=True, exist_ok=True)
         key.touch(mode=0o600)
@@ -128,29 +101,42 @@ def init(
                 file.unlink()
         raise UsageError(f"cannot write {config} and {key}: {error.strerror}; neither was created") from error
     say(f"wrote {config} and {key} (mode 0600)")
-    _print_next_steps(config, context, live=live)
+    _print_next_steps(config, cluster, account, live=live)
 
 
-def _check_options(context: str | None, *, live: bool, key_secret: str) -> None:
+def _check_options(context: str | None, aws_region: str | None, *, live: bool, key_secret: str) -> None:
     if context is not None and not (context.strip() and context.isprintable()):
         raise UsageError(f"--context {quoted(context)} is not a name from `kubectl config get-contexts`")
-    if key_secret and (context or live):
-        raise UsageError("--key-secret writes no configuration, so it cannot be combined with --context or --live")
-    if live and not context:
-        raise UsageError("--live requires --context NAME, because a live configuration must identify its cluster")
+    if aws_region is not None and not AWS_REGION.fullmatch(aws_region):
+        raise UsageError(f"--aws-region {quoted(aws_region)} is not an AWS region: use a value such as eu-west-1")
+    if key_secret and (context or aws_region or live):
+        raise UsageError(
+            "--key-secret writes no configuration, so it cannot be combined with --context, --aws-region or --live"
+        )
+    if live and not (context or aws_region):
+        raise UsageError(
+            "--live requires --context NAME or --aws-region REGION, because a live configuration must identify its "
+            "cluster or account"
+        )
 
 
-def _starter_config(context: str | None, *, live: bool) -> str:
-    """Return the text of the configuration. Without a context, it has placeholders for the cluster."""
-    # JSON strings are valid YAML, and keep a name such as `123` or `no` a string.
-    context_line = f"context: {json.dumps(context) if context else 'my-context'}"
-    uid_line = f"cluster_uid: {json.dumps(_read_cluster_uid(context))}" if context else "# cluster_uid: ..."
-    return TEMPLATE.substitute(
-        dry_run=json.dumps(not live),
-        context=context_line.ljust(COMMENT_COLUMN),
-        cluster_uid=uid_line.ljust(COMMENT_COLUMN),
-        kubectl=_kubectl(context or "my-context"),
-    )
+def _read_account_id(region: str) -> str:
+    """Return the ID of the AWS account that the user's credentials belong to.
+
+    Raises:
+        UsageError: the user's AWS configuration cannot be used.
+        SimianError: there are no valid credentials, or AWS is unreachable.
+    """
+    from simian_army.platforms.aws.auth import logins
+    from simian_army.platforms.aws.settings import AwsSettings
+
+    try:
+        (login,) = logins(AwsSettings(regions=(region,)), SystemClock())
+    except ConfigError as error:  # it names a file that does not exist yet
+        mistake = error.mistakes[0]
+        raise UsageError(f"--aws-region: {mistake.message}; {mistake.suggestion}") from error
+    with closing(login):
+        return login.account
 
 
 def _read_cluster_uid(context: str) -> str:
@@ -180,25 +166,26 @@ def _read_cluster_uid(context: str) -> str:
     return uid
 
 
-def _print_next_steps(config: Path, context: str | None, *, live: bool) -> None:
-    if not context:
-        say(f"Next, set `platforms.kubernetes.context` in {config} to a name from `kubectl config get-contexts`. Then:")
-        command(simian("check"))
-        command(simian("plan"))
-        return
+def _print_next_steps(config: Path, cluster: Cluster | None, account: Account | None, *, live: bool) -> None:
     if live:
-        say(f"Tests and faults will really run in {context}, on workloads that have opted in.")
+        say("Faults will really be injected, into targets that have opted in.")
     else:
-        say(f"Nothing in {context} changes until you set `dry_run: false` in {config}.")
+        say(f"No faults are injected until you set `dry_run: false` in {config}.")
+    if cluster and not cluster.uid:
+        say(f"Set `platforms.kubernetes.context` in {config} to a name from `kubectl config get-contexts`.")
+        say("For AWS, use `simian init --aws-region REGION` instead.")
     say("Next, check the connection and your permissions:")
     command(simian("check"))
-    say(f"Then opt a Deployment in, and {'test it' if live else 'preview its tests'}. {LOST_JOBS}")
-    command(f"{_kubectl(context)} -n NAMESPACE label deployment NAME simian-army/resilience=enabled")
-    command(simian("test NAMESPACE/NAME"))
-
-
-def _kubectl(context: str) -> str:
-    return "kubectl" if context == IN_CLUSTER else f"kubectl --context {shlex.quote(context)}"
+    say("See what the conformity monkey finds, which needs no opt-in:")
+    command(simian("conform"))
+    say("Then opt in to the chaos monkey, and preview its faults:")
+    if cluster:
+        command(f"{cluster.kubectl} -n NAMESPACE label deployment NAME simian-army/chaos=enabled")
+    if account:
+        command(account.opt_in_command)
+    command(simian("plan --days 7"))
+    if cluster:
+        say(f"The latency monkey is commented out in {config}. Its label is simian-army/latency=enabled.")
 
 
 def _write_to_secret(name: str, field: str, copy_in: str) -> str:

@@ -1,4 +1,4 @@
-"""``simian init --context`` writes a configuration that needs no editing."""
+"""``simian init --context`` or ``--aws-region`` writes a configuration that needs no editing."""
 
 from __future__ import annotations
 
@@ -8,7 +8,11 @@ import shlex
 import pytest
 
 from simian_army.app.context import read_config
+from simian_army.embedded.aws import REGION, CloudServer
+from simian_army.embedded.demo_cloud import demo_cloud
 from tests.docs.guides import label, name_contexts
+from tests.platforms.aws.world import HOME, World
+from tests.stories.shop import DONE, OPT_OUT, REFUSED, workload
 from tools.command import run_simian
 
 
@@ -35,28 +39,112 @@ def test_live_configuration_passes_the_check(folder):
     assert checked.returncode == 0, checked
 
 
-def test_suggested_commands_preview_a_test(shop, folder):
+def suggested_commands(printed, name):
+    printed = printed.replace("\\\n", "").replace("NAMESPACE", "shop").replace("NAME", name)
+    return [shlex.split(line) for line in re.findall(r"^ +((?:\S*simian|kubectl|aws) .*)", printed, re.MULTILINE)]
+
+
+@pytest.mark.slow
+def test_suggested_commands_preview_an_eviction(shop, folder):
+    shop.create(workload("Deployment", "api", {}, replicas=3))
+    shop.label("Deployment", "web", OPT_OUT, "true")
     printed = run_simian("init", "--context", "staging", cwd=folder).stdout
-    printed = printed.replace("\\\n", "").replace("NAMESPACE", "shop").replace("NAME", "web")
-    check, opt_in, test = map(shlex.split, re.findall(r"^ +(\w.*)", printed, re.MULTILINE))
-    config = folder / "simian.yaml"
-    config.write_text(re.sub(r"(?s)  blackouts:.*?(?=  budget:)", "", config.read_text()))  # pass at any hour
+    check, conform, opt_in, plan = suggested_commands(printed, "api")
     assert run_simian(*check[1:], cwd=folder).returncode == 0
+    assert "shop/checkout" in run_simian(*conform[1:], cwd=folder).stdout
+    assert "pod shop/api-" not in run_simian(*plan[1:], cwd=folder).stdout
     assert opt_in[:3] == ["kubectl", "--context", "staging"]
     label(shop, opt_in)
-    assert "Would test shop/web" in run_simian(*test[1:], cwd=folder).stdout
+    assert "pod shop/api-" in run_simian(*plan[1:], cwd=folder).stdout
+
+
+def test_label_is_named_without_a_context_too(folder):
+    assert "simian-army/chaos=enabled" in run_simian("init", cwd=folder).stdout
+
+
+def test_latency_monkey_only_needs_uncommenting(folder):
+    run_simian("init", "--context", "staging", "--live", cwd=folder)
+    config = folder / "simian.yaml"
+    (commented,) = re.findall(r"  # - name: slow\n(?:  #   .*\n)+", config.read_text())
+    text = config.read_text().replace(commented, re.sub(r"(?m)^  # ", "  ", commented))
+    config.write_text(text.replace("# proxy_pods:", "proxy_pods:"))
+    assert [monkey.use for monkey in read_config(config).settings.monkeys] == ["chaos", "conformity", "latency"]
+    checked = run_simian("check", cwd=folder)
+    assert checked.returncode == 0, checked
+
+
+@pytest.fixture
+def aws(monkeypatch):
+    with CloudServer() as server:
+        demo_cloud(server.url)
+        monkeypatch.setenv("AWS_ENDPOINT_URL", server.url)
+        yield World(server)
+
+
+@pytest.mark.slow
+def test_aws_configuration_passes_the_check_and_its_tag_opts_in(aws, folder):
+    groups = aws.api("autoscaling", REGION)
+    groups.create_auto_scaling_group(
+        AutoScalingGroupName="api",
+        MinSize=1,
+        MaxSize=3,
+        DesiredCapacity=3,
+        AvailabilityZones=[f"{REGION}a"],
+        LaunchTemplate={"LaunchTemplateName": "web"},
+    )
+    printed = run_simian("init", "--aws-region", REGION, "--live", cwd=folder).stdout
+    config = folder / "simian.yaml"
+    platforms = read_config(config).settings.platforms
+    assert (platforms.aws.accounts, platforms.kubernetes, aws.writes()) == ((HOME,), None, [])
+
+    check, conform, opt_in, plan = suggested_commands(printed, "api")
+    for command in (check, conform, plan):
+        done = run_simian(*command[1:], cwd=folder)
+        assert done.returncode == 0, done
+
+    config.write_text(re.sub(r"(?s)  blackouts:.*?(?=  budget:)", "", config.read_text()))  # pass at any hour
+    (group,) = groups.describe_auto_scaling_groups(AutoScalingGroupNames=["api"])["AutoScalingGroups"]
+    once = ["once", "instances", "--target", group["Instances"][0]["InstanceId"], "--dry-run"]
+    assert run_simian(*once, cwd=folder).returncode == REFUSED
+    tag = dict(field.split("=") for field in opt_in[-1].split(","))
+    groups.create_or_update_tags(Tags=[{**tag, "PropagateAtLaunch": False}])
+    assert run_simian(*once, cwd=folder).returncode == DONE
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("aws")
+def test_cluster_and_account_share_a_configuration(folder):
+    run_simian("init", "--context", "staging", "--aws-region", REGION, "--live", cwd=folder)
+    monkeys = read_config(folder / "simian.yaml").settings.monkeys
+    assert [monkey.on for monkey in monkeys] == ["kubernetes", "kubernetes", "aws", "aws"]
+    checked = run_simian("check", cwd=folder)
+    assert checked.returncode == 0, checked
+
+
+def test_unknown_aws_profile_writes_nothing(folder):
+    done = run_simian("init", "--aws-region", REGION, cwd=folder, AWS_PROFILE="typo")
+    assert (done.returncode, "typo" in done.stderr, list(folder.iterdir())) == (2, True, [])
 
 
 def test_scheduled_tests_only_need_uncommenting(folder):
     run_simian("init", "--context", "staging", cwd=folder)
     config = folder / "simian.yaml"
     config.write_text(config.read_text().replace("# - {name: tests", "- {name: tests"))
-    assert [monkey.use for monkey in read_config(config).settings.monkeys] == ["resilience", "chaos", "conformity"]
+    assert [monkey.use for monkey in read_config(config).settings.monkeys] == ["chaos", "conformity", "resilience"]
 
 
 @pytest.mark.parametrize(
     "options",
-    [["--live"], ["--context", ""], ["--context", "a\nb"], ["--context", "typo"], ["--live", "--key-secret", "a/b"]],
+    [
+        ["--live"],
+        ["--context", ""],
+        ["--context", "a\nb"],
+        ["--context", "typo"],
+        ["--live", "--key-secret", "a/b"],
+        ["--aws-region", ""],
+        ["--aws-region", "europe"],
+        ["--aws-region", "eu-west-1", "--key-secret", "a/b"],
+    ],
 )
 def test_bad_options_write_nothing(folder, options):
     assert (run_simian("init", *options, cwd=folder).returncode, list(folder.iterdir())) == (2, [])

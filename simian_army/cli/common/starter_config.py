@@ -1,0 +1,154 @@
+"""The text of the configuration that `simian init` writes."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from string import Template
+
+from simian_army.core.values import Value
+from simian_army.platforms.kubernetes.settings import IN_CLUSTER
+
+COMMENT_COLUMN = 26
+"""The width of a platform's settings in the templates, which aligns their comments with the others."""
+
+FLEET = Template("""\
+# Simian Army configuration. In a dry run, faults are planned, checked and logged, but change nothing.
+fleet: my-fleet                # any name; it labels everything that Simian Army writes
+dry_run: $dry_run
+timezone: UTC                  # for schedules and blackouts, for example Europe/Berlin
+ledger: sqlite:///simian.db
+key: $${file:simian.key}        # signs the ledger and fault annotations or tags; back it up, and do not commit it
+platforms:
+${platforms}\
+  # toxiproxy: {endpoints: ["http://127.0.0.1:8474"], opt_in: [shop-*]}
+safety:
+  blackouts:                   # no faults at these times
+    - {weekdays: [sat, sun]}
+    - {daily: "17:00-09:00"}
+  budget: {concurrent: 3, per_day: 20, per_group: 1, max_percent: 34, cooldown: 1h}
+  min_age: 0s
+${safety}\
+monkeys:
+${monkeys}\
+# Notifications when a fault starts or fails; `simian check --notify` sends a test message
+# notices:
+#   - {use: apprise, on: [injected, judged, stuck, halted, pending], with: {urls: ["$${env:SLACK_URL}"]}}
+""")
+
+KUBERNETES_PLATFORM = Template("""\
+  kubernetes:
+    $context # as in `kubectl config get-contexts`, or in-cluster
+    $cluster_uid # required when dry_run is false; `simian check` prints it
+    namespaces: ["*"]          # names or patterns; prefix one with ! to exclude it
+    # proxy_pods: {sidecar: "registry.example.com/simian-army:TAG"}    # your Simian Army image, for the latency monkey
+""")
+
+KUBERNETES_SAFETY = """\
+  protected: [kube-system, kube-public, kube-node-lease]
+"""
+
+KUBERNETES_MONKEYS = Template("""\
+  # Chaos: every 2 hours, evict one pod of a workload that has opted in. To opt in:
+  #   $kubectl -n NAMESPACE label deployment NAME simian-army/chaos=enabled
+  - name: pods
+    use: chaos
+    on: kubernetes
+    schedule: {every: 2h}
+    with: {fault: pod-evict, mode: {fixed: 1}}
+    # traffic: true            # from inside the cluster, send requests to the workload's Service; errors fail the run
+    #   $kubectl -n NAMESPACE annotate deployment NAME simian-army/request=/PATH
+  # Conformity: report workloads that would not survive a fault. It changes nothing, and needs no label.
+  - {name: rules, use: conformity, on: kubernetes, schedule: {cron: "0 8 * * mon-fri"}}
+  # Latency: slow down one Service a day, for all its callers. Set `proxy_pods` above. To opt in:
+  #   $kubectl -n NAMESPACE label service/NAME deployment/NAME simian-army/latency=enabled
+  # - name: slow
+  #   use: latency
+  #   on: kubernetes
+  #   schedule: {every: 1d, between: "10:00-15:00"}
+  #   hold: 5m
+  #   callers: true            # from inside the cluster, send requests to the callers that have opted in
+  #   with: {latency: 300ms}
+  # Repeat `simian test` on each opted-in workload, on an extra pod that gets no traffic.
+  # A test pod can lose real jobs, so switch off queue consumers when SIMIAN_TEST=1 is set. To opt in:
+  #   $kubectl -n NAMESPACE label deployment NAME simian-army/resilience=enabled
+  # - {name: tests, use: resilience, on: kubernetes, schedule: {every: 30m}}
+""")
+
+AWS_PLATFORM = Template("""\
+  aws:
+    $regions # where to look for targets
+    $accounts # credentials for any other account are refused
+    # profile: NAME            # without it, credentials are found as by the AWS CLI
+""")
+
+AWS_SAFETY = """\
+  quorum: {min_size: true}     # set to false to allow faults on Auto Scaling groups that are at their minimum size
+"""
+
+AWS_MONKEYS = Template("""\
+  # Chaos: every 2 hours, terminate one instance of an Auto Scaling group that has opted in. To opt in:
+  #   $opt_in
+  - name: instances
+    use: chaos
+    on: aws
+    schedule: {every: 2h}
+    with: {fault: instance-terminate, mode: {fixed: 1}}
+  # Conformity: report groups and instances that would not survive a fault. It changes nothing, and needs no tag.
+  - {name: aws-rules, use: conformity, on: aws, schedule: {cron: "0 8 * * mon-fri"}}
+""")
+
+
+class Cluster(Value):
+    """The cluster of a new configuration. The defaults are placeholders for the user to replace."""
+
+    context: str = "my-context"
+    uid: str = ""
+
+    @property
+    def kubectl(self) -> str:
+        """The start of a kubectl command for this cluster."""
+        return "kubectl" if self.context == IN_CLUSTER else f"kubectl --context {shlex.quote(self.context)}"
+
+
+class Account(Value):
+    """The AWS account and region of a new configuration."""
+
+    id: str
+    region: str
+
+    @property
+    def opt_in_command(self) -> str:
+        """The command that opts the Auto Scaling group NAME in to the chaos monkey."""
+        group = "ResourceType=auto-scaling-group,ResourceId=NAME"
+        tag = "Key=simian-army/chaos,Value=enabled,PropagateAtLaunch=false"
+        return f"aws autoscaling create-or-update-tags --region {self.region} --tags {group},{tag}"
+
+
+def starter_config(cluster: Cluster | None, account: Account | None, *, live: bool) -> str:
+    """Return the text of a configuration for the cluster, the account, or both."""
+    platforms = ""
+    safety = ""
+    monkeys = ""
+    if cluster:
+        platforms += KUBERNETES_PLATFORM.substitute(
+            context=_setting("context", cluster.context),
+            cluster_uid=_setting("cluster_uid", cluster.uid or None),
+        )
+        safety += KUBERNETES_SAFETY
+        monkeys += KUBERNETES_MONKEYS.substitute(kubectl=cluster.kubectl)
+    if account:
+        platforms += AWS_PLATFORM.substitute(
+            regions=_setting("regions", [account.region]),
+            accounts=_setting("accounts", [account.id]),
+        )
+        safety += AWS_SAFETY
+        monkeys += AWS_MONKEYS.substitute(opt_in=account.opt_in_command)
+    return FLEET.substitute(dry_run=json.dumps(not live), platforms=platforms, safety=safety, monkeys=monkeys)
+
+
+def _setting(key: str, value: str | list[str] | None) -> str:
+    """Return a YAML setting, commented out if its value is unknown."""
+    # JSON is valid YAML, and keeps a name such as `123` or `no` a string.
+    text = f"# {key}: ..." if value is None else f"{key}: {json.dumps(value)}"
+    return text.ljust(COMMENT_COLUMN)
