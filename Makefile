@@ -43,7 +43,7 @@ help: ## list the targets
 	@$(UV) sync --quiet --locked --no-dev --python "$(PYTHON)" --no-python-downloads
 	@touch $@
 
-demo: $(if $(wildcard .venv/.ready),.venv/.ready,.venv/.demo) ## find a weakness and inject a few faults in a simulated cluster
+demo: $(if $(wildcard .venv/.ready),.venv/.ready,.venv/.demo) ## run the three monkeys and a test in a simulated cluster
 	@$(BIN)/simian demo
 
 quick: .venv/.ready ## run the tests of the engine, the guards and recovery, in under a minute

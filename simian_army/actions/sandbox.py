@@ -66,6 +66,11 @@ monkeys:
     schedule: {manual: true}
     hold: 2m
     with: {latency: 150}
+  - name: rules
+    use: conformity
+    on: kubernetes
+    schedule: {manual: true}
+    select: {namespaces: [shop]}
 """)
 
 PRACTICE = Template("""\

@@ -16,34 +16,36 @@ from simian_army.core import older_names
 from simian_army.core.text import suggest
 
 GROUPS: Mapping[str, Mapping[str, str]] = {
-    "1. Test one service": {
-        "test": "Find a service's weaknesses, in a cluster or as a local process.",
-        "conform": "Find workloads that would not survive a fault, and suggest fixes.",
-        "demo": "See a test and a few faults on a small simulated cluster.",
-    },
-    "2. Test every service on a schedule": {
-        "init": "Create a configuration for a cluster, and the fleet key.",
+    "Set up the monkeys": {
+        "demo": "See the three monkeys and a test on a simulated cluster.",
+        "sandbox": "Try the monkeys and the web console on a simulated cluster.",
+        "init": "Create a configuration for a cluster or an AWS account.",
         "check": "Check configuration, connections and permissions.",
         "rbac": "Print the Kubernetes permissions that this configuration needs.",
-        "run": "Run the agent, which runs tests and monkeys on schedule.",
-        "coverage": "Show which workloads have been tested and which have not.",
-        "report": "Report the results of a run, a game day or a time period.",
-    },
-    "3. Let the chaos, latency and conformity monkeys work, under guards": {
-        "sandbox": "Try out the web console on a simulated cluster.",
-        "plan": "Show upcoming runs and the faults that each would inject.",
-        "why": "Explain why faults are allowed or denied on a target.",
-        "once": "Run a monkey once, immediately.",
-        "suggest": "Generate a game day for one workload.",
-        "gameday": "Run the steps of a game day file in order.",
-        "day": "Pause, continue, stop or watch a running game day.",
         "iam": "Print the AWS IAM policy that this configuration needs.",
         "plugins": "List monkeys, faults, guards, notifiers and rules.",
     },
+    "Run the monkeys": {
+        "plan": "Show upcoming runs and the faults that each would inject.",
+        "why": "Explain why faults are allowed or denied on a target.",
+        "once": "Run a monkey once, immediately.",
+        "run": "Run the agent, which runs the monkeys on schedule.",
+        "conform": "Find workloads that would not survive a fault, and suggest fixes.",
+    },
+    "Run a game day": {
+        "suggest": "Generate a game day for one workload.",
+        "gameday": "Run the steps of a game day file in order.",
+        "day": "Pause, continue, stop or watch a running game day.",
+    },
+    "Find and fix a weakness before a monkey does": {
+        "test": "Find a service's weaknesses, in a cluster or as a local process.",
+    },
     "Watch": {
         "status": "Show the agent's status, active faults and any halts.",
-        "console": "Open the web console to view and stop active faults.",
+        "console": "Open the web console to run monkeys, and view and stop faults.",
         "audit": "Show the events in the ledger (the audit log).",
+        "report": "Report the results of a run, a game day or a time period.",
+        "coverage": "Show which workloads have been tested and which have not.",
     },
     "Stop and recover": {
         "halt": "Stop everything: revert all faults and block new ones.",
@@ -228,16 +230,21 @@ def simian(
         typer.Option("-c", "--config", metavar="FILE", help="The configuration file for the command."),
     ] = None,
 ) -> None:
-    """Find the weaknesses of a service before an outage does.
+    """Run a fleet of monkeys that find weaknesses in Kubernetes and AWS before an outage does.
 
-    Start with one service, which needs no configuration:
+    The chaos monkey evicts pods and stops instances, the latency monkey slows down connections, and the conformity
+    monkey reports workloads that would not survive a failure. Faults affect only targets that opt in, guards check each
+    one first, and `simian halt` stops everything. To start:
+
+    \b
+      simian demo
+      simian init --context my-context
+
+    To find and fix a weakness before a monkey does, test one service. This needs no configuration:
 
     \b
       simian test shop/web --context my-context
       simian test --request /products -- npm start
-
-    Then let the agent test every service on a schedule, and let the monkeys inject faults into Kubernetes, AWS and
-    toxiproxy. Guards check each fault first, and `simian halt` stops everything.
     """  # noqa: D301 - the backspace character keeps the examples from being rewrapped
     del version
     add_configs(context, config or ())

@@ -1,4 +1,4 @@
-"""``simian demo``: find a weakness and inject a few faults in a simulated cluster, and print what happens.
+"""``simian demo``: run the three monkeys and a resilience test in a simulated cluster, and print what happens.
 
 Each demo step is a function whose docstring is printed as the step's heading.
 """
@@ -31,7 +31,9 @@ from simian_army.embedded.demo_proxies import DemoProxies, request_seconds
 from simian_army.engine.outcome import Outcome
 from simian_army.results.record import RunRecord, read_record
 
-MOMENTARY = 2  # two steps evict pods, which leaves nothing to revert
+REVERTS = 3
+"""How many faults must have been reverted at the end: the cordon, the latency and the test pod."""
+
 KEY = "the-key-of-a-cluster-that-is-thrown-away"
 CONFIG = """\
 fleet: demo
@@ -52,6 +54,8 @@ monkeys:
   - {name: nodes, use: chaos, on: kubernetes, schedule: {every: 2h}, hold: 3s, with: {fault: node-cordon}}
   - {name: slow, use: latency, on: toxiproxy, schedule: {every: 2h}, select: {names: [shop-web, till-bank]},
      hold: 3s, with: {latency: 150}}
+  - {name: rules, use: conformity, on: kubernetes, schedule: {every: 2h}, select: {namespaces: [shop]},
+     with: {rules: [readiness-probe, blocked-drain]}}
 """
 CLOUD = """\
   - {name: hosts, use: chaos, on: aws, schedule: {every: 2h}, select: {labels: "app in (till,ledger-db)"}, hold: 3s,
@@ -62,7 +66,10 @@ CLOUD = """\
 def demo(
     *, aws: Annotated[bool, typer.Option("--aws", help="Also stop an EC2 instance in an emulated AWS account.")] = False
 ) -> int:
-    """Find a weakness and inject a few faults in a simulated cluster. Your clusters and accounts are not touched."""
+    """Watch the chaos, latency and conformity monkeys, and `simian test`, on a simulated cluster.
+
+    Your clusters and accounts are not touched.
+    """
     if aws and not all(find_spec(name.replace("-", "_")) for name in EMULATOR):
         raise UsageError(f"--aws needs moto: `{installation(*EMULATOR)}`")
     config = _write_config(Path(tempfile.mkdtemp(prefix="simian-demo-")), aws=aws)
@@ -74,7 +81,8 @@ def demo(
         output.clear()
         context.lease.acquire()
         app.fault_holder.start()
-        steps = [_test_shutdown, _evict, _respect_budget, _cordon, _slow_down, *([_stop_instance] if aws else [])]
+        aws_steps = [_stop_instance] if aws else []
+        steps = [_evict, _respect_budget, _cordon, *aws_steps, _slow_down, _check_conformity, _test_shutdown]
         for number, step in enumerate(steps, 1):
             output.say(f"\n{number}. {step.__doc__}", "bold")
             step(app)
@@ -85,12 +93,60 @@ def demo(
     verified = "; ".join(errors) or f"all {count} events are intact"
     output.say(f"\n{len(steps) + 1}. Verify the ledger: {verified}.", "bold")
     _print_next_steps(config)
-    return 1 if errors or reverted != len(steps) - MOMENTARY else 0
+    return 1 if errors or reverted != REVERTS + len(aws_steps) else 0
+
+
+def _evict(app: App) -> None:
+    """The chaos monkey evicts one of the pods that have opted in."""
+    outcome = _fire(app, "pods")
+    _print_line("found", f"{len(outcome.candidates.found)} pods, {len(outcome.candidates.eligible)} of them opted in")
+    for event in _events(app, outcome, Phase.INJECTED):
+        _print_line("evicted", _name(event))
+    for event in _events(app, outcome, Phase.CLOSED):
+        _print_line("recovered", f"after {_took(app, event):.1f} s: {EndData.of(event).detail}")
+
+
+def _respect_budget(app: App) -> None:
+    """A guard denies an eviction that a PodDisruptionBudget does not allow."""
+    _fire(app, "checkout")
+
+
+def _cordon(app: App) -> None:
+    """The chaos monkey cordons a node for 3 s. All pods on it have opted in."""
+    _hold(app, "nodes", "cordoned")
+    for event in app.connected.servers["kubernetes"].objects("Event"):
+        if event["involvedObject"]["kind"] == "Node" and event["type"] == "Warning":
+            _print_line("its Event", event["message"].partition(" (")[0])
+
+
+def _stop_instance(app: App) -> None:
+    """The chaos monkey stops an EC2 instance that has the opt-in tag for 3 s."""
+    _hold(app, "hosts", "stopped")
+
+
+def _slow_down(app: App) -> None:
+    """The latency monkey delays a connection by 150 ms for 3 s."""
+    proxies = app.connected.servers["toxiproxy"]
+    assert isinstance(proxies, DemoProxies)  # noqa: S101 - the demo's configuration is our own
+
+    def measure(when: str) -> None:
+        _print_line(when, f"a request through proxy shop-web takes {request_seconds(proxies.front) * 1000:.0f} ms")
+
+    measure("before")
+    _hold(app, "slow", "", lambda: measure("during"))
+    measure("after")
+
+
+def _check_conformity(app: App) -> None:
+    """The conformity monkey finds workloads that would not survive a fault."""
+    for finding in _fire(app, "rules").findings:
+        if finding.state == "fix" and finding.severity != "info":
+            _print_line(finding.severity, f"{finding.target.scope}/{finding.target.name}: {finding.problem}")
 
 
 def _test_shutdown(app: App) -> None:
-    """Test how shop/web shuts down, on an extra pod that gets no traffic."""
-    _print_line("setup", "the kubelet is simulated; the web server and requests are real")
+    """A resilience test finds a weakness before a monkey does, on an extra pod."""
+    _print_line("testing", "how shop/web stops; the kubelet is simulated, requests are real")
     params = {"only": [SHUTDOWN], "request": "/products"}
     entry = entry_for_test(
         app.kinds, "shop/web", params, app.context.loaded.settings.resilience.base_time_limit.total_seconds()
@@ -110,47 +166,6 @@ def _test_shutdown(app: App) -> None:
         _print_line("FAILED" if test.result == "failed" else test.result, test.evidence + ids)
         for weakness in test.weaknesses:
             _print_line(*(("fix tried", weakness.patch.verified) if weakness.patch else ("advice", weakness.advice)))
-
-
-def _evict(app: App) -> None:
-    """Evict one pod. Only pods that opted in can be selected."""
-    outcome = _fire(app, "pods")
-    _print_line("found", f"{len(outcome.candidates.found)} pods, {len(outcome.candidates.eligible)} of them opted in")
-    for event in _events(app, outcome, Phase.INJECTED):
-        _print_line("evicted", _name(event))
-    for event in _events(app, outcome, Phase.CLOSED):
-        _print_line("recovered", f"after {_took(app, event):.1f} s: {EndData.of(event).detail}")
-
-
-def _respect_budget(app: App) -> None:
-    """Try to evict a pod whose PodDisruptionBudget allows no disruptions."""
-    _fire(app, "checkout")
-
-
-def _cordon(app: App) -> None:
-    """Cordon a node for 3 s. All pods on it have opted in."""
-    _hold(app, "nodes", "cordoned")
-    for event in app.connected.servers["kubernetes"].objects("Event"):
-        if event["involvedObject"]["kind"] == "Node" and event["type"] == "Warning":
-            _print_line("its Event", event["message"].partition(" (")[0])
-
-
-def _slow_down(app: App) -> None:
-    """Add 150 ms of latency to a connection for 3 s."""
-    proxies = app.connected.servers["toxiproxy"]
-    assert isinstance(proxies, DemoProxies)  # noqa: S101 - the demo's configuration is our own
-
-    def measure(when: str) -> None:
-        _print_line(when, f"a request through proxy shop-web takes {request_seconds(proxies.front) * 1000:.0f} ms")
-
-    measure("before")
-    _hold(app, "slow", "", lambda: measure("during"))
-    measure("after")
-
-
-def _stop_instance(app: App) -> None:
-    """Stop an EC2 instance that has the opt-in tag, and start it again after 3 seconds."""
-    _hold(app, "hosts", "stopped")
 
 
 def _fire(app: App, monkey: str, meanwhile: Callable[[], None] | None = None) -> Outcome:
@@ -209,10 +224,9 @@ def _write_config(folder: Path, *, aws: bool) -> Path:
 
 
 def _print_next_steps(config: Path) -> None:
-    """Suggest what to try next, and end with the two ways to test the user's own service."""
-    output.say("\nView this demo's audit log, or practise on a simulated cluster:", "bold")
+    """Suggest what to try next, and end with the way to the user's own cluster."""
+    output.say("\nView this demo's audit log, or run the monkeys yourself on a simulated cluster:", "bold")
     output.command(f"simian audit -c {quote(str(config))}", 3)
     output.command("simian sandbox", 3)
-    output.say("Next, test your own service, in a cluster or as a local process:", "bold")
-    output.command("simian test shop/web --context staging", 3)
-    output.command("simian test --port 8000 --request /products --dependency localhost:6379 -- gunicorn app:app", 3)
+    output.say("Next, configure monkeys for your own cluster, as a dry run:", "bold")
+    output.command("simian init --context my-context", 3)

@@ -32,7 +32,7 @@ def sandbox(
         bool, typer.Option("--no-browser", help="Print the console's URL without opening a browser.")
     ] = False,
 ) -> int:
-    """Run a small practice cluster with an agent and the console, until you press Ctrl-C.
+    """Run a small practice cluster with the three monkeys, an agent and the console, until you press Ctrl-C.
 
     The sandbox listens only on localhost. Your own clusters, kubeconfig and ledger are not touched.
     """
@@ -66,8 +66,8 @@ class _Welcome(Struct):
         if url != self.url:
             output.say(f"\nThe console is at {url}/", "bold")
             output.say(
-                "In the console, open the Game day page and start the Practice game day. Press Ctrl-C in this "
-                "terminal to revert all faults and exit.",
+                "Run a monkey on its Monkeys page, or start the Practice game day on its Game day page.\n"
+                "Press Ctrl-C in this terminal to revert all faults and exit.",
                 hang=0,
             )
         if self.browser and not self.url:
@@ -86,9 +86,12 @@ def _print_commands(files: Sandbox) -> None:
     if "/" in program and not program.startswith("/"):  # as in a clone: .venv/bin/simian
         output.command(f"cd {quote(str(Path.cwd()))}", 3)
     output.command(f"export KUBECONFIG={quote(str(files.kubeconfig))}", 3)
-    output.say("Then try:", "bold")
+    output.say("Run the chaos, latency and conformity monkeys:", "bold")
+    for arguments in ("once pods", "once slow --hold 10s", "once rules"):
+        output.command(simian(arguments), 3)
+    output.say("Look around, and find a weakness before a monkey does:", "bold")
     test = simian("test shop/web --only shutdown --request /products")
-    for command in (test, kubectl("get pods"), simian("why shop/web"), simian("once pods"), simian("status")):
+    for command in (kubectl("get pods"), simian("why shop/web"), simian("status"), test):
         output.command(command, 3)
     output.say(f"\nSupported kubectl commands: {', '.join(WORKING)}.", hang=0)
     output.say(

@@ -25,8 +25,7 @@ def test_help_lists_every_command_whole_in_80_columns(monkeypatch: pytest.Monkey
 
 def test_help_follows_the_order_of_adoption() -> None:
     listed = [line.split()[0] for line in simian("--help").splitlines() if line.endswith(tuple(COMMANDS.values()))]
-    assert listed[0] == "test"
-    assert listed.index("run") < listed.index("once") < listed.index("halt")
+    assert listed.index("init") < listed.index("once") < listed.index("test") < listed.index("halt")
 
 
 @pytest.mark.parametrize(

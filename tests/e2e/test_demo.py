@@ -38,6 +38,7 @@ def test_the_demo_shows_faults_reverts_a_denial_and_a_complete_log_on_one_screen
         "denied      quorum: ",
         "cordoned    node-",
         "after       a request through proxy",
+        "shop/web: no readiness probe",
         "stopped     123456789012/",
         "events are intact",
     ):
@@ -49,17 +50,15 @@ def test_the_demo_shows_faults_reverts_a_denial_and_a_complete_log_on_one_screen
 def test_the_commands_that_the_demo_prints_work_and_reach_no_cluster(demo: str, tmp_path: Path) -> None:
     lines = demo.replace("\\\n", "").splitlines()
     commands = [shlex.split(line) for line in lines if line.startswith(f"   {SIMIAN} ")]
-    assert [command[1] for command in commands] == ["audit", "sandbox", "test", "test"]
+    assert [command[1] for command in commands] == ["audit", "sandbox", "init"]
     assert "kubectl" not in demo
     done = run_simian(*commands[0][1:], cwd=tmp_path, KUBECONFIG="/nowhere/at/all")  # test_sandbox.py runs the second
     assert done.returncode == 0, done.stderr
 
 
-def test_the_demo_ends_with_both_ways_to_test_a_service(demo: str) -> None:
-    assert [line.removeprefix(f"   {SIMIAN} ") for line in demo.splitlines()[-2:]] == [
-        "test shop/web --context staging",
-        "test --port 8000 --request /products --dependency localhost:6379 -- gunicorn app:app",
-    ]
+def test_the_demo_shows_the_three_monkeys_before_the_test(demo: str) -> None:
+    positions = [demo.index(name) for name in ("chaos monkey", "latency monkey", "conformity monkey", "resilience test")]
+    assert positions == sorted(positions)
 
 
 def test_init_writes_a_dry_run_and_a_secret_key_and_overwrites_nothing(tmp_path: Path) -> None:

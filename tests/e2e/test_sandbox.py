@@ -79,15 +79,16 @@ def simian(sandbox: Sandbox, words: str) -> subprocess.CompletedProcess[str]:
 
 
 def test_the_printed_commands_reach_its_agent_and_fail_without_its_kubeconfig(sandbox: Sandbox) -> None:
-    test, *commands = sandbox.printed(str(SIMIAN))
+    *commands, test = sandbox.printed(str(SIMIAN))
     tested = sandbox.paste(test)
     assert (tested.returncode, "(drops-requests-on-shutdown)" in tested.stdout) == (1, True), tested.stderr
-    assert [command.split()[1] for command in commands] == ["why", "once", "status"]
+    assert [command.split()[1] for command in commands] == ["once", "once", "once", "why", "status"]
     done = sandbox.paste(*commands)
     assert done.returncode == 0, done.stdout + done.stderr
     assert re.search(r"(?s)sent to the running agent.*injected +pod shop/web-", done.stderr + done.stdout)
+    assert re.search(r"(?s)reverted +proxy .*blocked-drain", done.stdout)
 
-    elsewhere = run_simian(*commands[0].split()[1:], cwd=sandbox.folder, KUBECONFIG="/nowhere/at/all")
+    elsewhere = run_simian(*commands[3].split()[1:], cwd=sandbox.folder, KUBECONFIG="/nowhere/at/all")
     assert (elsewhere.returncode, "no kubeconfig" in elsewhere.stderr) == (2, True)
     assert all("--context simian-sandbox" in command for command in sandbox.printed("kubectl"))
 
