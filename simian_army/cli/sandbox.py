@@ -65,11 +65,8 @@ class _Welcome(Struct):
             _print_commands(self.files)
         if url != self.url:
             output.say(f"\nThe console is at {url}/", "bold")
-            output.say(
-                "Run a monkey on its Monkeys page, or start the Practice game day on its Game day page.\n"
-                "Press Ctrl-C in this terminal to revert all faults and exit.",
-                hang=0,
-            )
+            output.say("Run a monkey on its Monkeys page, or start the Practice game day on its Game day page.", hang=0)
+            output.say("Press Ctrl-C in this terminal to revert all faults and exit.")
         if self.browser and not self.url:
             open_in_browser(f"{url}/")
         self.url = url

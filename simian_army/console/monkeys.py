@@ -16,7 +16,10 @@ from simian_army.config.plugin_checks import fault_names
 from simian_army.config.schema import MonkeyEntry
 from simian_army.console.model import Action, Answer, Console, View, Visit
 from simian_army.core.errors import Refused, UsageError
+from simian_army.core.events import target_name
+from simian_army.core.payloads import FindingData
 from simian_army.core.plugins import installed
+from simian_army.core.printed_commands import simian
 from simian_army.core.text import join_first, quoted
 from simian_army.core.threads import in_background
 from simian_army.core.values import Value
@@ -27,6 +30,9 @@ from simian_army.scheduler.windows import parse_duration
 
 NAMED_FAULTS = 3
 """How many of a run's faults are named. The run's report lists them all."""
+
+LISTED_PROBLEMS = 5
+"""How many findings are listed. A large cluster has thousands, which would hide the other monkeys."""
 
 
 class StartedRun(Value):
@@ -168,4 +174,14 @@ def _result_of(record: RunRecord) -> Answer:
         commands = [f"To approve the fault on {name}: `{command}`" for name, command in record.pending.values()]
         return Answer("Approval requested.", "The agent injects each fault once it is approved.", "skipped", commands)
     result = run_result(record)
-    return Answer(f"{result.label.capitalize()}.", str(result), STATUS_OF_WORD[result.tone])
+    return Answer(f"{result.label.capitalize()}.", str(result), STATUS_OF_WORD[result.tone], _problems_of(record))
+
+
+def _problems_of(record: RunRecord) -> list[str]:
+    """Return a line for each of the first problems that a read-only monkey found, errors first."""
+    problems = [event for event in record.findings if FindingData.of(event).state == "fix"]
+    problems.sort(key=lambda event: FindingData.of(event).severity != "error")
+    lines = [f"{target_name(event)}: {FindingData.of(event).detail}" for event in problems[:LISTED_PROBLEMS]]
+    if len(problems) > LISTED_PROBLEMS:
+        lines.append(f"For all {len(problems)} problems and their fixes, run `{simian('conform')}`")
+    return lines

@@ -113,8 +113,13 @@ def test_dry_run_changes_nothing(shop: Shop, agent: bool) -> None:
     assert shop.writes() == []
 
 
-def test_conformity_run_links_to_its_report(shop: Shop, visitor: Visitor) -> None:
-    assert run(visitor, "rules").status == HTTPStatus.OK
+def test_conformity_run_lists_errors_first(visitor: Visitor) -> None:
+    first_finding = run(visitor, "rules").html.split("<li>")[1]
+    assert "no readiness probe on container web" in first_finding
+
+
+def test_result_links_to_its_report(shop: Shop, visitor: Visitor) -> None:
+    run(visitor, "pods")
     (fired,) = events(shop, Phase.FIRED)
     assert f"/report?run={fired.run}" in visitor.get("/monkeys").html
 

@@ -211,3 +211,16 @@ def test_all_can_read_it(shop: Shop, tabs: Tabs, size: tuple[int, int], scheme: 
         assert barriers(page) == ""
         page.get_by_role("link", name="Report for").first.click()
         assert page.locator(".verdict").first.evaluate("line => getComputedStyle(line).borderLeftStyle") == "solid"
+
+
+def test_a_monkey_is_run_with_a_shorter_hold(shop: Shop, tabs: Tabs) -> None:
+    shop.configure(monkey("pods", "pod-evict"), CORDON_NODES, more="console: {start: true}")
+    with shop.app() as app, running_agent(app), visiting(shop) as visitor:
+        page = tabs.open(visitor.url, "Ada", PHONE)
+        page.get_by_role("link", name="Monkeys").click()
+        page.get_by_role("button", name="Run now: pods").dispatch_event("click", {"detail": 2})  # half a double click
+        page.get_by_label("Hold").fill("1s")
+        page.get_by_role("button", name="Run now: nodes").click()
+        expect(page.locator("#latest-nodes")).to_contain_text("Passed")
+        assert barriers(page) == ""
+    assert shop.evictions() == 0

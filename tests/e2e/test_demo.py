@@ -57,7 +57,9 @@ def test_the_commands_that_the_demo_prints_work_and_reach_no_cluster(demo: str, 
 
 
 def test_the_demo_shows_the_three_monkeys_before_the_test(demo: str) -> None:
-    positions = [demo.index(name) for name in ("chaos monkey", "latency monkey", "conformity monkey", "resilience test")]
+    positions = [
+        demo.index(name) for name in ("chaos monkey", "latency monkey", "conformity monkey", "resilience test")
+    ]
     assert positions == sorted(positions)
 
 

@@ -140,6 +140,11 @@ document.addEventListener("submit", async event => {
   answer.scrollIntoView({ block: "nearest" });
 });
 
+// The first click of a double click shifts the page, so the second could land on another monkey's button.
+document.addEventListener("click", event => {
+  if (event.detail > 1 && event.target.matches(".monkey button")) event.preventDefault();
+});
+
 try {
   const name = form.elements.name;
   name.value ||= localStorage.getItem("name") ?? "";
