@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 from simian_army.scheduler.local_time import round_up_to_minute
 
 ANSWER_TIMEOUT = 5.0  # seconds that a caller waits for a fetch
+PARSE_TIMEOUT = 30.0  # further seconds for parsing: 1 MiB takes about 2 s of CPU time, and the agent may be busy
 RETRY_DELAY = 10.0  # minimum seconds between the starts of two fetches after a failure
 HUNG_AFTER = 60.0  # seconds after which a running fetch is abandoned and another may start
 
@@ -116,16 +117,34 @@ class CalendarFeed(Struct, eq=False):
             if self._fetched and self._age(self._fetched) < self.refresh:
                 return self._fetched.events
             fetch = self._start_fetch()
-        self.clock.wait(fetch.done, fetch.started + ANSWER_TIMEOUT - self.clock.monotonic())
-        with self._lock:
-            fetched = self._fetched
-            age = self._age(fetched) if fetched else None
-        if fetched and age is not None and age < self.max_age:
-            return fetched.events
-        error = fetch.error or f"no response within {ANSWER_TIMEOUT:g} s"
-        if age is not None:
-            error += f"; the cached copy has expired ({span(age)} old, maximum {span(self.max_age)})"
-        raise CalendarError(f"{error}; faults are blocked until the calendar can be read")
+        self._wait_for(fetch, ANSWER_TIMEOUT)
+        if fetch.received.is_set() and self._usable_events() is None:
+            self._wait_for(fetch, ANSWER_TIMEOUT + PARSE_TIMEOUT)
+        events = self._usable_events()
+        if events is None:
+            raise CalendarError(f"{self._describe_failure(fetch)}; faults are blocked until the calendar can be read")
+        return events
+
+    def _wait_for(self, fetch: Fetch, limit: float) -> None:
+        """Wait until the fetch is done, or has been running for ``limit`` seconds."""
+        self.clock.wait(fetch.done, fetch.started + limit - self.clock.monotonic())
+
+    def _usable_events(self) -> CalendarEvents | None:
+        """Return the events of the latest valid calendar, or None if there is none or it has expired."""
+        fetched = self._fetched
+        return fetched.events if fetched and self._age(fetched) < self.max_age else None
+
+    def _describe_failure(self, fetch: Fetch) -> str:
+        if fetch.error:
+            problem = fetch.error
+        elif fetch.received.is_set():
+            problem = f"the calendar was not parsed within {PARSE_TIMEOUT:g} s"
+        else:
+            problem = f"no response within {ANSWER_TIMEOUT:g} s"
+        if self._fetched is None:
+            return problem
+        age = self._age(self._fetched)
+        return f"{problem}; the cached copy has expired ({span(age)} old, maximum {span(self.max_age)})"
 
     def _age(self, fetched: FetchedCalendar) -> timedelta:
         """Return the age of a fetched calendar. Setting the wall clock back does not reduce the age."""
@@ -146,6 +165,7 @@ class CalendarFeed(Struct, eq=False):
             # Read the clocks first: changes published during the fetch may be missing from the response.
             at, at_monotonic = self.clock.now(), self.clock.monotonic()
             text = self.fetch()
+            fetch.received.set()
             fetched = self._parse(text, at, at_monotonic)
             with self._lock:
                 self._fetched = fetched
@@ -194,12 +214,14 @@ class FetchedCalendar(Value):
 
 
 class Fetch(Struct):
-    """One attempt to fetch the calendar. The ``done`` event is set when the attempt finishes.
+    """One attempt to fetch the calendar.
 
+    ``received`` is set once the text has arrived, and ``done`` once it has been parsed or the attempt has failed.
     ``started`` is the start time in seconds on the monotonic clock, and ``error`` is empty on success.
     """
 
     started: float
+    received: threading.Event = field(default_factory=threading.Event)
     done: threading.Event = field(default_factory=threading.Event)
     error: str = ""
 

@@ -14,6 +14,7 @@ import pytest
 from simian_army.config.blackouts import shown
 from simian_army.core.errors import CalendarError
 from simian_army.scheduler.calendars import feed as feeds
+from simian_army.scheduler.calendars.events import CalendarEvents
 from simian_army.scheduler.calendars.feed import LIMIT, CalendarCopy, CalendarFeed, fetcher
 from tests.calendars.calendar_files import FREEZE, ics
 from tests.engine.fakes import FakeClock
@@ -167,6 +168,56 @@ def test_a_slow_server_is_waited_for_once(monkeypatch: pytest.MonkeyPatch) -> No
     until("the answer", lambda: feed._fetched)
     assert feed.covers(NOW, BERLIN)
     assert source.reads == 1
+
+
+def slow_parser(monkeypatch: pytest.MonkeyPatch, clock: Clock, seconds: float) -> threading.Event:
+    """Make parsing take this long on the clock. It ends when the returned event is set, or is waited for long enough."""
+    parse = CalendarEvents.parse
+    may_finish = threading.Event()
+    has_begun = threading.Event()
+    ends = clock.monotonic() + seconds
+
+    def parse_slowly(text: bytes, now: datetime) -> CalendarEvents:
+        has_begun.set()
+        may_finish.wait(60)
+        return parse(text, now)
+
+    def wait(event: threading.Event, limit: float) -> bool:
+        assert has_begun.wait(60)
+        if not event.is_set() and clock.monotonic() + limit >= ends:
+            may_finish.set()
+            event.wait(60)
+        return event.is_set()
+
+    monkeypatch.setattr(CalendarEvents, "parse", parse_slowly)
+    monkeypatch.setattr(clock, "wait", wait)
+    return may_finish
+
+
+def test_parsing_does_not_count_towards_the_read_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    clock = Clock()
+    slow_parser(monkeypatch, clock, 2 * feeds.ANSWER_TIMEOUT)
+    assert calendar(Source(), clock).covers(NOW, BERLIN)
+
+
+def test_parsing_has_its_own_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    clock = Clock()
+    may_finish = slow_parser(monkeypatch, clock, 3600)
+    with pytest.raises(CalendarError, match="not parsed within"):
+        calendar(Source(), clock).covers(NOW, BERLIN)
+    may_finish.set()
+
+
+def test_valid_copy_is_used_while_a_new_version_is_parsed(monkeypatch: pytest.MonkeyPatch) -> None:
+    source = Source()
+    clock = Clock()
+    feed = calendar(source, clock)
+    assert feed.covers(NOW, BERLIN)
+    source.text = ics()
+    clock.advance(REFRESH)
+    may_finish = slow_parser(monkeypatch, clock, 2 * feeds.ANSWER_TIMEOUT)
+    assert feed.covers(NOW, BERLIN)
+    may_finish.set()
 
 
 def test_a_file_is_read_from_the_folder_of_the_configuration(tmp_path: Path) -> None:
