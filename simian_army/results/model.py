@@ -28,6 +28,9 @@ NOT_STARTED = "failed"
 Although the value is ``failed``, such a run or step is reported as inconclusive.
 """
 
+REPORTED = "reported"
+"""The ``Result.state`` used when a read-only monkey has completed its report, which neither passes nor fails."""
+
 INTERRUPTED = 130
 """The exit code for a stopped game day, following the shell convention for Ctrl-C."""
 
@@ -68,8 +71,10 @@ class Result(Value):
         """The result as shown to the user, such as ``passed``.
 
         A game day that was stopped is labelled ``stopped``, although JSON output reports it as ``inconclusive``.
-        Likewise, a pass with something ``missing`` is labelled ``incomplete``.
+        Likewise, a pass with something ``missing`` is labelled ``incomplete``, and a read-only run ``finished``.
         """
+        if self.state == REPORTED and self.word == "not tested":
+            return "finished"
         if is_incomplete_pass(self.as_json()):
             return "incomplete"
         return "stopped" if self.exit_code == INTERRUPTED else self.word

@@ -13,7 +13,7 @@ from simian_army.results.callers import caller_notes, run_caveats
 from simian_army.results.denials import NAMED, denials_text, findings_text, nothing_selected_text, with_gaps
 from simian_army.results.faults import fault_result
 from simian_army.results.measurements import JUDGE, Conclusion
-from simian_army.results.model import NOT_STARTED, REFUSED, Result, result, sentence, worst
+from simian_army.results.model import NOT_STARTED, REFUSED, REPORTED, Result, result, sentence, worst
 from simian_army.results.pods import pod_notes
 from simian_army.results.record import ROLLBACK_CHECK, RunRecord, detail_of, held_text, read_record
 from simian_army.results.requests import evidence_text
@@ -85,7 +85,7 @@ def _untested_result(run: RunRecord) -> Result:
         return replace(dry_run, exit_code=0)
     if run.reports:
         found = findings_text(FindingData.of(event).state for event in run.findings)
-        return replace(result("not tested", f"this monkey injects no faults; it found {found}"), exit_code=0)
+        return replace(result("not tested", f"this monkey injects no faults; it found {found}", REPORTED), exit_code=0)
     return result("not tested", denied or nothing_selected_text(run), REFUSED)
 
 

@@ -41,19 +41,16 @@ class LastRun(Value):
     """A summary of the most recent run.
 
     ``fired`` is the event that recorded the run's start, and ``at`` is the start time, formatted for display.
-    ``running`` describes what the run is doing, and is empty once it has finished. ``reports_only`` is True if a
-    read-only monkey completed its report, which neither passes nor fails.
+    ``running`` describes what the run is doing, and is empty once it has finished.
     """
 
     fired: AuditEvent
     at: str
     result: Result
     running: str = ""
-    reports_only: bool = False
 
     def __str__(self) -> str:
-        label = "finished" if self.reports_only else self.result.label
-        state = self.running or f"{label}. {self.result}"
+        state = self.running or f"{self.result.label}. {self.result}"
         return f"{self.fired.run} of {self.fired.entry}, {self.at}: {state}"
 
     def as_json(self) -> dict[str, Any]:
@@ -76,9 +73,7 @@ def read_last_run(context: Context, *, is_led: bool) -> LastRun | None:
     events = list(context.ledger.query(run=fired[-1].run))
     record = read_record(events)
     running = running_text(record, now, context.zone) if is_led else ""
-    result = result_of(events)
-    reports_only = record.reports and result.word == "not tested"
-    return LastRun(fired[-1], near(fired[-1].at, now, context.zone), result, running, reports_only)
+    return LastRun(fired[-1], near(fired[-1].at, now, context.zone), result_of(events), running)
 
 
 def read_last_rollout(context: Context, *, is_led: bool) -> LastRun | None:
