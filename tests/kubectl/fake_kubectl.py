@@ -46,7 +46,12 @@ def run_in_pod(words: list[str], cluster: dict[str, Any]) -> int:
     words = [word.replace("/etc/simian-army", folder) for word in words]
     environment = {"KUBECONFIG": f"{folder}/kubeconfig", "SIMIAN_NAMESPACE": cluster["namespace"]}
     command = [sys.executable, "-c", cluster["program"], *words]
-    code = subprocess.run(command, cwd=folder, env=environment, start_new_session=True, check=False).returncode
+    process = subprocess.Popen(command, cwd=folder, env=environment, stdout=subprocess.PIPE, start_new_session=True)
+    assert process.stdout
+    for line in process.stdout:  # the output is lost if kubectl dies
+        sys.stdout.buffer.write(line)
+        sys.stdout.flush()
+    code = process.wait()
     if code:
         print(f"command terminated with exit code {code}", file=sys.stderr)
     return code

@@ -64,6 +64,19 @@ def test_output_file_is_written_on_the_laptop_and_suggest_never_overwrites(shop:
     assert (laptop.folder / "day.yaml").read_text() == "edited"
 
 
+def test_analysis_is_typed_or_read_from_the_laptop(shop: Shop, laptop: Laptop) -> None:
+    run_simian("once", "pods", "--target", "shop/web", cwd=shop.folder)
+    run = json.loads(run_simian("audit", "--phase", "injected", "--json", cwd=shop.folder).stdout)["run"]
+
+    unfinished = laptop.run("analyse", run, typed="no retries\nadd retries\nteam shop\n")
+    assert unfinished.returncode == 130
+    (laptop.folder / "whys.yaml").write_text(unfinished.stdout)
+
+    recorded = laptop.run("analyse", run, "--file", "whys.yaml", "--json")
+    assert "add retries" in recorded.stdout
+    assert json.loads(recorded.stdout)["actor"] == ADA
+
+
 @pytest.mark.parametrize("words", [("once", "pods", "--report", "missing/report.html"), ("gameday", "missing.yaml")])
 def test_bad_file_starts_nothing(laptop: Laptop, words: tuple[str, ...]) -> None:
     assert laptop.run(*words).returncode == 2
