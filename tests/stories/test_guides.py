@@ -63,9 +63,11 @@ def test_daily_evictions(cluster: Shop, monkeypatch: pytest.MonkeyPatch) -> None
 
 def test_latency_game_day(cluster: Shop, page: HealthPage) -> None:
     guide = "guides/latency-game-day.md"
-    _uid, opt_in, rehearse, run = commands(guide)
-    config, day = blocks(guide, "yaml")
-    go_live(cluster, parse(cluster.config, config)[0], cluster.config)
+    opt_in, rehearse, run = commands(guide)
+    values, day = blocks(guide, "yaml")
+    kubernetes = {"context": "my-context", "namespaces": ["shop"], "proxy_pods": {"sidecar": "simian-army:0.2.0"}}
+    installed = {"fleet": "shop", "key": KEY, "platforms": {"kubernetes": kubernetes}}  # as the chart does
+    go_live(cluster, installed | parse(cluster.config, values)[0]["config"], cluster.config)
     label(cluster, opt_in)
     day = day.replace("https://shop.example/health", page.url)
     (cluster.folder / "day.yaml").write_text(day)
