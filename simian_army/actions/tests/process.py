@@ -43,9 +43,9 @@ def prepare_process(options: TestOptions, host: Host) -> Iterator[Subject]:
     choices = Choices(
         options.tests or (STARTUP, SHUTDOWN, DEPENDENCY), _needs(options, service), settings, exempt, options.schemes
     )
-    if ports.is_in_use(service.port):
-        owner = ports.describe_owner(service.port)
-        raise UsageError(f"port {service.port} is already in use by {owner}; stop it, or change --port")
+    listeners = ports.find_listeners()
+    if service.port in listeners or ports.is_in_use(service.port):  # a port that the firewall forwards has no listener
+        raise UsageError(f"{ports.describe_conflict(service.port, listeners)}; stop it, or change --port")
     factory = ProcessFactory(service, choices, host, SystemRandom())
     if is_docker(options.command):
         if service.port == UNKNOWN_PORT and not ports.takes_port(service.command):

@@ -12,7 +12,7 @@ import os
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import pairwise
+from itertools import chain, pairwise
 from pathlib import Path
 from shlex import quote
 from typing import NamedTuple
@@ -37,6 +37,24 @@ _FILE_VARIABLES = ("DOTENV_CONFIG_PATH", "ENV_FILE", "UV_ENV_FILE", "PIPENV_DOTE
 _BARE_REFERENCE = re.compile(r"\$([A-Za-z_]\w*)")
 _SHELL_SYNTAX = re.compile(r"\$[\w({$]|`")
 _SINGLE_QUOTED = re.compile(r"[^=]*=\s*'")
+_NAME = re.compile(r"[\w.-]+")
+_LEADING_NAME = re.compile(r"[^\w#]*(?:(?:export|declare|readonly|set|setenv|unset|env)[\s:]+(?:-\w+\s+)?)?([\w.-]+)")
+"""Finds the name in ``URL: x``, ``unset URL``, ``declare -x URL=x`` and ``$env:URL = x``, but not in a comment."""
+
+
+class Definition(NamedTuple):
+    """A variable's definition. ``text`` is its value before interpolation, or the whole line unless it is parsed."""
+
+    file: str
+    number: int
+    name: str
+    text: str
+    is_single_quoted: bool = False
+    is_parsed: bool = True
+
+    def mistake(self, message: str, suggestion: str) -> Mistake:
+        """Return an error at this line, which does not show the value."""
+        return Mistake(self.file, self.number, self.name, message, suggestion)
 
 
 class FileVariables(Value):
@@ -44,10 +62,12 @@ class FileVariables(Value):
 
     - ``files``: the interpolated values in each file, by its name. Later files take precedence.
     - ``doubts``: why the service might load another value, by variable.
+    - ``assumed``: the definitions of each variable that is not in a file that the user has chosen.
     """
 
     files: Mapping[str, Mapping[str, str]] = {}
     doubts: Mapping[str, Mistake] = {}
+    assumed: Mapping[str, Sequence[Definition]] = {}
 
     @property
     def values(self) -> dict[str, str]:
@@ -71,39 +91,32 @@ def read_env_files(
     """
     likely = list(dict.fromkeys((*DEFAULT_FILES, *_named_in(words))))
     candidates, unreadable = _read_existing(folder, (*likely, *_other_files(folder, words, exported)))
-    settled = {line.name: [line] for file in chosen for line in _read(folder, str(file))}
+    settled: dict[str, list[Definition]] = {}
+    for file in chosen:
+        settled |= _by_name(_read(folder, str(file)))
     definitions = candidates | settled
     order = list(dict.fromkeys((*likely, *map(str, chosen))))
-    lines = [line for each in definitions.values() for line in each if line.file in order]
+    lines = [line for line in chain.from_iterable(definitions.values()) if line.file in order and line.is_parsed]
     variables = dict(exported)
     files = defaultdict[str, dict[str, str]](dict)
-    doubts: dict[str, Mistake] = {}
+    assumed = defaultdict[str, list[Definition]](list)
+    doubts = _unparsed(definitions)
     for line in sorted(lines, key=lambda line: (order.index(line.file), line.number)):
         value = _interpolate(line, variables)
-        if other := next((each for each in definitions[line.name] if each.text != line.text), None):
+        if other := next((other for other in definitions[line.name] if other.text != line.text), None):
             doubts.setdefault(line.name, _disagreement(line, other))
         elif value is None or not _is_unambiguous(line, definitions, exported, doubts):
             problem = "its value depends on how the service interpolates variables"
             doubts[line.name] = line.mistake(problem, f"export {line.name} with the value that the service should use")
         elif unreadable and line.name not in settled:
             doubts[line.name] = unreadable[0]
-        if line.name not in exported:
-            variables[line.name] = value or ""
-            files[line.file][line.name] = line.text if value is None else value
-    return FileVariables(files, {name: doubt for name, doubt in doubts.items() if name not in exported})
-
-
-class _Line(NamedTuple):
-    """A variable's definition. ``text`` is its value before interpolation."""
-
-    file: str
-    number: int
-    name: str
-    text: str
-    is_single_quoted: bool
-
-    def mistake(self, message: str, suggestion: str) -> Mistake:
-        return Mistake(self.file, self.number, self.name, message, suggestion)
+        if line.name in exported:
+            continue
+        variables[line.name] = value or ""
+        files[line.file][line.name] = line.text if value is None else value
+        if line.name not in settled:
+            assumed[line.name].append(line)
+    return FileVariables(files, {name: doubt for name, doubt in doubts.items() if name not in exported}, dict(assumed))
 
 
 def _named_in(words: Sequence[str]) -> Iterator[str]:
@@ -126,9 +139,9 @@ def _other_files(folder: Path, words: Sequence[str], exported: Mapping[str, str]
             yield from (str(parent / name) for parent in (path, *path.parents) for name in DEFAULT_FILES)
 
 
-def _read_existing(folder: Path, files: Sequence[str]) -> tuple[dict[str, list[_Line]], list[Mistake]]:
+def _read_existing(folder: Path, files: Sequence[str]) -> tuple[dict[str, list[Definition]], list[Mistake]]:
     """Return the definitions of each variable, and the problems of the files that cannot be read."""
-    candidates = defaultdict[str, list[_Line]](list)
+    candidates = defaultdict[str, list[Definition]](list)
     unreadable: list[Mistake] = []
     for file in dict.fromkeys(files):
         try:
@@ -140,13 +153,41 @@ def _read_existing(folder: Path, files: Sequence[str]) -> tuple[dict[str, list[_
     return candidates, unreadable
 
 
-def _read(folder: Path, file: str) -> list[_Line]:
-    lines = {}
-    for name, text, (original, first), _error in parse_stream(io.StringIO(_read_text(folder, file), newline=None)):
-        if name and text is not None:  # loaders skip any other line
+def _read(folder: Path, file: str) -> list[Definition]:
+    """Return the last definition of each variable, and the lines that name a variable but cannot be parsed."""
+    parsed = {}
+    unparsed: list[Definition] = []
+    for name, text, (original, first), has_error in parse_stream(io.StringIO(_read_text(folder, file), newline=None)):
+        if has_error or (name and not _NAME.fullmatch(name)):  # python-dotenv takes URL+=x for a variable "URL+"
+            unparsed += _named_in_unparsed(file, first, original)
+        elif name and text is not None:
             number = first + original.removesuffix(original.lstrip()).count("\n")
-            lines[name] = _Line(file, number, name, text, bool(_SINGLE_QUOTED.match(original)))
-    return list(lines.values())
+            parsed[name] = Definition(file, number, name, text, bool(_SINGLE_QUOTED.match(original)))
+    return [*parsed.values(), *unparsed]
+
+
+def _named_in_unparsed(file: str, first: int, text: str) -> Iterator[Definition]:
+    """Yield the variable that each line names. After a stray quote, the text has several lines."""
+    for number, line in enumerate(text.split("\n"), first):
+        if match := _LEADING_NAME.match(line):
+            yield Definition(file, number, match[1], line, is_parsed=False)
+
+
+def _by_name(lines: Sequence[Definition]) -> dict[str, list[Definition]]:
+    grouped: dict[str, list[Definition]] = {}
+    for line in lines:
+        grouped.setdefault(line.name, []).append(line)
+    return grouped
+
+
+def _unparsed(definitions: Mapping[str, Sequence[Definition]]) -> dict[str, Mistake]:
+    """Return a doubt for each line that we skip, but another loader may accept, as Node's does ``NAME: value``."""
+    problem = "this line cannot be parsed, so the service might load another value"
+    return {
+        line.name: line.mistake(problem, f"write it as {line.name}=VALUE, or remove it")
+        for line in chain.from_iterable(definitions.values())
+        if not line.is_parsed
+    }
 
 
 def _read_text(folder: Path, file: str) -> str:
@@ -171,7 +212,7 @@ def _read_text(folder: Path, file: str) -> str:
     return text
 
 
-def _interpolate(line: _Line, variables: Mapping[str, str]) -> str | None:
+def _interpolate(line: Definition, variables: Mapping[str, str]) -> str | None:
     """Return the most likely value, or None if it is too long."""
     value = ""
     for part in parse_variables(line.text if line.is_single_quoted else _BARE_REFERENCE.sub(r"${\1}", line.text)):
@@ -182,12 +223,17 @@ def _interpolate(line: _Line, variables: Mapping[str, str]) -> str | None:
 
 
 def _is_unambiguous(
-    line: _Line, definitions: Mapping[str, Sequence[_Line]], exported: Mapping[str, str], doubts: Mapping[str, Mistake]
+    line: Definition,
+    definitions: Mapping[str, Sequence[Definition]],
+    exported: Mapping[str, str],
+    doubts: Mapping[str, Mistake],
 ) -> bool:
     """Return whether every loader that interpolates would arrive at the same value."""
 
     def has_one_value(reference: Variable) -> bool:
         defined = definitions.get(reference.name, ())
+        if not all(definition.is_parsed for definition in defined):
+            return False
         if reference.name in exported:  # some loaders interpolate the file's value, and others the exported one
             texts = {exported[reference.name], *(each.text for each in defined)}
         elif not defined:
@@ -207,7 +253,7 @@ def _is_unambiguous(
     )
 
 
-def _disagreement(line: _Line, other: _Line) -> Mistake:
+def _disagreement(line: Definition, other: Definition) -> Mistake:
     return line.mistake(
         f"has a different value in {other.file}:{other.number}",
         f"name the file that the service uses, with --env-file {quote(line.file)} or --env-file {quote(other.file)}",

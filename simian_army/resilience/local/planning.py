@@ -15,6 +15,7 @@ from simian_army.core.text import join_first
 from simian_army.core.values import Value, replace
 from simian_army.resilience.languages import infer_language
 from simian_army.resilience.local.addresses import LOOPBACK, Address, Redirect, addresses_in, redirect
+from simian_army.resilience.local.env_files import Definition
 from simian_army.resilience.local.proxy_ports import reserve_proxy_address
 from simian_army.resilience.local.service import KIND, SCOPE, Service
 from simian_army.resilience.plan import (
@@ -65,6 +66,8 @@ class LocalPlan(Value):
     plan: Plan
     redirects: Mapping[str, Redirect]
     report: ResilienceReport
+    unconfirmed: Mapping[str, Sequence[Definition]] = {}
+    """The variables to export from ``.env`` files that the service must first be seen to read."""
 
 
 @contextmanager
@@ -106,8 +109,12 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
         )
         if not plan.tests:
             raise Refused("there is no dependency to test; add --dependency HOST:PORT")
-        notes = (*_replacements(redirects.values(), service), *_others(service, choices.dependencies))
-        yield LocalPlan(service, plan, redirects, empty_report(KIND, service.name, plan, notes))
+        notes = [*_replacements(redirects.values(), service), *_others(service, choices.dependencies)]
+        changes_data = plan.has_writes or service.is_worker
+        unconfirmed = _assumed_variables(service, redirects.values()) if changes_data else {}
+        if unconfirmed:
+            notes.append(f"The command first starts unchanged, to show that it loads {', '.join(unconfirmed)} itself.")
+        yield LocalPlan(service, plan, redirects, empty_report(KIND, service.name, plan, notes), unconfirmed)
 
 
 def empty_report(kind: str, name: str, plan: Plan, notes: Sequence[str]) -> ResilienceReport:
@@ -146,6 +153,12 @@ def unobservable_checks(liveness: str, readiness: str) -> Iterator[tuple[str, st
     if not readiness:
         for name in ("ready-too-early", "readiness-follows-dependency"):
             yield name, reason
+
+
+def _assumed_variables(service: Service, redirects: Collection[Redirect]) -> dict[str, Sequence[Definition]]:
+    """Return the variables that a redirect exports from a file that the user has not chosen."""
+    exported = {name for redirected in redirects for name in redirected.command.environment}
+    return {name: definitions for name, definitions in service.command.loaded.assumed.items() if name in exported}
 
 
 def _replacements(redirects: Collection[Redirect], service: Service) -> Iterator[str]:

@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import re
 import socket
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from random import Random
+from typing import TypeAlias
 
 import psutil
 
 from simian_army.core.values import replace
 from simian_army.resilience.local.addresses import Command
 from simian_army.resilience.local.sockets import IPV4, LOOPBACKS, sockets_of
+
+Listeners: TypeAlias = Mapping[int, Sequence[int]]
+"""The PIDs that listen on each port. Those of other users are missing."""
 
 _PLACEHOLDER = re.compile(r"(?<![${])\{port\}")
 """Matches neither a shell's ``${port}``, nor the ``{{port}}`` that code-server puts in every environment."""
@@ -34,14 +38,27 @@ def is_in_use(port: int) -> bool:
     return False
 
 
-def describe_owner(port: int) -> str:
-    """Return the name and PID of the process that listens on a port. Its arguments may contain credentials."""
+def find_listeners() -> Listeners:
+    """Return the listening ports of all addresses."""
+    listeners: dict[int, list[int]] = {}
     try:
-        listening = (each for each in psutil.net_connections("tcp") if each.status == psutil.CONN_LISTEN)
-        pids = [each.pid for each in listening if each.laddr and each.laddr.port == port]
+        for connection in psutil.net_connections("tcp"):
+            if connection.status == psutil.CONN_LISTEN and connection.laddr:
+                listeners.setdefault(connection.laddr.port, []).extend(filter(None, [connection.pid]))
     except psutil.AccessDenied:  # macOS shows the whole table only to root
-        pids = [each.process.pid for each in sockets_of(psutil.process_iter()).on_port(port)]
-    for pid in filter(None, pids):
+        for listener in sockets_of(psutil.process_iter()).listening:
+            listeners.setdefault(listener.address.port, []).append(listener.process.pid)
+    return listeners
+
+
+def describe_conflict(port: int, listeners: Listeners) -> str:
+    """Return the problem with a port that another server had before the command was started."""
+    return f"port {port} is already in use by {describe_owner(port, listeners)}"
+
+
+def describe_owner(port: int, listeners: Listeners) -> str:
+    """Return the name and PID of the process that listens on a port. Its arguments may contain credentials."""
+    for pid in listeners.get(port, ()):
         with suppress(psutil.Error):
             owner = psutil.Process(pid)
             # A pre-forking server would replace a stopped worker.
@@ -52,8 +69,9 @@ def describe_owner(port: int) -> str:
 
 def describe_leftover(port: int) -> str:
     """Return the problem with a port that has outlived the command."""
+    owner = describe_owner(port, find_listeners())
     return (
-        f"port {port} still accepts connections after the command has ended, and is held by {describe_owner(port)}; "
+        f"port {port} still accepts connections after the command has ended, and is held by {owner}; "
         "stop that server, and test it by its own command, or with --compose if it runs in a container"
     )
 
@@ -74,7 +92,9 @@ def with_port(command: Command, port: int) -> Command:
 
 def free_ports(random: Random) -> Iterator[int]:
     """Return distinct unused ports. The order is random, so that simultaneous runs do not compete."""
-    return filter(_can_bind, random.sample(_ASSIGNABLE, len(_ASSIGNABLE)))
+    taken = find_listeners()
+    candidates = [port for port in _ASSIGNABLE if port not in taken]
+    return filter(_can_bind, random.sample(candidates, len(candidates)))
 
 
 def _can_bind(port: int) -> bool:

@@ -14,15 +14,21 @@ from simian_army.core.clock import wait_until
 from simian_army.core.resilience import Progress
 from simian_army.core.values import replace
 from simian_army.resilience.discovery import Peer
-from simian_army.resilience.fixes import Fix
+from simian_army.resilience.fixes import Fix, NoLivenessProbes
+from simian_army.resilience.harness.messages import Step
 from simian_army.resilience.local import ports
 from simian_army.resilience.local.mistakes import describe_stopped, is_reachable, peers_of
 from simian_army.resilience.local.planning import Choices, LocalPlan, plan_tests
 from simian_army.resilience.local.replica import CLEANUP_GRACE, Host, RunningProcess
 from simian_army.resilience.local.service import Service
 from simian_army.resilience.local.sockets import IPV4
+from simian_army.resilience.local.trial_start import expect_files_loaded
 from simian_army.resilience.local.watcher import Watcher
+from simian_army.resilience.plan import UNKNOWN_PORT
 from simian_army.resilience.replica import NotTested, Setup
+
+_UNCHANGED = Setup(Step(), fixes=(NoLivenessProbes(),))
+"""No proxy and no traffic, and no probe that could end a slow start."""
 
 
 class ProcessFactory:
@@ -70,15 +76,14 @@ class Processes(Struct):
     warn: Callable[[str], None]
     contacted: set[Peer]
     _current: RunningProcess | None = None
+    _has_launched: bool = False
+    _has_loaded_files: bool = False
 
     def start(self, setup: Setup) -> RunningProcess:
-        self.close()
-        port = self.planned.service.port
-        if not self._becomes_free(port):
-            raise NotTested(ports.describe_leftover(port))
-        self._current = RunningProcess(self.planned, setup, self.host, self.progress, self._watcher(setup))
-        self._current.launch()
-        return self._current
+        if self.planned.unconfirmed and not self._has_loaded_files:
+            expect_files_loaded(self.planned.unconfirmed, lambda: self._launch(_UNCHANGED))
+            self._has_loaded_files = True
+        return self._launch(setup)
 
     def patch(self, fixes: Sequence[Fix]) -> None:
         """Return None, because a process has no manifest to change."""
@@ -99,6 +104,19 @@ class Processes(Struct):
                 "in a cluster, set them in the probe's httpHeaders"
             )
 
+    def _launch(self, setup: Setup) -> RunningProcess:
+        self.close()
+        port = self.planned.service.port
+        if not self._becomes_free(port):
+            raise NotTested(ports.describe_leftover(port))
+        watcher = self._watcher(setup)
+        if port == UNKNOWN_PORT:
+            watcher.foreign = ports.find_listeners()
+        self._has_launched = True
+        self._current = RunningProcess(self.planned, setup, self.host, self.progress, watcher)
+        self._current.launch()
+        return self._current
+
     def _becomes_free(self, port: int) -> bool:
         return bool(wait_until(self.host.clock, lambda: not ports.is_in_use(port), CLEANUP_GRACE))
 
@@ -109,7 +127,7 @@ class Processes(Struct):
             NotTested: the dependency to proxy is not running. The service may well work without the others.
         """
         plan = self.planned.plan
-        watcher = Watcher(self.warn)
+        watcher = Watcher(self.warn, is_first=not self._has_launched)
         for dependency in (*plan.dependencies, *plan.delayable):
             address = self.planned.redirects[dependency.name].dependency
             is_proxied = dependency.name == setup.dependency

@@ -207,6 +207,7 @@ class RunningProcess(Replica):
         self._sidecar.network = Network(contacted=sorted(watcher.contacted))
         if self._service.port == UNKNOWN_PORT:
             port = only_port(watcher.sockets)  # also later, since a debugger's port opens before the server's
+            watcher.check_port(port)
             if port != UNKNOWN_PORT and not self._prober.is_listening:
                 self._prober.port = port
                 self._prober.hosts = watcher.sockets.loopbacks(port)

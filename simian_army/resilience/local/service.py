@@ -34,6 +34,11 @@ class Service(Value):
     grace: int = 30
 
     @property
+    def is_worker(self) -> bool:
+        """True if the service gets jobs instead of requests."""
+        return not self.port
+
+    @property
     def name(self) -> str:
         """The name of the program. Its arguments may contain credentials."""
         return PurePath(self.command.words[0]).name

@@ -9,11 +9,13 @@ from contextlib import suppress
 import psutil
 from msgspec import Struct
 
+from simian_army.core.errors import UsageError
 from simian_army.resilience.discovery import Peer
 from simian_army.resilience.harness.messages import CONNECT, Request
 from simian_army.resilience.harness.prober import Prober
 from simian_army.resilience.local.launchers import DOCKER_WARNING, is_docker
 from simian_army.resilience.local.mistakes import PATIENCE, describe_bypass, why_not_listening
+from simian_army.resilience.local.ports import Listeners, describe_conflict
 from simian_army.resilience.local.process import Process
 from simian_army.resilience.local.sockets import Sockets, sockets_of
 from simian_army.resilience.plan import UNKNOWN_PORT
@@ -30,6 +32,8 @@ class Watcher(Struct):
     - ``warn``: shows a hint, unless the run has already shown it.
     - ``stopped``: the problem with a named dependency that was not reachable at the start, if any.
     - ``proxied``, ``direct_peers``: the label of the dependency under test, and its addresses without the proxy.
+    - ``foreign``: what was listening before the process started, if its port has to be detected.
+    - ``is_first``: True for a run's first replica.
     - ``sockets``: the latest snapshot. ``contacted``: the servers in all snapshots.
     """
 
@@ -37,6 +41,8 @@ class Watcher(Struct):
     stopped: str = ""
     proxied: str = ""
     direct_peers: Collection[Peer] = ()
+    foreign: Listeners = {}
+    is_first: bool = False
     sockets: Sockets = Sockets()
     contacted: set[Peer] = set()
     _listening_since: float = math.inf
@@ -61,6 +67,17 @@ class Watcher(Struct):
             with suppress(psutil.Error):
                 if is_docker(member.cmdline()):  # perhaps behind make or a script
                     self.warn(DOCKER_WARNING)
+
+    def check_port(self, port: int) -> None:
+        """Refuse a detected port that another server shares. With ``SO_REUSEPORT``, both would get requests.
+
+        Raises:
+            UsageError: the port is shared, and nothing has been tested yet.
+            NotTested: the other server was started during the run, whose earlier results remain valid.
+        """
+        if port in self.foreign:
+            problem = f"{describe_conflict(port, self.foreign)}; stop it, or give the command another port"
+            raise UsageError(problem) if self.is_first else NotTested(problem)
 
     def check_proxy(self) -> None:
         """Raise ``NotTested`` if the process is connected to the dependency under test directly."""

@@ -125,6 +125,35 @@ def test_ambiguous_interpolation_needs_an_export(environment, content, exported)
         environment({".env": content}, chosen=[".env"], **exported)
 
 
+@pytest.mark.parametrize("chosen", [[], [".env"]])
+@pytest.mark.parametrize(
+    "line",
+    [
+        "URL: postgres://localhost/other",
+        "export URL: postgres://localhost/other?ssl=no",
+        'URL="postgres://localhost/other',
+        "URL+=_other",
+        "declare -x URL=postgres://localhost/other",
+        "unset URL",
+    ],
+)
+def test_an_unparsed_line_is_a_doubt_about_its_variable(environment, line, chosen):
+    with pytest.raises(ConfigError, match=r"^\.env:3 URL: ") as raised:
+        environment({".env": f"{SHOP}\n{line}\n"}, chosen)
+    assert "postgres" not in str(raised.value)
+    assert environment({".env": f"{SHOP}{line.replace('URL', 'OTHER')}"}, chosen) == PROXIED
+
+
+def test_a_line_that_a_stray_quote_swallows_is_a_doubt(environment):
+    with pytest.raises(ConfigError, match=r"^\.env:3 URL: "):
+        environment({".env": f'{SHOP}NAME="shop\nURL="postgres://localhost/other"'})
+
+
+def test_a_reference_to_an_unparsed_variable_is_a_doubt(environment):
+    with pytest.raises(ConfigError, match="export URL"):
+        environment({".env": "NAME: other\nURL=postgres://localhost/${NAME:-shop}"})
+
+
 def test_a_virtual_environment_is_not_a_file(environment, tmp_path):
     (tmp_path / ".env").mkdir()
     assert environment({".env.local": SHOP}) == PROXIED

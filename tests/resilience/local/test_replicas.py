@@ -1,9 +1,11 @@
 """What a replica finds out about a real process tree."""
 
+import os
 import socket
 import sys
 import threading
 from contextlib import ExitStack, contextmanager
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -11,7 +13,9 @@ import pytest
 from simian_army.actions.tests.options import TestOptions
 from simian_army.actions.tests.process import prepare_process
 from simian_army.core.clock import SystemClock
+from simian_army.core.errors import ConfigError, UsageError
 from simian_army.resilience.harness.messages import Step
+from simian_army.resilience.local import trial_start
 from simian_army.resilience.local.replica import Host
 from simian_army.resilience.replica import NotTested, Setup
 from tools.cluster.process import free_port
@@ -66,6 +70,79 @@ def test_requests_reach_the_only_port_over_ipv6(replicas):
 def test_two_ports_need_the_option(replicas):
     with replicas(python(LISTEN, f"other_{LISTEN}")) as start, pytest.raises(NotTested, match="--port"):
         start().wait_until(lambda: False, LIMIT)
+
+
+def sharing(port):
+    return python(f"server = socket.create_server(('127.0.0.1', {port}), reuse_port=True)")
+
+
+def test_a_detected_port_that_another_server_shares_is_refused(replicas):
+    with socket.create_server(("127.0.0.1", 0), reuse_port=True) as own_server:
+        with replicas(sharing(own_server.getsockname()[1])) as start, pytest.raises(UsageError, match=f"{os.getpid()}"):
+            start()
+        own_server.setblocking(False)
+        with pytest.raises(BlockingIOError):  # not even a connection has reached it
+            own_server.accept()
+
+
+def test_a_server_that_starts_during_the_run_ends_only_the_remaining_tests(tmp_path):
+    port = free_port()
+    host = Host(SystemClock(), tmp_path / "log", print)
+    with (
+        prepare_process(TestOptions(command=sharing(port)), host) as subject,
+        subject.open_replicas(PROGRESS) as source,
+    ):
+        first = source.start(Setup(Step()))
+        assert first.wait_until(lambda: first.ready, LIMIT)
+        source.close()
+        with socket.create_server(("127.0.0.1", port), reuse_port=True), pytest.raises(NotTested, match=f"{port}"):
+            source.start(Setup(Step())).wait_until(lambda: False, LIMIT)
+
+
+WRITES = {"request": ["POST /orders"]}
+JOBS = {"job": "true"}
+SHOW_URL = "print(os.getenv('SHOP_URL', 'default'), flush=True)"
+
+
+@pytest.fixture
+def database(cache, tmp_path, monkeypatch):
+    """Return an address that only .env has."""
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / ".env").write_text(f"# for Compose\nSHOP_URL=postgres://localhost:{cache}/customers")
+    return f"localhost:{cache}"
+
+
+@pytest.mark.parametrize("options", [WRITES, JOBS])
+def test_a_file_that_the_service_does_not_load_gets_no_writes(replicas, database, tmp_path, monkeypatch, options):
+    monkeypatch.setattr(trial_start, "LATE_READ", 0.5)
+    with (
+        replicas(python(SHOW_URL, LISTEN), dependency=[database], **options) as start,
+        pytest.raises(ConfigError, match=r"^\.env:2 SHOP_URL: .*if the service should use these values.*--env-file"),
+    ):
+        start(database)
+    assert "customers" not in (tmp_path / "log").read_text()
+
+
+@pytest.mark.parametrize(
+    ("lines", "options"),
+    [
+        pytest.param(["open('.env').read()", SHOW_URL, LISTEN], WRITES, id="loaded"),
+        pytest.param([SHOW_URL, LISTEN, "import time; time.sleep(1)", "open('.env').read()"], WRITES, id="late"),
+        pytest.param([SHOW_URL, "open('.env').read()"], JOBS, id="worker"),
+        pytest.param([SHOW_URL, LISTEN], {**WRITES, "env_file": [Path(".env")]}, id="named"),
+        pytest.param([SHOW_URL, LISTEN], {"request": ["/products"]}, id="no writes"),
+    ],
+)
+def test_a_files_value_is_exported_where_that_is_safe(replicas, database, tmp_path, lines, options):
+    with replicas(python(*lines), dependency=[database], **options) as start:
+        assert start(database).wait_until(lambda: "customers" in (tmp_path / "log").read_text(), LIMIT)
+
+
+def test_writes_need_the_option_without_inotify(replicas, database, monkeypatch):
+    with replicas(python("open('.env').read()", LISTEN), dependency=[database], **WRITES) as start:
+        monkeypatch.setattr(sys, "platform", "darwin")
+        with pytest.raises(ConfigError, match=r"--env-file \.env"):
+            start(database)
 
 
 def test_replicas_get_their_own_ports_and_proxies(replicas, cache, tmp_path):
