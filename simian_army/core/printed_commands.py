@@ -11,7 +11,7 @@ from contextvars import ContextVar
 from functools import cache
 from importlib.util import find_spec
 from pathlib import Path
-from shlex import quote
+from shlex import join, quote
 from shutil import which
 from typing import NamedTuple, TypeAlias
 
@@ -180,7 +180,7 @@ def as_called(text: str) -> str:
     """
     text = with_plugin(text)
     if user := remote_user():
-        return text.replace(f"--context {CONTEXT} ", f"--context {quote(user.context)} ")
+        return text.replace(f"--context {CONTEXT} ", f"{join(user.cluster_options)} ")
     program = _program()
     return text if program == PROGRAM else _IN_TEXT.sub(lambda found: f"{found[1]}{program} ", text)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
 
@@ -10,14 +10,14 @@ class RemoteUser(NamedTuple):
     """The user on whose behalf this process runs a command.
 
     - ``name``: the user's name in Kubernetes, as their own machine reported it.
-    - ``context``: the name of this cluster in the user's kubeconfig.
+    - ``cluster_options``: the options that select this cluster on the user's machine, such as ``--context prod``.
     - ``has_keyboard``: True if the user can type commands for a game day.
     - ``files``: the contents of the input files, by their paths on the user's machine.
     - ``save``: writes text to a path on the user's machine.
     """
 
     name: str
-    context: str
+    cluster_options: Sequence[str]
     has_keyboard: bool
     files: Mapping[str, bytes]
     save: Callable[[str, str], None]

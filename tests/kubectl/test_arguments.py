@@ -51,6 +51,7 @@ def test_files_on_the_users_machine(line: str, inputs: list[str], outputs: list[
         ("audit verify -c other.yaml", "--config"),
         ("-c other.yaml status", "-c cannot precede"),
         ("console day.yaml", "gameday FILE"),
+        ("--context prod init", "`simian init --context prod`"),
         ("demo", "`simian demo`"),
         ("run", "the chart already starts"),
         ("--context prod leave", "`helm uninstall RELEASE --kube-context prod -n simian-army`"),

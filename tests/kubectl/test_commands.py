@@ -31,6 +31,11 @@ def test_halt_is_recorded_with_the_users_name(shop: Shop, laptop: Laptop) -> Non
     assert "incident 412" not in str(laptop.calls()), "the API server logs the arguments of an exec"
 
 
+def test_suggested_commands_name_the_users_kubeconfig(shop: Shop, laptop: Laptop) -> None:
+    done = laptop.run("--kubeconfig", "/my config", "halt")
+    assert "`kubectl simian --context prod --kubeconfig '/my config' revert --all`" in flat(done.stdout)
+
+
 def test_halt_does_not_depend_on_whoami(shop: Shop, laptop: Laptop) -> None:
     laptop.set_cluster(user="")
     assert laptop.run("halt").returncode == 0

@@ -163,4 +163,5 @@ def _file_refusal(name: str, parameter: Any, invocation: Invocation) -> UsageErr
 
 
 def _local_command(invocation: Invocation) -> str:
-    return shlex.join(["simian", *without_credentials(invocation.words)])
+    context = ["--context", invocation.context] if invocation.context and invocation.words[0] == "init" else []
+    return shlex.join(["simian", *without_credentials(invocation.words), *context])

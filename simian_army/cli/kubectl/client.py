@@ -76,7 +76,7 @@ def run_in_agent(cluster: Cluster, pod: str, command: FleetCommand, files: dict[
         PlatformError: the command could not be started.
         AgentGone: the connection was lost while the command was running.
     """
-    start = Start(list(command.arguments), files, cluster.user_name(), cluster.context, _terminal())
+    start = Start(list(command.arguments), files, cluster.user_name(), cluster.options, _terminal())
     with tempfile.TemporaryFile() as errors:
         with _connect(cluster, pod, command, errors) as (kubectl, channel):
             has_started = isinstance(channel.receive(CONNECT_TIMEOUT), Hello)
@@ -153,7 +153,7 @@ def _relay_output(channel: Channel, command: FleetCommand) -> int | None:
 
 
 def _save(file: File, command: FleetCommand) -> None:
-    if Path(file.path) not in command.outputs:  # whoever controls the pod must not control the user's machine
+    if Path(file.path) not in command.outputs:  # a compromised pod must not write to the user's machine at will
         raise UsageError(f"ignoring the file {file.path!r} from the agent, because the command line does not name it")
     output.save(Path(file.path), file.text)
 

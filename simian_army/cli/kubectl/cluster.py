@@ -66,11 +66,16 @@ class Cluster(Value):
         return replace(cluster, context=context)
 
     @property
+    def options(self) -> list[str]:
+        """The options that select this cluster, for kubectl and for the plug-in."""
+        context = ["--context", self.context] if self.context else []
+        kubeconfig = ["--kubeconfig", self.kubeconfig] if self.kubeconfig else []
+        return [*context, *kubeconfig]
+
+    @property
     def program(self) -> list[str]:
         """The start of every kubectl command line for this cluster."""
-        kubeconfig = ["--kubeconfig", self.kubeconfig] if self.kubeconfig else []
-        context = ["--context", self.context] if self.context else []
-        return ["kubectl", *kubeconfig, *context]
+        return ["kubectl", *self.options]
 
     def kubectl(self, *words: str, namespace: str = "") -> list[str]:
         """Return a kubectl command line. ``namespace`` defaults to the fleet's."""

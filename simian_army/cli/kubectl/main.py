@@ -98,7 +98,7 @@ def _run_with_exec(cluster: Cluster, command: FleetCommand, files: dict[str, byt
         plain_exec = exec_command(cluster, pod, [*command.words, "-c", str(CHART_CONFIG)])
         if command.name not in WORK_WITH_OLDER_AGENTS:
             raise UsageError(f"{error}; upgrade the chart, or run `{shlex.join(plain_exec)}`") from error
-        output.note(f"{error}, so the ledger records the pod's name instead of yours")
+        output.note(f"{error}, so the ledger records the pod's name, not your user name")
     try:
         return subprocess.run(plain_exec, stdin=subprocess.DEVNULL, timeout=OLDER_AGENT_TIMEOUT, check=False).returncode
     except subprocess.TimeoutExpired as error:

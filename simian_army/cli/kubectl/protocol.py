@@ -49,7 +49,7 @@ class Start(Struct, tag=True):
     arguments: list[str]
     files: dict[str, bytes]
     user: str
-    context: str
+    cluster_options: list[str]
     terminal: Terminal
 
 

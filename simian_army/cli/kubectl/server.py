@@ -159,7 +159,7 @@ def _connect_to_user(session: _Session, start: Start) -> None:
     os.environ.update(terminal.environment)
     sys.stdout = text_stream(is_stderr=False, is_tty=terminal.stdout_is_tty)
     sys.stderr = text_stream(is_stderr=True, is_tty=terminal.stderr_is_tty)
-    set_remote_user(RemoteUser(start.user, start.context, terminal.has_keyboard, start.files, save))
+    set_remote_user(RemoteUser(start.user, start.cluster_options, terminal.has_keyboard, start.files, save))
 
 
 def _exit_code_of(run: Callable[[], None]) -> int:
