@@ -84,12 +84,14 @@ def test_the_first_run_changes_nothing(shop: Shop) -> None:
     assert shop.writes() == []
 
 
-def test_the_configuration_plans_evictions(shop: Shop) -> None:
+def test_the_configuration_plans_evictions_and_checks_conformity(shop: Shop) -> None:
     env = {"KUBECONFIG": str(guides.name_contexts(shop.folder, {CONTEXT: shop}))}
     typed("simian init --context my-context", shop.folder, **env)
     (configuration,) = re.findall(r"```yaml\n(.*?)```", README, re.DOTALL)
     shop.config.write_text(configuration)
+    typed("simian check", shop.folder, **env)
     assert "pod shop/web-" in typed("simian plan --days 7", shop.folder, **env)
+    assert "blocked-drain" in typed("simian conform", shop.folder, **env)
 
 
 def test_the_local_test_needs_no_configuration(tmp_path: Path) -> None:

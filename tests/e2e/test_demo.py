@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import subprocess
 import sys
@@ -80,3 +81,12 @@ def test_init_writes_a_dry_run_and_a_secret_key_and_overwrites_nothing(tmp_path:
 def test_help_lists_the_commands_and_the_version_is_that_of_the_package(tmp_path: Path) -> None:
     assert "gameday" in run_simian("--help", cwd=tmp_path).stdout
     assert run_simian("--version", cwd=tmp_path).stdout == f"simian-army {version('simian-army')}\n"
+
+
+def test_the_readme_quotes_the_demo(demo: str) -> None:
+    def without_numbers(text: str) -> list[str]:
+        return re.sub(r"\S*\d\S*", "N", text).splitlines()
+
+    readme = (Path(__file__).parents[2] / "README.md").read_text()
+    quoted = re.findall(r"```text\n(.*?)```", readme, re.DOTALL)[0]
+    assert set(without_numbers(quoted)) - set(without_numbers(demo)) == {"..."}
