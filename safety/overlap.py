@@ -26,9 +26,9 @@ class OverlapGuard(Value):
         if not scene.fault.is_test or scene.fault.params.get("attended"):
             return Verdict(self.name, allowed=True, reason="not applicable: only scheduled tests wait for faults")
         faults = [
-            ActiveFault(each.kind, each.name, each.run, (each.target, each.group, *each.groups))
-            for each in scene.recent
-            if each.open and not each.is_test
+            ActiveFault(fault.kind, fault.name, fault.run, (fault.target, fault.group, *fault.groups), fault.platform)
+            for fault in scene.recent
+            if fault.open and not fault.is_test
         ]
         if faults and (overlap := describe_overlap(faults, self.footprint_of(scene.fault.target))):
             fix = Fix("wait", "wait until the fault ends, or schedule tests in the gaps between faults")

@@ -166,6 +166,7 @@ class Attempt(RenamedValue):
       lasts until a user runs `simian analyse`.
     - ``cluster``: the UID of its Kubernetes cluster; empty on other platforms, or if it was not recorded.
     - ``is_test``: True for a resilience test.
+    - ``platform``: the target's platform, such as ``aws``.
     """
 
     run: str
@@ -184,6 +185,7 @@ class Attempt(RenamedValue):
     groups: tuple[str, ...] = ()
     cluster: str = ""
     is_test: bool = False
+    platform: str = "kubernetes"
 
 
 class EventFactory(Value):

@@ -19,6 +19,7 @@ class ActiveFault(Value):
     target: str
     run: str
     affects: Sequence[str]
+    platform: str = "kubernetes"
 
 
 class FleetProgress(Progress, Protocol):
@@ -44,8 +45,12 @@ class FleetProgress(Progress, Protocol):
 
 
 def describe_overlap(faults: Iterable[ActiveFault], footprint: Footprint) -> str:
-    """Describe the first fault that affects the footprint; empty if none does."""
+    """Describe the first fault that may affect the footprint; empty if there is none."""
     for fault in faults:
-        if role := next((footprint[each] for each in fault.affects if each in footprint), ""):
-            return f"the fault {fault.kind} on {fault.target} (run {fault.run}) affects {role}"
+        name = f"the fault {fault.kind} on {fault.target} (run {fault.run})"
+        # A database's address is often in a Secret, and a proxy can be anywhere, so any workload may depend on them.
+        if fault.platform != "kubernetes":
+            return f"{name} may affect a dependency on {fault.platform}"
+        if role := next((footprint[key] for key in fault.affects if key in footprint), ""):
+            return f"{name} affects {role}"
     return ""

@@ -421,6 +421,7 @@ class AttemptKeys(TypedDict, total=False):
     """
 
     kind: Any
+    platform: Any
     is_test: Any
     target: Any
     group: Any

@@ -14,7 +14,10 @@ from simian_army.core.subjects import is_other_cluster
 
 
 class FaultFeed(Struct):
-    """Reads the faults in the ``cluster`` with this UID. A fault lasts from its intent until its recovery is judged."""
+    """Reads the faults in the ``cluster`` with this UID, and on other platforms.
+
+    A fault lasts from its intent until its recovery is judged.
+    """
 
     ledger: Ledger
     cluster: str
@@ -40,4 +43,5 @@ class FaultFeed(Struct):
         data = IntentData.of(intent)
         if data.is_test or is_other_cluster(data.cluster, self.cluster):
             return None
-        return ActiveFault(data.fault, target_name(intent), intent.run, (intent.target, data.group, *data.reached))
+        affects = (intent.target, data.group, *data.reached)
+        return ActiveFault(data.fault, target_name(intent), intent.run, affects, data.platform)

@@ -152,6 +152,7 @@ class FaultHistory(Struct):
             groups=tuple(map(shared, data.reached)),
             cluster=shared(data.cluster),
             is_test=data.is_test,
+            platform=shared(data.platform),
         )
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import queue
+from contextlib import closing, contextmanager
 from types import SimpleNamespace
 
 import pytest
@@ -10,11 +11,14 @@ import pytest
 from simian_army.core.events import Phase
 from simian_army.core.payloads import ResilienceData
 from simian_army.core.resilience import ResilienceTest
+from simian_army.embedded.aws import CloudServer
 from simian_army.resilience import runner
 from simian_army.resilience.check import failed, passed
 from simian_army.resilience.judging import Outcome
 from simian_army.resilience.overlaps import Overlaps
-from simian_army.testing.fakes import FakeClock
+from simian_army.testing import FakeClock, LinkWorld
+from tests.platforms.aws.databases import CLUSTER, make
+from tests.platforms.aws.world import HOME, NORTH, World, quick_botocore
 from tests.stories.resilience_results import DRAINS, DROPS, record_test
 from tests.stories.shop import denials, events, finish, monkey, revert_all, run_monkey, running_agent
 from tools.cluster.waiting import until
@@ -142,3 +146,43 @@ def test_overlapped_workload_goes_first_once(shop, overlaps, first):
     for _ in range(overlaps):
         record_test(shop, DRAINS, overlap="a fault")
     assert preview(shop).taken[0].fault.target.name == first
+
+
+@contextmanager
+def toxiproxy():
+    with closing(LinkWorld()) as world:
+        world.add_proxy("db")
+        yield f"toxiproxy: {{endpoints: ['{world.port().servers[0].endpoint}'], opt_in: [db]}}"
+
+
+@contextmanager
+def aws():
+    with quick_botocore(), CloudServer() as server:
+        make(World(server), CLUSTER, "db")
+        yield f"aws: {{regions: [{NORTH}], accounts: ['{HOME}'], endpoint: '{server.url}'}}"
+
+
+@pytest.fixture(params=[(toxiproxy, "proxy-latency"), (aws, "db-failover")], ids=["toxiproxy", "aws"])
+def outside(request, shop):
+    """Configure the monkey `outside`, whose fault hits a database that search may depend on."""
+    platform, fault = request.param
+    with platform() as section:
+        shop.configure(TESTS, monkey("outside", fault, on=platform.__name__, hold="1h"))
+        shop.config.write_text(shop.config.read_text().replace("platforms:\n", f"platforms:\n  {section}\n"))
+        yield
+
+
+@pytest.mark.usefixtures("outside")
+def test_scheduled_test_waits_for_a_fault_outside_the_cluster(shop):
+    with shop.app() as app:
+        run = inject(app, "outside")
+        assert run in denials(run_monkey(app, "tests"))["overlap"]
+
+
+@pytest.mark.usefixtures("outside")
+def test_fault_outside_the_cluster_is_not_blamed_on_the_service(shop, script):
+    script.put(lambda: inject(app, "outside") and failed("requests failed"))
+    script.put(lambda: passed("served"))  # for the repetition, if the failover is over in time
+    with shop.app() as app:
+        run_monkey(app, "tests")
+        assert final_report(app).tests[0].result in ("not tested", "passed")

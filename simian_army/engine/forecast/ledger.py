@@ -144,6 +144,7 @@ class SimulatedLedger(Struct):
             places=places_of(target.facts),
             groups=tuple(fault.groups),
             is_test=fault.is_test,
+            platform=target.platform,
         )
         self._open.append(SimulatedFault(attempt, ends, ends + WHOLE if fault.hold else ends, hides))
 
