@@ -81,7 +81,10 @@ def _halt(file: Path, reason: str, *, as_json: bool) -> FleetResult:
 
 
 def _set_halts(loaded: LoadedConfig, reason: str, *, look_for_agent: bool) -> tuple[Halted, ClusterHalt | None]:
-    """Record the halt in both the ledger and the cluster. The writes run in parallel, so neither delays the other."""
+    """Record the halt in both the ledger and the cluster.
+
+    The writes run in parallel, so neither delays the other. The Kubernetes client is imported in the cluster's thread.
+    """
     if not loaded.settings.halt.namespace:
         return halt_fleet(loaded, reason, look_for_agent=look_for_agent), None
     cluster = in_background(partial(halt_cluster_agent, loaded, reason))
