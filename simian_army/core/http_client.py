@@ -1,4 +1,4 @@
-"""The HTTP client for probes, hooks, calendars and toxiproxy. Kubernetes and AWS have their own transports.
+"""The HTTP client for probes, hooks, calendars and toxiproxy. Kubernetes and AWS use their official clients.
 
 - **Deadline.** ``timeout`` covers the whole exchange, however slow the server is. Only the DNS lookup, which
   Python cannot interrupt, is not covered.
