@@ -12,7 +12,7 @@ from simian_army.core.printed_commands import simian
 from simian_army.core.protocols import Scene
 from simian_army.core.targets import is_harmed
 from simian_army.core.text import join_first
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
 
 LISTED = 5
 """The maximum number of failed runs that a denial message lists.
@@ -26,7 +26,8 @@ NOT_STOPPED = Verdict("recovery", allowed=True, reason="no failed run is waiting
 class RecoveryGuard(Value):
     """Deny faults that affect a group whose last failure has not been analysed.
 
-    A target without a group counts as a group of its own.
+    A target without a group counts as a group of its own. If only a caller failed, the caller is blocked instead of
+    its dependency, and only the fault that broke the caller is not repeated.
     """
 
     name: ClassVar[str] = "recovery"
@@ -45,7 +46,7 @@ class RecoveryGuard(Value):
             return NOT_STOPPED
         harmed = [scene.fault.target, *(other for other in scene.blast_radius or () if is_harmed(other))]
         groups = {target.group or target.id for target in harmed}
-        stopping = [(run, stopped) for run, stopped in bad_runs if groups & {run.group or run.target, *stopped.groups}]
+        stopping = [(run, stopped) for run, stopped in bad_runs if _blocks(run, stopped, scene.fault.kind, groups)]
         if not stopping:
             reason = (
                 f"not applicable: the failed runs awaiting analysis ({len(bad_runs)} in total) targeted other workloads"
@@ -53,8 +54,18 @@ class RecoveryGuard(Value):
             return Verdict(self.name, allowed=True, reason=reason)
         fix = Fix("command", value=simian("analyse {}", stopping[0][0].run))
         next_step = "To allow faults again, check that the workload is healthy, then record the cause of the failure"
+        if stopping[0][1].only_callers_failed:
+            next_step = "To allow faults again, review the caller's timeouts and fallbacks, then record the cause"
         reason = f"{_describe_runs(stopping)}. {next_step}"
         return Verdict(self.name, allowed=False, reason=reason, fix=fix)
+
+
+def _blocks(attempt: Attempt, stopped: StoppedGroup, kind: str, groups: set[str]) -> bool:
+    """Return True if a failed run blocks a fault of this kind on any of these groups."""
+    blocked = {*stopped.groups, *stopped.callers}
+    if not stopped.only_callers_failed or kind == attempt.kind:
+        blocked.add(attempt.group or attempt.target)
+    return not blocked.isdisjoint(groups)
 
 
 def _describe_runs(bad_runs: Sequence[tuple[Attempt, StoppedGroup]]) -> str:
@@ -65,6 +76,8 @@ def describe_run(attempt: Attempt, stopped: StoppedGroup) -> str:
     """Describe a failed run: when and why it failed, and which workloads get no further faults as a result."""
     since = f"{stopped.since.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
     fault = f"{attempt.kind or 'a fault'} on {attempt.name or attempt.target}"
-    groups = join_first([attempt.group or attempt.name or attempt.target, *stopped.groups], LISTED + 1)
+    groups = join_first(replace(attempt, stopped=stopped).blocked, LISTED + 1)
+    if stopped.only_callers_failed:
+        groups += f", and any repeat of {fault},"
     run = f"run {attempt.run} ({fault}) failed"
     return f"faults on {groups} have been blocked since {since}, because {run}: {stopped.outcome}"

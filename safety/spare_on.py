@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, date, datetime, time, timedelta
 from typing import ClassVar
 from zoneinfo import ZoneInfo
@@ -42,11 +42,16 @@ class SpareOnGuard(Value):
 
         If a value cannot be parsed, the fault is denied regardless of today's date.
         """
-        today = scene.now.astimezone(self.zone).date()
-        allowed = NOT_SPARED
         others = [(str(other), other) for other in scene.blast_radius or () if is_harmed(other)]
         target = scene.fault.target
-        for name, harmed in [(f"the {target.kind} itself", target), *others]:  # unnamed, so a group shares one reason
+        own = f"the {target.kind} itself", target  # unnamed, so a group shares one reason
+        return self.check([own, *others], scene.now)
+
+    def check(self, affected: Iterable[tuple[str, Target]], now: datetime) -> Verdict:
+        """Return the verdict for these objects, each paired with the name that the reason uses for it."""
+        today = now.astimezone(self.zone).date()
+        allowed = NOT_SPARED
+        for name, harmed in affected:
             for place, value in _values(harmed, name):
                 written = f"{SPARE_ON}={maybe_quoted(value)} on {place}"
                 try:

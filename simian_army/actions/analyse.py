@@ -26,7 +26,7 @@ def record_analysis(context: Context, run: Run, causes: Sequence[CauseRow], note
     data = AnalysisData(
         author=context.event_factory.actor,
         causes=causes,
-        groups=sorted({attempt.group or attempt.name or attempt.target for attempt in blocked}),
+        groups=sorted({group for attempt in blocked for group in attempt.blocked}),
         detail="; ".join(f"{cause.why} (remedy: {cause.remedy}; owner: {cause.owner})" for cause in causes),
         owners=sorted({owner for outcome in bad for owner in outcome.notified_owners}),
     )

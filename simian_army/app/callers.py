@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import partial
 
 from simian_army.app.fleet import Fleet
+from simian_army.app.workloads import caller_search
 from simian_army.core.events import Run
 from simian_army.core.model import Fault, Target
 from simian_army.core.pods import PodSource
 from simian_army.core.reasons import Code, Reason
+from simian_army.core.values import replace
 from simian_army.engine.early_end import allows_fault
 from simian_army.engine.pod_watch import find_callers
-from simian_army.platforms.kubernetes.callers import CallerSearch, Dependents
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.pod_feeds import PodFeeds
 from simian_army.results.request_stream import RequestSource
@@ -23,7 +23,7 @@ def pod_source(fleet: Fleet, cluster: Kubernetes) -> PodSource:
     """Return the object that watches a cluster's pods and finds their callers."""
     # A measured caller must not be blamed on one run while another evicts a pod of any of its dependencies.
     for_pods = bool(fleet.engine_context.measuring_callers)
-    search = CallerSearch(cluster.finder, cluster.settings, partial(_read_dependents, fleet), for_pods)
+    search = replace(caller_search(fleet.context, cluster), always_reads_dependents=for_pods)
     return PodFeeds(cluster.finder, search, cluster.checked_pods)
 
 
@@ -42,9 +42,3 @@ def caller_traffic(
     callers = find_callers(source, run, fault, fault.others)
     yield from CallerTraffic(cluster, has_opted_in, context.event_factory.embedded).find(callers.groups)
     yield from (Reason(Code.UNREADABLE, gap) for gap in callers.gaps)
-
-
-def _read_dependents(fleet: Fleet) -> Dependents:
-    from simian_army.app.dependency_impact import read_dependents  # an eviction must not wait for this import
-
-    return read_dependents(fleet)

@@ -4,18 +4,17 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import suppress
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import TYPE_CHECKING
 
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.fleet import Fleet
 from simian_army.app.self_reports import self_report_of
+from simian_army.app.workloads import WORKLOAD_KINDS, dependencies_in_annotations, read_cluster_uid, search_cluster
 from simian_army.core.denial_keys import explain
-from simian_army.core.errors import Forbidden, PlatformError
+from simian_army.core.errors import PlatformError
 from simian_army.core.guards import ask_guard
 from simian_army.core.model import Fault, Json, Selector, Target, Verdict
-from simian_army.core.plugins import CONFORMITY, pick
 from simian_army.core.protocols import ConfiguredMonkey, Scene
 from simian_army.core.resilience import DEPENDENCY, RESILIENCE, TEST_POD
 from simian_army.core.subjects import IMAGES, REVISION
@@ -24,12 +23,9 @@ from simian_army.core.threads import in_background
 from simian_army.core.values import Value, constructor, replace
 from simian_army.engine.conformity import KUBERNETES
 from simian_army.engine.context import CheckContext
-from simian_army.engine.pod_monkeys import DEFAULT_FAULT, DEFAULT_USE, POD_LABELS, ReplicaBudget, matcher_of, pod_of
+from simian_army.engine.pod_monkeys import DEFAULT_FAULT, DEFAULT_USE, ReplicaBudget, matcher_of, pod_of
 from simian_army.engine.screen import OPT_IN
 from simian_army.engine.weaknesses import reassess
-from simian_army.monkeys.conformity.exemptions import ANNOTATIONS, TEMPLATE_ANNOTATIONS
-from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT
-from simian_army.resilience.kubernetes.declarations import declared_dependencies
 from simian_army.results.coverage import (
     MAX_AGE,
     TESTS,
@@ -45,11 +41,9 @@ from simian_army.results.resilience_history import WorkloadTests
 from simian_army.safety.protected import protection
 
 if TYPE_CHECKING:
-    from simian_army.platforms.kubernetes.platform import Kubernetes
+    pass
 
-WORKLOAD_KINDS = ("deployment", "statefulset", "daemonset")
 TESTABLE_KINDS = ("deployment", "rollout")
-FACTS = (POD_LABELS, REVISION, "replicas", ANNOTATIONS, TEMPLATE_ANNOTATIONS)
 
 ANY_FAULT, ANY_TEST = (DEFAULT_USE, DEFAULT_FAULT), (RESILIENCE, TEST_POD)
 """The faults that game days and `simian test` can inject without a configured monkey, as (monkey type, fault) pairs.
@@ -99,11 +93,7 @@ def read_coverage(fleet: Fleet) -> Coverage:
 
 def cluster_uid(fleet: Fleet) -> str:
     """Return the UID of the fleet's cluster; empty if it is neither configured nor readable."""
-    if fleet.engine_context.cluster_uid or KUBERNETES not in fleet.platforms:
-        return fleet.engine_context.cluster_uid
-    with suppress(Forbidden):
-        return fleet.platforms[KUBERNETES].identities()[0].id
-    return ""
+    return read_cluster_uid(fleet.context, kubernetes_of(fleet.platforms))
 
 
 def _find_workloads(fleet: Fleet) -> tuple[Collection[Target], list[str]]:
@@ -140,17 +130,6 @@ def _find_workloads(fleet: Fleet) -> tuple[Collection[Target], list[str]]:
 
 def _on_kubernetes(entry: ConfiguredMonkey) -> bool:
     return entry.platform.name == KUBERNETES
-
-
-def search_cluster(cluster: Kubernetes) -> tuple[list[Target], list[str]]:
-    """Return the cluster's workloads with ``FACTS``, and the namespaces that could not be read."""
-    selectors = tuple(Selector(kind, facts=FACTS) for kind in WORKLOAD_KINDS)
-    monkey = pick("monkey", CONFORMITY).create_monkey({}, KUBERNETES)
-    targets, gaps = ConfiguredMonkey(CONFORMITY, CONFORMITY, monkey, cluster, selectors, timedelta(0)).search()
-    with suppress(Forbidden):  # a Role covers Argo Rollouts only if the fleet works with them
-        if cluster.finder.catalog.serves(ARGO_ROLLOUT):
-            targets += cluster.find(Selector("rollout", facts=FACTS))
-    return targets, gaps
 
 
 class _Candidate(Value):
@@ -326,12 +305,6 @@ class _Table(Value):
         verdicts = (ask_guard(guard, scene) for guard in guards.early if guard.name not in guards.temporary)
         denial = next((verdict for verdict in verdicts if not verdict.allowed), None)
         return denial or (self.budget.denial(scene) if target.kind == "pod" else None)
-
-
-def dependencies_in_annotations(workload: Target) -> list[str]:
-    """Return the dependencies that a workload declares. ``workload`` needs ``FACTS``."""
-    annotations = (workload.facts.get(key) or {} for key in (ANNOTATIONS, TEMPLATE_ANNOTATIONS))
-    return list(declared_dependencies(workload.scope, *annotations))
 
 
 def short_name(workload: Target) -> str:

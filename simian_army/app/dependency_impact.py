@@ -7,17 +7,18 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 from datetime import datetime
 
 from simian_army.app.cluster import kubernetes_of
-from simian_army.app.coverage import cluster_uid, dependencies_in_annotations, search_cluster, short_name
+from simian_army.app.coverage import cluster_uid, short_name
 from simian_army.app.fleet import Fleet
 from simian_army.app.self_reports import is_in_ledger, self_report_of, why_expired
-from simian_army.core.errors import Forbidden, SimianError, UsageError
+from simian_army.app.workloads import dependencies_in_annotations, search_cluster
+from simian_army.core.errors import Forbidden, UsageError
 from simian_army.core.model import Json, Target
 from simian_army.core.targets import owners_of
 from simian_army.core.text import quoted, suggest
 from simian_army.core.values import Value, replace
 from simian_army.engine.pod_monkeys import POD_LABELS, pod_of
 from simian_army.engine.weaknesses import reassess
-from simian_army.platforms.kubernetes.callers import CallerSearch, Dependents
+from simian_army.platforms.kubernetes.callers import CallerSearch
 from simian_army.platforms.kubernetes.kinds import PLATFORM
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.service_names import selecting_services
@@ -66,19 +67,6 @@ def read_dependencies(fleet: Fleet) -> tuple[Mapping[str, int], Sequence[str]]:
     """
     workloads, gaps = _read_workloads(fleet, _cluster(fleet), fleet.context.clock.now())
     return _count_users(workloads), gaps
-
-
-def read_dependents(fleet: Fleet) -> Dependents:
-    """Return the users of each host, according to the ledger and to their annotations. Summaries can be forged."""
-    try:
-        workloads, gaps = _read_workloads(fleet, _cluster(fleet), fleet.context.clock.now())
-    except SimianError as error:
-        return Dependents({}, [str(error)])
-    by_host = defaultdict[str, set[str]](set)
-    for workload in workloads:
-        for host in (*workload.stored, *workload.declared):
-            by_host[host].add(workload.target.group)
-    return Dependents(by_host, gaps)
 
 
 class _Workload(Value):

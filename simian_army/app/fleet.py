@@ -9,9 +9,9 @@ the `HaltReader` that it needs, and receives the reader afterwards.
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from simian_army.agent.findings import FindingsPublisher
@@ -26,6 +26,7 @@ from simian_army.app.platforms import ConnectedPlatforms, connect, load_faults
 from simian_army.core import marks
 from simian_army.core.fault_options import FaultKinds
 from simian_army.core.guards import Guards
+from simian_army.core.pods import Callers
 from simian_army.core.protocols import ConfiguredMonkey, Platform
 from simian_army.core.spare import stop_command
 from simian_army.core.values import Value, replace
@@ -37,9 +38,13 @@ if TYPE_CHECKING:
     from simian_army.core.model import Target
     from simian_army.core.reasons import Reason
     from simian_army.judge.comparison import ComparisonSettings
+    from simian_army.platforms.kubernetes.callers import CallerSearch
     from simian_army.results.measurements import Measure
     from simian_army.results.request_stream import RequestSource
     from simian_army.safety.probes_guard import ProbesGuard
+
+CALLERS_MAX_AGE = 5.0
+"""Seconds for which safety checks share one search for callers. An opt-out may take this long to apply anyway."""
 
 
 class Fleet(Value):
@@ -114,6 +119,7 @@ def build_fleet(context: Context, *, dry_run: bool = False, stopping: threading.
             lease=context.lease,
             sign=partial(marks.sign, context.key),
             stop_command=partial(stop_command, context.zone),
+            find_callers=_caller_finder(context, platforms),
             guards=Guards(all_guards(inputs)),
             due_after=due_after(settings, context.ledger),
             stages=stage_tracker(settings, context.ledger),
@@ -148,6 +154,21 @@ def _measuring(
     from simian_army.app.judges import probes_and_judges
 
     return probes_and_judges(context, connected, kinds, closing)
+
+
+def _caller_finder(context: Context, platforms: Mapping[str, Platform]) -> Callable[[Sequence[Target]], Callers]:
+    """Return the function that finds callers for the `callers` guard."""
+    cluster = kubernetes_of(platforms)
+    if cluster is None:
+        return lambda _targets: Callers()
+
+    @cache
+    def search() -> CallerSearch:
+        from simian_army.app.workloads import caller_search  # an eviction must not wait for this import
+
+        return replace(caller_search(context, cluster), max_age=CALLERS_MAX_AGE)
+
+    return lambda targets: search().find(targets)
 
 
 def _find_traffic(

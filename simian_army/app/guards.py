@@ -23,6 +23,7 @@ from simian_army.platforms.kubernetes.settings import own_namespace
 from simian_army.safety.blackout import BlackoutGuard
 from simian_army.safety.blast_radius import BlastRadiusGuard
 from simian_army.safety.budget import BudgetGuard
+from simian_army.safety.callers import CallersGuard
 from simian_army.safety.conformity import ConformityGuard, RuleChecker
 from simian_army.safety.controlled import ControlledGuard
 from simian_army.safety.halt import HaltGuard
@@ -107,6 +108,7 @@ BUILT_IN: Mapping[type[Guard], Callable[[GuardInputs], Guard | None]] = {
     BlastRadiusGuard: lambda given: BlastRadiusGuard(
         given.safety.protected, _consent_labels(given.safety), given.own_opt_in
     ),
+    CallersGuard: lambda given: _callers_guard(given.settings) if given.has_cluster else None,
     IdentityGuard: lambda given: _identity_guard(given.settings),
     SkewGuard: lambda _: SkewGuard(),
     WebhooksGuard: lambda given: _webhooks_guard(given.safety, given.platforms) if given.has_cluster else None,
@@ -162,6 +164,10 @@ def _opted_in_by_name(settings: Settings) -> dict[str, tuple[str, ...]]:
 
 def _protected_guard(settings: Settings) -> ProtectedGuard:
     return ProtectedGuard(settings.safety.protected, is_personal=settings.personal is not None)
+
+
+def _callers_guard(settings: Settings) -> CallersGuard:
+    return CallersGuard(SpareOnGuard(ZoneInfo(settings.timezone)))
 
 
 def _select_guard(settings: Settings) -> SelectGuard | None:

@@ -16,7 +16,6 @@ from simian_army.actions.analyse import blocking_faults, record_analysis
 from simian_army.app.context import Context, open_context, read_config
 from simian_army.cli.common import output
 from simian_army.cli.common.options import DEFAULT_CONFIG, AsJson, ConfigFile, Reason
-from simian_army.cli.common.stops import group_name
 from simian_army.config.five_whys import LEVELS, load_analysis, written
 from simian_army.core.errors import UsageError
 from simian_army.core.events import Attempt, Phase, Run
@@ -80,7 +79,7 @@ def _record_analysis(context: Context, run: Run, whys: Sequence[Mapping[str, str
         output.dump(output.event_json(event))
         return
     output.say(f"recorded {output.count(len(whys), 'cause')} of run {run.id}", "bold")
-    still_stopped = {group_name(attempt): attempt.run for attempt in blocking_faults(context)}
+    still_stopped = {group: attempt.run for attempt in blocking_faults(context) for group in attempt.blocked}
     for group in groups:
         other = still_stopped.get(group)
         output.say(f"  {group} {f'is still blocked by run {other}' if other else 'is eligible for faults again'}")

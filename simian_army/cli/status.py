@@ -41,6 +41,7 @@ from simian_army.core.printed_commands import simian
 from simian_army.core.revert_failures import RevertFailure
 from simian_army.core.text import one_line
 from simian_army.recovery.watchdog.state import BY_RECORD, KnownFault, WatchdogState, known_faults
+from simian_army.report.advice import to_unblock
 from simian_army.results.stages import Exposure
 from simian_army.safety.halts.file import FileSource
 from simian_army.safety.halts.reader import SourceAnswer, unreadable
@@ -129,7 +130,7 @@ def _status(file: Path, *, as_json: bool, brief: bool) -> FleetResult:
     section("halt", halt_lines(answers, zone))
     for attempt in stopped:
         section("stopped", [stopped_group_text(attempt)], "red")
-        print_next_steps(attempt.run, attempt.group, TITLE_WIDTH)
+        print_next_steps(to_unblock(attempt), TITLE_WIDTH)
     stages = (f"{name}: stage {each.stage} of {each.of}: {each.why}" for name, each in exposures.items())
     section("stages", stages)
     section("gaps", (f"{name}: {gap}" for name, missing in gaps.items() for gap in missing), "red")

@@ -6,19 +6,23 @@ ruled out.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 
+from simian_army.console.current_callers import has_callers
+from simian_army.core.callers import TRAFFIC_FAULTS
 from simian_army.core.errors import UsageError
 from simian_army.core.events import AuditEvent, Phase, fault_of, is_bad_outcome
 from simian_army.core.model import Target
-from simian_army.core.payloads import EndData, EventData, IntentData
+from simian_army.core.payloads import EndData, EventData, IntentData, OutcomeData
+from simian_army.core.pods import Callers
 from simian_army.core.reasons import Code
-from simian_army.core.targets import NamedScope, is_called, resolve
+from simian_army.core.targets import NamedScope, group_as_target, is_called, resolve
 from simian_army.core.text import join_first
 from simian_army.core.values import Value
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.recovery.watchdog.state import WatchdogState
+from simian_army.results.affected_callers import affected_callers
 from simian_army.results.faults import fault_result
 from simian_army.results.model import Result
 from simian_army.results.record import FaultRecord, read_record
@@ -34,6 +38,21 @@ AROUND = timedelta(days=1)
 
 No fault has a planned duration longer than this.
 """
+
+AS_CALLER = "as a caller"
+
+
+class FaultCallers(Value):
+    """The callers of one fault.
+
+    - ``affected``: those that the ledger records. Until the fault has a result, this includes the current ones.
+    - ``possible``: other workloads that call the target now.
+    - ``is_complete``: False if callers may be missing, because neither the agent nor the console could read them all.
+    """
+
+    affected: frozenset[str] = frozenset()
+    possible: frozenset[str] = frozenset()
+    is_complete: bool = True
 
 
 class Asked(Value):
@@ -57,11 +76,20 @@ class Asked(Value):
         """
         return {target.group for target in self.targets if target.kind != "node"} - {""}
 
-    def way_of(self, intent: AuditEvent) -> str:
-        """Return how a fault affects the targets that the user looked up: "directly", "indirectly" or "" (not at all).
+    def is_among(self, workloads: Collection[str]) -> bool:
+        """Return True if the search covers one of these Kubernetes workloads."""
+        if self.namespace:
+            return any(group_as_target(workload).scope == self.namespace for workload in workloads)
+        return not self.groups.isdisjoint(workloads)
 
-        For example, a fault on a node indirectly affects the workloads that run there.
+    def way_of(self, intent: AuditEvent, callers: FaultCallers) -> str:
+        """Return how a fault affects the targets that the user looked up; empty if it does not.
+
+        The result is "directly", ``AS_CALLER`` or "indirectly", as for the workloads on a node with a fault.
         """
+        return self._way_through_target(intent) or (AS_CALLER if self.is_among(callers.affected) else "")
+
+    def _way_through_target(self, intent: AuditEvent) -> str:
         data, groups = IntentData.of(intent), self.groups
         if self.namespace:
             is_inside = data.scope == self.namespace
@@ -71,7 +99,7 @@ class Asked(Value):
             return "directly"
         return "indirectly" if groups.intersection(groups_around(intent)) else ""
 
-    def may_be_affected_by(self, intent: AuditEvent) -> bool:
+    def may_be_affected_by(self, intent: AuditEvent, callers: FaultCallers) -> bool:
         """Return True if a fault could have affected these targets in a way that the ledger does not record.
 
         The ledger does not list affected workloads that are on a different platform from the fault.
@@ -80,8 +108,11 @@ class Asked(Value):
         data = IntentData.of(intent)
         if data.platform not in platforms:
             return data.platform != "kubernetes"  # an instance may be its node, or a proxy may be in front of it
+        if self.is_among(callers.possible) or not callers.is_complete:
+            return True
         scopes = {target.scope for target in self.targets}
-        if {target.kind for target in self.targets} == {"service"} and scopes & namespaces_of(intent):
+        namespaces = namespaces_of(intent) | {group_as_target(caller).scope for caller in callers.affected}
+        if {target.kind for target in self.targets} == {"service"} and scopes & namespaces:
             return True  # the ledger does not record which pods are behind a Service
         return not self.namespace and not self.groups and data.target_kind not in ("pod", "node")
 
@@ -89,7 +120,7 @@ class Asked(Value):
 class PastFault(Value):
     """A fault from the ledger, with the period in which it had an effect.
 
-    - ``way``: whether the fault affected the queried targets "directly" or "indirectly"; empty if it did not.
+    - ``way``: how the fault affected the queried targets (see ``Asked.way_of``); empty if it did not.
     - ``until``: when the effect ended, or None while the fault is active.
     - ``is_certain``: the injection was confirmed.
     - ``has_lasting_harm``: the fault caused a failure or was force-closed, and no recovery has been observed.
@@ -105,6 +136,7 @@ class PastFault(Value):
     is_certain: bool
     has_lasting_harm: bool
     may_have_lasted: bool
+    callers: FaultCallers
 
     @property
     def what(self) -> str:
@@ -135,7 +167,31 @@ def _late_runs(ledger: SqlLedger) -> set[str]:
     return late | {intent.run for intent, _ in ledger.open_faults()}
 
 
-def targets_in(intents: Sequence[AuditEvent]) -> Iterator[Target]:
+def read_outcomes(ledger: SqlLedger, intents: Sequence[AuditEvent]) -> dict[int, list[AuditEvent]]:
+    """Return the JUDGED events of each fault, by its intent's row number."""
+    by_fault = {(intent.run, intent.target): intent.seq for intent in intents}
+    outcomes: dict[int, list[AuditEvent]] = {intent.seq: [] for intent in intents}
+    for event in ledger.read_runs({intent.run for intent in intents}, Phase.JUDGED):
+        if seq := by_fault.get((event.run, event.target)):
+            outcomes[seq].append(event)
+    return outcomes
+
+
+def combine_callers(intent: AuditEvent, outcomes: Sequence[AuditEvent], current: Callers | None) -> FaultCallers:
+    """Combine a fault's recorded callers with the ``current`` ones, which are None if they were not looked up."""
+    if not has_callers(intent):
+        return FaultCallers()
+    recorded = affected_callers([intent, *outcomes])
+    reports = [OutcomeData.of(event).pods for event in outcomes]
+    is_recorded = any(report and not report.gaps for report in reports)
+    if current is None:
+        has_checked_callers = IntentData.of(intent).fault in TRAFFIC_FAULTS and bool(recorded)
+        return FaultCallers(recorded, is_complete=is_recorded or has_checked_callers)
+    affected = recorded if outcomes else recorded | current.groups
+    return FaultCallers(affected, current.groups - affected, is_complete=is_recorded or not current.gaps)
+
+
+def targets_in(intents: Sequence[AuditEvent], outcomes: Mapping[int, Sequence[AuditEvent]]) -> Iterator[Target]:
     """Yield the targets affected by the faults in ``intents``, for matching against a user's search.
 
     Each fault's target is followed by a minimal ``Target`` for each workload that the fault affected indirectly. The
@@ -144,6 +200,7 @@ def targets_in(intents: Sequence[AuditEvent]) -> Iterator[Target]:
     for intent in intents:
         target = fault_of(intent)[0].target
         yield target
+        yield from map(group_as_target, affected_callers([intent, *outcomes[intent.seq]]))
         for group in groups_around(intent):
             scope = target.scope if target.scope and group.startswith(f"{target.scope}/") else group.partition("/")[0]
             kind, _, name = group.removeprefix(f"{scope}/").partition("/")
@@ -172,15 +229,23 @@ def identify(name: str, known: Sequence[Target]) -> Asked:
 
 
 def read_faults(
-    ledger: SqlLedger, watchdog: WatchdogState, intents: Sequence[AuditEvent], asked: Asked, moment: datetime
+    ledger: SqlLedger,
+    watchdog: WatchdogState,
+    intents: Sequence[tuple[AuditEvent, FaultCallers]],
+    asked: Asked,
+    moment: datetime,
 ) -> list[PastFault]:
     """Read the history of the faults that are relevant to the user's search.
 
-    ``intents`` holds the initial event of each fault to consider. A fault is relevant if it affected the targets that
-    the user looked up (``asked``), or if it may have been active at the time of the incident (``moment``).
+    ``intents`` holds the initial event and the callers of each fault. A fault is relevant if it affected the targets
+    that the user looked up (``asked``), or if it may have been active at the time of the incident (``moment``).
     """
     late = _late_runs(ledger)
-    wanted = [each for each in intents if asked.way_of(each) or each.run in late or _was_planned_for(each, moment)]
+    callers = {intent.seq: of_fault for intent, of_fault in intents}
+    ways = {intent.seq: asked.way_of(intent, of_fault) for intent, of_fault in intents}
+    wanted = [
+        intent for intent, _ in intents if ways[intent.seq] or intent.run in late or was_planned_for(intent, moment)
+    ]
     found = []
     for run in dict.fromkeys(intent.run for intent in wanted):
         events = list(ledger.query(run=run))
@@ -189,13 +254,15 @@ def read_faults(
         for intent in (each for each in wanted if each.run == run and each.target in faults):
             fault = faults[intent.target]
             by_watchdog = bool(watchdog.proof(run, fault.target)) or fault.why.code is Code.BY_WATCHDOG
-            about = fault.name, asked.way_of(intent), _end_of(fault, by_watchdog=by_watchdog), fault_result(fault)
+            about = fault.name, ways[intent.seq], _end_of(fault, by_watchdog=by_watchdog), fault_result(fault)
             may_last = by_watchdog and intent.at < moment and (not fault.end or moment <= fault.end.at + MARGIN)
-            found.append(PastFault(intent, *about, intent.target in injected, has_lasting_harm(fault), may_last))
+            is_certain = intent.target in injected
+            found.append(PastFault(intent, *about, is_certain, has_lasting_harm(fault), may_last, callers[intent.seq]))
     return found
 
 
-def _was_planned_for(intent: AuditEvent, moment: datetime) -> bool:
+def was_planned_for(intent: AuditEvent, moment: datetime) -> bool:
+    """Return True if ``moment`` is close to the time that a fault and its recovery were allowed to take."""
     recovered = fault_of(intent)[1] + timedelta(seconds=IntentData.of(intent).recovery_limit or 0)
     return intent.at - MARGIN <= moment <= recovered + 2 * MARGIN
 
@@ -232,7 +299,7 @@ def doubts_about(faults: Sequence[PastFault], asked: Asked, moment: datetime) ->
             yield f"{about} affected this target earlier, and no recovery has been recorded since"
         elif fault.way and fault.may_have_lasted:
             yield f"{about} was reverted by the watchdog at an unknown time"
-        elif is_near and asked.may_be_affected_by(fault.intent):
+        elif is_near and asked.may_be_affected_by(fault.intent, fault.callers):
             yield f"{about} was active at that time, and may have affected this target"
 
 

@@ -31,7 +31,7 @@ from simian_army.gameday.control import state_text
 from simian_army.gameday.open_days import OpenDay, how_to_go_on, how_to_resume
 from simian_army.gameday.progress import FOR_PERSON
 from simian_army.recovery.watchdog.state import BY_RECORD, KnownFault, known_faults
-from simian_army.report.advice import after_bad_outcome
+from simian_army.report.advice import to_unblock
 from simian_army.report.model import STATUS_OF_WORD, Advice
 from simian_army.results.faults import fault_result
 from simian_army.results.model import Result, sentence
@@ -249,9 +249,8 @@ def _tasks(context: Context, in_ledger: Sequence[tuple[AuditEvent, Phase]]) -> I
         )
     for attempt in ledger.attempts(now):
         if attempt.stopped:
-            text = f"{attempt.group or attempt.name} failed a test: {attempt.stopped.outcome}"
-            blocked = (attempt.group or attempt.name, *attempt.stopped.groups)
-            yield Task(text, attempt.run, list(after_bad_outcome(attempt.run, attempt.group)), blocked)
+            text = f"{attempt.blocked[0]} failed a test: {attempt.stopped.outcome}"
+            yield Task(text, attempt.run, list(to_unblock(attempt)), attempt.blocked)
     for pending in pending_approvals(ledger, now):
         until = f"{pending.until.astimezone(context.zone):%a %H:%M %Z}"
         text = f"{pending.fault.kind} on {pending.fault.target} is awaiting approval (deadline: {until})"

@@ -20,16 +20,21 @@ from simian_army.app.platforms import command_builder, describe_unsearched
 from simian_army.app.schedule_warnings import schedule_fixes
 from simian_army.console.attribution import (
     AROUND,
+    AS_CALLER,
     MARGIN,
     Asked,
     PastFault,
+    combine_callers,
     doubts_about,
     identify,
     read_faults,
     read_intents,
+    read_outcomes,
     targets_in,
+    was_planned_for,
     who_is_behind,
 )
+from simian_army.console.current_callers import find_current_callers
 from simian_army.console.fleet_state import FleetState
 from simian_army.console.model import Answer, Console, View
 from simian_army.core.errors import LedgerError, PlatformError, SimianError, UsageError
@@ -37,6 +42,7 @@ from simian_army.core.events import AuditEvent
 from simian_army.core.guards import denials
 from simian_army.core.model import Selector, Target
 from simian_army.core.payloads import FindingData
+from simian_army.core.pods import Callers
 from simian_army.core.targets import LONGEST_NAME, NamedScope, describe_selectors
 from simian_army.core.text import quoted, span, typed
 from simian_army.core.values import Value
@@ -62,12 +68,14 @@ class Prospect(Value):
 
     ``asked`` holds the matching targets. If there are none, it is None and ``unknown_name`` holds the message to show.
     ``error`` explains why the search may be incomplete, for example because the platform could not be queried.
+    ``callers`` has the current callers of the faults around the time in question, by their intents' row numbers.
     """
 
     asked: Asked | None
     answers: Sequence[why.MonkeyAnswer] = ()
     error: str = ""
     unknown_name: str = ""
+    callers: Mapping[int, Callers] = {}
 
 
 def was_it_us_view(console: Console) -> View:
@@ -133,13 +141,18 @@ def _read_time(text: str, now: datetime) -> datetime:
 def _answer(console: Console, name: str, moment: datetime) -> Mapping[str, object]:
     context, ledger, around = console.context, console.context.ledger, console.readings.get()
     intents = read_intents(ledger, moment)
-    prospect = _look(console, name, list(targets_in(intents)))
+    outcomes = read_outcomes(ledger, intents)
+    recent = [intent for intent in intents if was_planned_for(intent, moment) or not outcomes[intent.seq]]
+    prospect = _look(console, name, list(targets_in(intents, outcomes)), recent)
     asked = prospect.asked
     if asked is None:
         why_not = [prospect.error] if prospect.error else []
         return {"verdict": Answer("Unknown.", sentence(prospect.unknown_name), "inconclusive", why_not)}
+    with_callers = [
+        (intent, combine_callers(intent, outcomes[intent.seq], prospect.callers.get(intent.seq))) for intent in intents
+    ]
     faults = sorted(
-        read_faults(ledger, around.watchdog, intents, asked, moment), key=lambda fault: fault.distance(moment)
+        read_faults(ledger, around.watchdog, with_callers, asked, moment), key=lambda fault: fault.distance(moment)
     )
     near = [fault for fault in faults if fault.distance(moment) <= MARGIN]
     affecting = [fault for fault in near if fault.way]
@@ -174,7 +187,8 @@ def _verdict(
     if found := next((fault for fault in affecting if fault.is_certain), None):
         distance, side = found.distance(moment), "after" if found.intent.at > moment else "before"
         when = f"{span(distance)} {side} {at}" if distance >= timedelta(seconds=1) else f"at {at}"
-        return Answer("Yes.", f"{found.what} affected {label}, {when}.", "failed")
+        how = " The fault was on a dependency that it calls." if found.way == AS_CALLER else ""
+        return Answer("Yes.", f"{found.what} affected {label}, {when}.{how}", "failed")
     if rollbacks:
         text = f"No fault affected {label} around {at}, but the agent started a rollback of that workload."
         return Answer("Yes.", text, "failed")
@@ -205,8 +219,10 @@ def _rollbacks(context: Context, asked: Asked, moment: datetime) -> Iterator[Aud
             yield event
 
 
-def _look(console: Console, name: str, in_ledger: Sequence[Target]) -> Prospect:
+def _look(console: Console, name: str, in_ledger: Sequence[Target], recent: Sequence[AuditEvent]) -> Prospect:
     """Find the targets with this name, and check whether the guards would allow a fault on them, like `simian why`.
+
+    Also find the current callers of the ``recent`` faults, which are given as their INTENDED events.
 
     If the platform cannot be queried, skip the guards, and look for the name only among the targets in ``in_ledger``.
     """
@@ -215,7 +231,8 @@ def _look(console: Console, name: str, in_ledger: Sequence[Target]) -> Prospect:
             report = why.why_report(fleet.engine_context, fleet.monkeys, schedule_fixes(fleet.context))
             live = [*report.all_targets, *_pods(fleet, report.all_targets)]
             asked = identify(name, [*live, *in_ledger])
-            return Prospect(asked, _answers(report, asked, live))
+            callers = find_current_callers(fleet.engine_context.find_callers, recent, live)
+            return Prospect(asked, _answers(report, asked, live), callers=callers)
     except UsageError as error:
         unsearched = describe_unsearched(console.context.loaded.settings)
         return Prospect(None, unknown_name=str(error), error=unsearched)

@@ -139,7 +139,7 @@ def _runs_to_analyse(context: Context, workload: WorkloadCoverage) -> Iterator[s
     analysis, because it names the cause.
     """
     for attempt in blocking_faults(context):
-        if attempt.stopped and workload.id in (attempt.group, attempt.name, *attempt.stopped.groups):
+        if workload.id in attempt.blocked:
             yield attempt.run
     failed = {weakness.run for weakness in workload.weaknesses if not is_from_test(weakness)}
     yield from sorted(failed - {event.run for event in context.ledger.read_runs(failed, Phase.ANALYSED)})

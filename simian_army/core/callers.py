@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from types import MappingProxyType
 
 from simian_army.core.model import Target
 from simian_army.core.targets import ObjectReference
@@ -43,7 +44,7 @@ class KnownCallers(Value):
     ``gaps`` describes anything that could not be read. If there are gaps, some callers may be missing.
     """
 
-    members: Mapping[Caller, Sequence[Target]] = {}
+    members: Mapping[Caller, Sequence[Target]] = MappingProxyType({})
     gaps: Sequence[str] = ()
 
     @property

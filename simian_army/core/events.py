@@ -187,6 +187,15 @@ class Attempt(RenamedValue):
     is_test: bool = False
     platform: str = "kubernetes"
 
+    @property
+    def blocked(self) -> tuple[str, ...]:
+        """The groups that this fault's failure blocks, starting with the target's own unless only callers failed."""
+        stop = self.stopped
+        if stop is None:
+            return ()
+        own = () if stop.only_callers_failed else (self.group or self.name or self.target,)
+        return tuple(dict.fromkeys((*own, *stop.callers, *stop.groups)))
+
 
 class EventFactory(Value):
     """Creates audit events for this process. The caller writes them with ``Ledger.append``."""

@@ -159,7 +159,9 @@ def _qualified(attempt: Attempt) -> Attempt:
     def qualify(name: str) -> str:
         return name and f"{attempt.cluster}:{name}"
 
-    stop = attempt.stopped and replace(attempt.stopped, groups=tuple(map(qualify, attempt.stopped.groups)))
+    stop = attempt.stopped
+    if stop:
+        stop = replace(stop, groups=tuple(map(qualify, stop.groups)), callers=tuple(map(qualify, stop.callers)))
     groups = tuple(map(qualify, attempt.groups))
     return replace(attempt, group=qualify(attempt.group), scope=qualify(attempt.scope), groups=groups, stopped=stop)
 

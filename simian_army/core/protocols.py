@@ -12,6 +12,7 @@ from functools import cached_property
 from random import Random
 from typing import Protocol, TypeAlias, runtime_checkable
 
+from simian_army.core.callers import KnownCallers
 from simian_army.core.errors import PlatformError
 from simian_army.core.events import Attempt
 from simian_army.core.model import (
@@ -55,6 +56,7 @@ class Scene(RenamedValue):
     - ``most_unavailable``: the maximum number of pods or instances that the fault takes down in each group in
       ``group_health``; None if it takes down every one that it affects.
     - ``held``: True if the fault is already active, and the guard is deciding whether it may continue.
+    - ``callers``: the known callers of a latency, route or partition fault; empty for other faults.
     """
 
     now: datetime
@@ -74,6 +76,7 @@ class Scene(RenamedValue):
     group_health: Mapping[str, Health] | None = None
     most_unavailable: int | None = None
     held: bool = False
+    callers: KnownCallers = KnownCallers()
 
 
 class Guard(Protocol):

@@ -18,6 +18,7 @@ from simian_army.core.origin import cluster_of, seen_from
 from simian_army.core.protocols import ConfiguredMonkey, Scene
 from simian_army.core.text import plural
 from simian_army.core.values import replace
+from simian_army.engine.callers import read_callers
 from simian_army.engine.context import CheckContext
 from simian_army.engine.outcome import CheckedFault, Neighbours, denial
 from simian_army.engine.screen import combined_denial, early_guards, inapplicable
@@ -117,6 +118,7 @@ def scene_of(
     options, now, reach = context.kinds.options[fault.kind], context.clock.now(), find_reach(context, entry, fault)
     stopped = options.stopped_by(fault)
     reach_health = _reach_health(entry, reach) if stopped == BLAST_RADIUS else None
+    callers = read_callers(context, entry, fault, reach)
     # Read health before the ledger, so that a member that goes down in between is counted in at least one of them.
     group_health = _group_health(entry, fault.target) if stopped == TARGET else None
     halts = context.halts.read_now(entry.platform.name, scopes_of(fault, reach))
@@ -139,6 +141,7 @@ def scene_of(
         scope_size=neighbours.scope_size(fault.target) if neighbours else None,
         group_health=reach_health,
         most_unavailable=options.most_stopped(replace(fault, others=reach)),
+        callers=callers,
     )
 
 

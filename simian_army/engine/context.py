@@ -7,7 +7,7 @@ Code that only selects targets takes a ``SelectContext``, and code that only che
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
@@ -17,6 +17,7 @@ from simian_army.core.events import EventFactory
 from simian_army.core.fault_options import FaultKinds
 from simian_army.core.guards import Guards
 from simian_army.core.model import Mark, Target
+from simian_army.core.pods import Callers
 from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.engine.due_after import DueAfter
 from simian_army.engine.outcome import Outcome
@@ -63,6 +64,9 @@ class CheckContext(FleetContext):
     - ``guards``: the guards that check every fault before it is injected. Some also recheck active faults.
     - ``monkeys``: the configured monkeys by name.
     - ``cluster_uid``: the configured Kubernetes cluster; empty if there is none.
+    - ``find_callers`` returns the workloads that call these Services, or a Service in front of these pods.
+    - ``stop_command`` returns the kubectl command with which a target's owners can stop a fault, given the fault's
+      duration and deadline.
     """
 
     kinds: FaultKinds
@@ -72,6 +76,8 @@ class CheckContext(FleetContext):
     event_factory: EventFactory
     monkeys: Mapping[str, ConfiguredMonkey] = field(default_factory=dict)
     cluster_uid: str = ""
+    find_callers: Callable[[Sequence[Target]], Callers] = lambda _targets: Callers()
+    stop_command: Callable[[Target, timedelta, datetime], str] = lambda _target, _hold, _deadline: ""
 
     def __post_init__(self) -> None:
         if not isinstance(self.kinds, FaultKinds):
@@ -87,8 +93,6 @@ class EngineContext(SelectContext, CheckContext, MeasureContext):
     A forecast works on a copy that has a simulated clock, ledger and guards.
 
     - ``sign`` signs a mark (the annotation or tag that records an active fault on its target).
-    - ``stop_command`` returns the kubectl command with which a target's owners can stop a fault, given the fault's
-      duration and deadline.
     - ``spool`` buffers events while the ledger is unreachable.
     - ``timeout``: the time limit for one platform call, in seconds.
     - ``publish``: called with the outcome of each run.
@@ -97,7 +101,6 @@ class EngineContext(SelectContext, CheckContext, MeasureContext):
 
     lease: Lease
     sign: Callable[[Mark, Target], Mark]
-    stop_command: Callable[[Target, timedelta, datetime], str] = lambda _target, _hold, _deadline: ""
     spool: Spool | None = None
     timeout: float = 5.0
     publish: Callable[[Outcome], None] = lambda _outcome: None

@@ -22,6 +22,7 @@ from simian_army.core.model import Fault, Target
 from simian_army.core.protocols import ConfiguredMonkey, Scene
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.values import replace
+from simian_army.engine.callers import reread_callers
 from simian_army.engine.check import check_namespace, find_reach, scopes_of
 from simian_army.engine.context import CheckContext
 from simian_army.engine.revert import MAX_UNCHECKED, OpenFault
@@ -119,6 +120,7 @@ def consent_objection(context: CheckContext, entry: ConfiguredMonkey, fault: Fau
     target = entry.platform.read(fault.target)
     if target is None:
         return Reason(Code.DENIED, "the target no longer exists")
+    callers = reread_callers(entry, fault)
     fault = replace(fault, target=target)
     reach = find_reach(context, entry, fault)
     now, halts = context.clock.now(), context.halts.last_read(target.platform, scopes_of(fault, reach))
@@ -132,6 +134,7 @@ def consent_objection(context: CheckContext, entry: ConfiguredMonkey, fault: Fau
         dry_run=False,
         scope_halts=halts.scope_halts,
         held=True,
+        callers=callers,
     )
     denied = denials((*ask_guards(context.guards.while_held, scene), *check_namespace(entry, scene)))
     text = "; ".join(f"{denial.guard}: {explain(denial)}" for denial in denied)

@@ -133,6 +133,8 @@ def _outcomes(event: AuditEvent, steady_state: str) -> Iterator[tuple[str, str, 
     """Yield each affected group with its outcome and its recovery time in seconds."""
     data = OutcomeData.of(event)
     outcome = BAD if steady_state == "broken" else data.outcome
+    if data.only_callers_failed:  # the fault was cut short, but its target did not fail
+        outcome = INCONCLUSIVE
     seconds, lost, reached = data.recovered, data.unrecovered, data.group_seconds
     if group := data.group:
         proves_nothing = outcome == CLEAN and seconds is None and steady_state != "held"

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
 
+from simian_army.core.callers import with_callers
 from simian_army.core.errors import PlatformError, Refused
 from simian_army.core.model import Health, Target
 from simian_army.core.protocols import ConfiguredMonkey, Scene
@@ -36,6 +37,7 @@ def prepare_fault(context: CheckContext, entry: ConfiguredMonkey, checked: Check
     groups = _recovering_groups(context, entry, scene)
     disturbed = [other for other in reach if other.group in groups]
     target = with_workloads(with_owners(fault.target, filter(is_harmed, reach)), disturbed)
+    target = with_callers(target, scene.callers.members)
     checked = replace(checked, tested=_tested(scene, groups))
     try:
         fault = replace(fault, target=target, others=reach, groups=tuple(groups))
@@ -46,7 +48,8 @@ def prepare_fault(context: CheckContext, entry: ConfiguredMonkey, checked: Check
             checked = replace(checked, planned_tests=planned)
             # The intent's deadline cannot be extended, so it leaves room for whatever the tests may still find.
             fault = replace(fault, hold=timedelta(seconds=max(planned.time_limit, planned.longest_time_limit)))
-        return replace(checked, fault=fault, warnings=context.kinds.options[fault.kind].warnings_for(fault))
+        warnings = (*context.kinds.options[fault.kind].warnings_for(fault), *scene.callers.warnings)
+        return replace(checked, fault=fault, warnings=warnings)
     except Refused as refusal:
         return replace(checked, fault=fault).denied(fault.kind, str(refusal))
     except PlatformError as error:

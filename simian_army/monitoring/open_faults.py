@@ -103,9 +103,7 @@ class OpenFaultCounts(Struct):
         by_key = {(attempt.run, attempt.target): attempt for attempt in attempts}
         open_attempts = [(key, attempt) for key, attempt in by_key.items() if attempt.open]
         with self._lock:
-            self._stopped_groups = {
-                key: attempt.group or attempt.target for key, attempt in by_key.items() if attempt.stopped
-            }
+            self._stopped_groups = {key: attempt.blocked[0] for key, attempt in by_key.items() if attempt.stopped}
             before = self._open
             self._open = {
                 key: OpenFault(
@@ -160,7 +158,9 @@ class OpenFaultCounts(Struct):
                     key: group for key, group in self._stopped_groups.items() if key[0] != event.run
                 }
             elif is_bad_outcome(event) and not event.dry_run:
-                self._stopped_groups[event.run, event.target] = OutcomeData.of(event).group or event.target
+                data = OutcomeData.of(event)
+                blocked = data.failed_callers[0] if data.only_callers_failed else data.group or data.target.name
+                self._stopped_groups[event.run, event.target] = blocked or event.target
 
 
 def _affected(kind: str, scope: str, name: str, group: str, groups: Iterable[str]) -> Sequence[FaultLabels]:

@@ -4,17 +4,42 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads import RunData
+from simian_army.core.callers import MOST_NAMED
+from simian_army.core.events import Attempt, AuditEvent, Phase
+from simian_army.core.payloads import OutcomeData, RunData
 from simian_army.core.printed_commands import SHELL_COMMANDS, is_kind, kubectl, simian
 from simian_army.core.text import join_first
 from simian_army.report.model import Advice, Denied
 
 
-def after_bad_outcome(run: str, group: str) -> Iterator[Advice]:
-    """Yield the next steps for a workload that did not recover: inspect it, then record the cause."""
-    yield from to_look_at(group)
-    yield to_record_cause(run)
+def after_bad_outcome(judged: AuditEvent) -> Iterator[Advice]:
+    """Yield the next steps after a fault has failed: inspect what failed, then record the cause."""
+    yield from to_inspect(judged)
+    yield to_record_cause(judged.run)
+
+
+def to_unblock(attempt: Attempt) -> Iterator[Advice]:
+    """Yield the same steps as ``after_bad_outcome``, for a failure that still blocks faults."""
+    if stop := attempt.stopped:
+        yield from () if stop.only_callers_failed else to_look_at(attempt.group)
+        yield from to_harden(stop.callers)
+        yield to_record_cause(attempt.run)
+
+
+def to_inspect(judged: AuditEvent) -> Iterator[Advice]:
+    """Suggest what to inspect after a fault has failed: its target's workload, its callers, or both."""
+    data = OutcomeData.of(judged)
+    yield from () if data.only_callers_failed else to_look_at(data.group)
+    yield from to_harden(data.failed_callers)
+
+
+def to_harden(callers: Sequence[str]) -> Iterator[Advice]:
+    """Suggest how to fix the callers that failed during a fault on their dependency."""
+    if callers:
+        yield Advice(
+            f"Review the timeouts and fallbacks of {join_first(callers, MOST_NAMED)}: a call to the dependency needs "
+            "a time limit, and a useful response when it fails"
+        )
 
 
 def to_look_at(group: str) -> Iterator[Advice]:

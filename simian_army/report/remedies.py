@@ -115,7 +115,8 @@ def same_failures(
         data = OutcomeData.of(event)
         kind = data.fault
         if outcome_word(event) == "failed" and kind not in ("", ROLLOUT):
-            for group in data.unrecovered or [data.group or target_name(event)]:
+            own = () if data.only_callers_failed else data.unrecovered or [data.group or target_name(event)]
+            for group in (*own, *data.failed_callers):
                 name = name_with_cluster(group, clusters.get(event.run, ""), cluster)
                 failures[name, kind].setdefault(event.run, event.at)
     for (group, kind), times in failures.items():

@@ -13,14 +13,14 @@ from simian_army.agent.requested_tests import BY_COMMAND
 from simian_army.core.backends import Ledger
 from simian_army.core.conversion import convert
 from simian_army.core.events import AuditEvent, Phase, is_bad_outcome, target_name
-from simian_army.core.payloads import AnyData, EffectData, EventData, FindingData, OutcomeData, RunData
+from simian_army.core.payloads import AnyData, EffectData, EventData, FindingData, RunData
 from simian_army.core.printed_commands import simian
 from simian_army.core.resilience import ResilienceTest
 from simian_army.core.subjects import Location, Subject
 from simian_army.core.text import counted, join_first, span
 from simian_army.core.values import replace
 from simian_army.judge.model import Judgement
-from simian_army.report.advice import how_to_include, to_allow, to_look_at, to_record_cause
+from simian_army.report.advice import how_to_include, to_allow, to_inspect, to_record_cause
 from simian_army.report.model import (
     STATUS_OF_VERDICT,
     STATUS_OF_WORD,
@@ -396,9 +396,9 @@ def _advice(
         return
     broken = [probe.name for probe in probes if is_still_broken(probe)]
     yield from (Advice(f"Check whether {name} has since recovered") for name in broken)
-    bad = dict.fromkeys(OutcomeData.of(event).group for event in events if is_bad_outcome(event))
+    bad = [event for event in events if is_bad_outcome(event)]
     if bad or result.word == "failed":
-        yield from (step for group in bad for step in to_look_at(group))
+        yield from dict.fromkeys(step for judged in bad for step in to_inspect(judged))
         if result.state == INJECTED:
             yield Advice(
                 "The fault should have been denied, but it was injected. Review the guard settings",

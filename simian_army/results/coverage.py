@@ -276,7 +276,7 @@ def distinct_workloads(fleets: Sequence[Coverage]) -> list[WorkloadCoverage]:
 
 def cell_of(test: str, results: Sequence[PastResult], workload: Target, now: datetime) -> Cell:
     """Return the coverage cell for one test of a workload. ``results`` must be non-empty and sorted oldest first."""
-    result = _latest_conclusive(results) or results[-1]
+    result = next(_open_failures(results), None) or _latest_conclusive(results) or results[-1]
     if result.word not in TESTED:
         return Cell("inconclusive", result.detail, result.run, result.at)
     return _conclusive_cell(test, result, workload, now)
@@ -312,13 +312,13 @@ def unresolved_weaknesses(
     """Yield a workload's unresolved weaknesses, including exempt ones.
 
     First yield those that resilience tests found. Then yield one for each fault kind whose latest conclusive result is
-    a failure.
+    a failure, and one for each dependency whose fault the workload failed as a caller.
     """
     yield from map(weakness_of, tests.weaknesses.values() if tests else ())
     for kind, results in faults.items():
-        result = _latest_conclusive(results)
-        if result and result.word == "failed":
-            yield Weakness(f"failed {kind}", kind, result.detail, result.run, result.at)
+        for result in _open_failures(results):
+            name = f"failed {kind} on {result.dependency}" if result.dependency else f"failed {kind}"
+            yield Weakness(name, kind, result.detail, result.run, result.at)
 
 
 def weakness_of(stored: OpenWeakness) -> Weakness:
@@ -378,6 +378,14 @@ def _cell_of_dependencies(cells: Mapping[str, Cell]) -> Cell:
 
 def _without_tests(row: WorkloadCoverage) -> dict[str, Any]:
     return {key: value for key, value in to_builtins(replace(row, tests=())).items() if key != "tests"}
+
+
+def _open_failures(results: Sequence[PastResult]) -> Iterator[PastResult]:
+    """Yield the failures that no later pass has closed. A pass as a caller closes no failure as a target."""
+    own = _latest_conclusive([result for result in results if not result.dependency])
+    if own and own.word == "failed":
+        yield own
+    yield from (result for result in results if result.dependency and result.word == "failed")
 
 
 def _latest_conclusive(results: Sequence[PastResult]) -> PastResult | None:

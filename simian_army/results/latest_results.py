@@ -10,6 +10,7 @@ from itertools import islice
 
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.payloads import EndData, OutcomeData, SteadyStateData, SummaryData
+from simian_army.core.pods import PodReport
 from simian_army.core.reasons import Code
 from simian_army.core.subjects import Subject, is_other_cluster
 from simian_army.core.values import Value
@@ -28,11 +29,17 @@ SEARCHED_DENIALS = 500
 The search is limited because a single event can list a hundred denied faults.
 """
 
+TESTS_CALLERS = frozenset({"service-latency", "dependency-latency", "route-fault"})
+"""The faults that exist to test callers. For the others, a pass as a caller only closes a failure as a caller."""
+
+CALLER_ADVICE = "review its timeouts and fallbacks for this dependency"
+
 
 class PastResult(Value):
     """The result of one test or fault on a workload. ``subject`` holds the tested revision and images, if known.
 
-    ``caveat`` says what a pass leaves unproven.
+    ``caveat`` says what a pass leaves unproven. ``dependency`` is the fault's target if the workload was its caller,
+    and ``has_crashed`` is True if that caller failed by crashing.
     """
 
     word: Word
@@ -41,6 +48,8 @@ class PastResult(Value):
     detail: str
     subject: Subject | None = None
     caveat: str = ""
+    dependency: str = ""
+    has_crashed: bool = False
 
 
 class Denial(Value):
@@ -55,7 +64,9 @@ def read_fault_results(
 ) -> Mapping[str, Mapping[str, Sequence[PastResult]]]:
     """Return the latest fault results as ``{workload: {fault kind: results}}``.
 
-    Each list holds the latest pass, the latest failure and the latest inconclusive result, if any, oldest first.
+    Each list holds the latest pass, the latest failure and the latest inconclusive result, if any, oldest first. It
+    also holds the workload's latest result as a caller of each dependency.
+
     ``cluster`` is a cluster UID, and results from other clusters are ignored. If ``embedded`` is true, only results
     from the built-in simulated platforms are read; otherwise, only results from real ones.
 
@@ -70,10 +81,11 @@ def read_fault_results(
         data, subjects = OutcomeData.of(judged), {subject.name: subject for subject in intent.tested}
         for workload, word in _words_by_workload(judged):
             results = found[workload].setdefault(data.fault, [])
-            results[:] = [result for result in results if result.word != word]
+            results[:] = [result for result in results if result.word != word or result.dependency]
             detail = data.detail if word != "passed" or workload == data.group else "recovered"
             caveat = caveat_of(judged) if word == "passed" and uses_proxy(data.target.platform, data.fault) else ""
             results.append(PastResult(word, judged.run, judged.at, detail, subjects.get(workload), caveat))
+        _add_caller_results(found, judged)
     return found
 
 
@@ -150,11 +162,43 @@ def _caveat_reader(ledger: SqlLedger) -> Callable[[AuditEvent], str]:
     return caveat_of
 
 
+def _add_caller_results(results: defaultdict[str, dict[str, list[PastResult]]], judged: AuditEvent) -> None:
+    """Replace each caller's earlier result for this fault and dependency, if the fault tested that caller."""
+    data = OutcomeData.of(judged)
+    dependency = data.group or data.target.name
+    pods = data.pods or PodReport()
+    has_passed = outcome_word(judged) == "passed"
+
+    def set_result(caller: str, result: PastResult | None) -> None:
+        others = [past for past in results[caller].pop(data.fault, ()) if past.dependency != dependency]
+        if kept := [*others, *filter(None, [result])]:
+            results[caller][data.fault] = kept
+
+    for caller in data.failed_callers:
+        # If others failed too, the outcome's text names them, and it does not belong in this workload's row.
+        is_alone = data.only_callers_failed and len(data.failed_callers) == 1
+        detail = f"{data.detail if is_alone else 'it failed as a caller'}; {CALLER_ADVICE}"
+        has_crashed = any(event.fails and event.group == caller for event in pods.events)
+        failure = PastResult("failed", judged.run, judged.at, detail, dependency=dependency, has_crashed=has_crashed)
+        set_result(caller, failure)
+    if not has_passed:
+        return
+    for caller in pods.callers:  # watching the pods is enough to rule out a crash
+        if any(past.has_crashed and past.dependency == dependency for past in results[caller].get(data.fault, ())):
+            set_result(caller, None)
+    for caller in data.passed_callers:
+        detail = f"its requests passed during a fault on {dependency}"
+        success = PastResult("passed", judged.run, judged.at, detail, dependency=dependency)
+        set_result(caller, success if data.fault in TESTS_CALLERS else None)
+
+
 def _words_by_workload(judged: AuditEvent) -> Iterator[tuple[str, Word]]:
     """Yield ``(workload, result)`` for the workload that a fault targeted, and for any others that it affected."""
     data, word = OutcomeData.of(judged), outcome_word(judged)
+    if data.only_callers_failed:  # the fault was cut short, so the target has not passed either
+        word = "inconclusive"
     yield data.group or data.target.name, word
-    yield from ((workload, "failed") for workload in data.unrecovered)
+    yield from ((workload, "failed") for workload in data.unrecovered if workload not in data.failed_callers)
     only_others_failed = data.unrecovered and data.coded_detail.code is not Code.STEADY_STATE_BROKEN
-    for workload in data.group_seconds.keys() - {data.group}:
+    for workload in data.group_seconds.keys() - {data.group, *data.failed_callers}:
         yield workload, "passed" if only_others_failed else word

@@ -186,7 +186,7 @@ def _decide(  # noqa: PLR0913 - as above
     read_records = () if records.error else (f"the watchdog's records in {records.place}",)
     checked = (f"the ledger {label} up to row {last}", *read_records)
     all_waits = read_waits(ledger, records.held, now, cluster)
-    waits = tuple(wait for wait in all_waits if _means(name, wait.groups, [wait.target]))
+    waits = tuple(wait for wait in all_waits if _means(name, wait.groups, [wait.target] if wait.blocks_target else ()))
     if waits:
         more = f"; and {len(waits) - 1} more" if len(waits) > 1 else ""
         reason = f"{name} is not ready: {waits[0].reason.rstrip('.')}{more}."

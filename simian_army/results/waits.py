@@ -57,6 +57,7 @@ class ReleaseWait(Value):
 
     The meaning of ``time`` depends on ``state``. For an active fault, it is the fault's deadline. If recovery has not
     been observed, it is the deadline for recovery. For a failure, it is when the failure occurred.
+    ``blocks_target`` is False if only the target's callers failed.
     """
 
     state: State
@@ -66,6 +67,7 @@ class ReleaseWait(Value):
     groups: tuple[str, ...]
     time: datetime
     detail: str = ""
+    blocks_target: bool = True
 
     @property
     def reason(self) -> str:
@@ -164,14 +166,15 @@ def _failed(ledger: SqlLedger, now: datetime) -> Iterator[ReleaseWait]:
 
     A crash or a failure to recover blocks only the workloads where it occurred, plus the targeted workload. Other
     failures, such as a failed probe, cannot be traced to one workload, so they block every workload that the fault
-    affected.
+    affected. If only callers failed, only they are blocked.
     """
     for attempt in ledger.attempts(now):
         if stop := attempt.stopped:
             others = stop.groups if stop.code in (Code.NOT_RECOVERED, Code.POD_CRASHED) else attempt.groups
             target = _target(attempt.target, attempt.name or attempt.target, attempt.scope)
-            groups = _distinct(attempt.group, *others)
-            yield ReleaseWait("failed", attempt.run, attempt.kind, target, groups, stop.since, stop.outcome)
+            groups = attempt.blocked if stop.only_callers_failed else _distinct(attempt.group, *others, *stop.callers)
+            wait = ReleaseWait("failed", attempt.run, attempt.kind, target, groups, stop.since, stop.outcome)
+            yield replace(wait, blocks_target=not stop.only_callers_failed)
 
 
 def _target(target_id: str, full_name: str, scope: str) -> Target:

@@ -33,7 +33,7 @@ SEED = os.environ.get("SIMIAN_SEED", "part 4")
 PARTS, SCENES_PER_CONFIG = 4, 250
 
 
-WITHOUT_RULE = {"select", "conformity", "policies", "overlap"}
+WITHOUT_RULE = {"select", "conformity", "policies", "overlap", "callers"}
 """Guards that only pass on what a query, our own rules or another tool found."""
 
 

@@ -2,18 +2,21 @@
 
 import pytest
 
+from simian_army.actions.analyse import blocking_faults
 from simian_army.app.coverage import read_coverage
 from simian_army.core.events import Phase, Run
 from simian_army.core.payloads import ResilienceData
 from simian_army.core.reasons import Code
 from simian_army.core.resilience import ResilienceReport, ResilienceTest
+from simian_army.report.advice import to_unblock
 from simian_army.report.coverage import cell_text, rows
 from simian_army.results import measuring, run_measurements
 from simian_army.results.record import read_record
 from simian_army.results.runs import run_result
-from tests.stories.shop import OPT_IN, OPT_OUT, denials, events, monkey, result, run_monkey, skip_time, workload
+from tests.stories.shop import NOON, OPT_IN, denials, events, monkey, result, run_monkey, skip_time, workload
 from tests.stub_server import Reply, serving
 from tools.cluster.waiting import until
+from tools.command import run_simian
 
 pytestmark = pytest.mark.slow
 
@@ -25,6 +28,7 @@ def configure(shop, callers="true"):
     shop.configure(
         monkey("slow", "service-latency", use="latency", select="{names: [web]}", hold="1m", callers=callers),
         monkey("evict", "pod-evict", select="{labels: app=front}"),
+        monkey("evict-web", "pod-evict", select="{labels: app=web}"),
         cluster="proxy_pods: {sidecar: 'simian-army:1'}",
         budget="cooldown: 0s, max_percent: 100, concurrent: 5",
     )
@@ -54,8 +58,8 @@ def front(shop, statuses, monkeypatch):
         yield server
 
 
-def inject(app, name="slow"):
-    fired = run_monkey(app, name)
+def inject(app, name="slow", hour=0):
+    fired = run_monkey(app, name, hour)
     assert fired.taken, denials(fired)
     return fired.run.id
 
@@ -130,8 +134,8 @@ def test_caller_needs_an_opt_in_and_valid_routes(shop, front, metadata, code):
     assert (why.code, front.requests) == (code, [])
 
 
-def test_one_opted_out_pod_behind_the_service_prevents_requests(shop, front):
-    shop.label("Pod", shop.pods("front")[0], OPT_OUT, "true")
+def test_one_unwilling_pod_behind_the_service_prevents_requests(shop, front):
+    shop.label("Pod", shop.pods("front")[0], LATENCY, "disabled")
     with shop.app() as app:
         (why,) = record(app, inject(app)).unmeasured
     assert (why.code, front.requests) == (Code.CALLER_NOT_OPTED_IN, [])
@@ -156,3 +160,43 @@ def test_caller_under_another_fault_does_not_fail_the_run(shop, statuses):
         verdict = hold_to_the_end(shop, app, run)
     assert verdict.word == "passed"
     assert "pod-evict on" in verdict.reason
+
+
+def fail_as_caller(app, statuses):
+    run = inject(app)
+    statuses["/cart"] = 503
+    result(app, run)
+    statuses["/cart"] = 200
+    return run
+
+
+def coverage_rows(app):
+    return {row.name: row for row in read_coverage(app).workloads}
+
+
+def test_caller_keeps_its_failure_until_it_passes_the_same_fault(shop, statuses):
+    with shop.app() as app:
+        run = fail_as_caller(app, statuses)
+        failed = coverage_rows(app)
+        app.context.ledger.append(app.context.event_factory.create(Phase.ANALYSED, Run(run, "slow", NOON, "")))
+        hold_to_the_end(shop, app, inject(app, hour=1))
+        passed = coverage_rows(app)
+    (weakness,) = failed["shop/front"].weaknesses
+    assert (weakness.run, failed["shop/front"].cells["service-latency"].state) == (run, "failed")
+    assert "timeouts and fallbacks" in weakness.evidence
+    assert (failed["shop/web"].cells["service-latency"].state, failed["shop/web"].weaknesses) == ("inconclusive", ())
+    assert (passed["shop/front"].cells["service-latency"].state, passed["shop/front"].weaknesses) == ("passed", ())
+
+
+def test_failed_caller_is_blocked_instead_of_its_dependency(shop, statuses):
+    with shop.app() as app:
+        fail_as_caller(app, statuses)
+        (attempt,) = blocking_faults(app.context)
+        assert FRONT in denials(run_monkey(app, "evict"))["recovery"]
+        assert FRONT in denials(run_monkey(app, "slow", 1))["recovery"], "the same fault would break it again"
+        assert run_simian("ready", "shop/front", cwd=shop.folder).returncode == 3
+        assert run_simian("ready", "shop/web", cwd=shop.folder).returncode == 0
+        assert "recovery" not in denials(run_monkey(app, "evict-web"))
+    advice = " ".join(step.text for step in to_unblock(attempt))
+    assert f"timeouts and fallbacks of {FRONT}" in advice
+    assert "shop/web" not in advice

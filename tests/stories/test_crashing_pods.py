@@ -8,9 +8,10 @@ from datetime import timedelta
 
 import pytest
 
+from simian_army.app.coverage import read_coverage
 from simian_army.cli.gameday import gameday
 from simian_army.cli.once import once
-from simian_army.core.events import Phase
+from simian_army.core.events import Phase, run_of
 from simian_army.core.payloads import EndData, OutcomeData
 from simian_army.core.pods import Excuse, PodChange
 from simian_army.core.reasons import Code
@@ -249,6 +250,23 @@ def test_crashed_caller_fails_the_run(shop, replicas, crashed):
 
     assert (judged.coded_detail.code, judged.pods.callers) == (Code.POD_CRASHED, (FRONT,))
     assert [(event.is_caller, event.fails) for event in crashes(judged)] == [(True, True)] * crashed
+
+
+def test_crashed_caller_has_the_weakness_until_it_survives_the_same_fault(shop):
+    def failed_workloads():
+        return [row.id for row in read_coverage(app).failed]
+
+    add_caller(shop)
+    with shop.app() as app:
+        run = inject(app, "held")
+        crash(shop, "front", 2)
+        outcome(app, run)
+        assert failed_workloads() == [FRONT]
+
+        app.context.ledger.append(app.context.event_factory.create(Phase.ANALYSED, run_of(events(app, run=run)[0])))
+        shop.clock.passed += 2
+        hold_to_the_end(shop, app, run_monkey(app, "held", 1).run.id, restarts=0)
+        assert failed_workloads() == []
 
 
 @pytest.mark.parametrize(

@@ -14,6 +14,7 @@ ELSEWHERE = {
     "announced": "#announcements",
     "blackout": "scheduling.md#blackouts",
     "budget": "#budget",
+    "callers": "../guides/opt-in.md#faults-on-a-service-that-you-call",
     "conformity": "../guides/conformity.md#protect-fragile-workloads",
     "dry-run": "overview.md",
     "halt": "../guides/recovery.md#stop-everything",

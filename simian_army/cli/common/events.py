@@ -27,6 +27,7 @@ from simian_army.core.payloads import (
 from simian_army.core.printed_commands import simian
 from simian_army.core.reasons import Code
 from simian_army.core.text import span
+from simian_army.report.advice import after_bad_outcome
 from simian_army.results.denials import STATES, findings_text
 from simian_army.results.faults import outcome_word
 
@@ -101,7 +102,7 @@ def print_event(event: AuditEvent) -> None:
     if approve := PendingData.of(event).approve:
         command(approve, WORD_WIDTH + 4)
     if is_bad:
-        print_next_steps(event.run, judged.group, WORD_WIDTH + 4)
+        print_next_steps(after_bad_outcome(event), WORD_WIDTH + 4)
 
 
 def event_row(event: AuditEvent) -> tuple[str, str]:

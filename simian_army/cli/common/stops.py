@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, tzinfo
 from typing import Any
 
@@ -10,7 +10,7 @@ from simian_army.cli.common import output
 from simian_army.core.events import Attempt
 from simian_army.core.model import Halt
 from simian_army.core.older_names import with_older_fields
-from simian_army.report.advice import after_bad_outcome
+from simian_army.report.model import Advice
 from simian_army.safety.halts.reader import SourceAnswer, unreadable
 
 
@@ -54,24 +54,17 @@ def describe_halt(found: Halt, zone: tzinfo = UTC) -> str:
     return f"{place}by {found.author} at {found.at.astimezone(zone):%Y-%m-%d %H:%M %Z}: {found.reason}"
 
 
-def group_name(attempt: Attempt) -> str:
-    """Return the name of the group (workload) that a fault affected, or the target's name if it is in no group."""
-    return attempt.group or attempt.name or attempt.target
-
-
 def stopped_group_text(attempt: Attempt) -> str:
     """Return a message saying that a workload is excluded from faults until its failed run is analysed."""
     since, outcome = (
         (f"{attempt.stopped.since:%Y-%m-%d %H:%M:%S} UTC", attempt.stopped.outcome) if attempt.stopped else ("", "")
     )
-    return (
-        f"faults on {group_name(attempt)} have been blocked since {since} because run {attempt.run} failed: {outcome}"
-    )
+    return f"faults on {attempt.blocked[0]} have been blocked since {since} because run {attempt.run} failed: {outcome}"
 
 
-def print_next_steps(run: str, group: str, indent: int) -> None:
-    """Print the suggested next steps for a workload that failed to recover from a fault."""
-    for step in after_bad_outcome(run, group):
+def print_next_steps(steps: Iterable[Advice], indent: int) -> None:
+    """Print the suggested next steps after a failed run."""
+    for step in steps:
         output.remedy(step.command, step.text, indent)
 
 
@@ -80,4 +73,5 @@ def stopped_groups_json(attempts: Sequence[Attempt]) -> Iterator[dict[str, Any]]
     for attempt in attempts:
         if attempt.stopped:
             stopped = {"since": attempt.stopped.since.isoformat(), "outcome": attempt.stopped.outcome}
-            yield with_older_fields({"group": attempt.group or attempt.target, "run": attempt.run, **stopped})
+            group = attempt.blocked[0] if attempt.stopped.only_callers_failed else attempt.group or attempt.target
+            yield with_older_fields({"group": group, "run": attempt.run, **stopped})

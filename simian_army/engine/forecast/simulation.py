@@ -17,6 +17,7 @@ from simian_army.core.fault_options import BLAST_RADIUS, TARGET, FaultKinds, Fau
 from simian_army.core.guard_options import GuardOptions, HistoryStart
 from simian_army.core.guards import Guards
 from simian_army.core.model import Fault, Target, Verdict
+from simian_army.core.pods import Callers
 from simian_army.core.protocols import ConfiguredMonkey, FaultKind, Guard, Scene
 from simian_army.core.resilience import LAST_TEST
 from simian_army.core.subjects import REVISION
@@ -289,6 +290,11 @@ def _simulated_context(
         cached = cached_platforms.get(kind.platform)
         return cast(FaultKind, PreparedFault(kind, cached, held, is_held_now)) if cached else None
 
+    def find_callers(targets: Sequence[Target]) -> Callers:
+        cached = cached_platforms[targets[0].platform]
+        key = "callers", *(target.id for target in targets)
+        return cached.once(key, lambda: context.find_callers(targets)) if cached.knows(targets[0]) else Callers()
+
     due_after = replace(context.due_after, ledger=ledger, opted=OptInHistory(ledger))
     return replace(
         context,
@@ -296,6 +302,7 @@ def _simulated_context(
         guards=Guards([*guards, HeldTargetGuard(simulated_ledger)]),
         ledger=ledger,
         halts=CachedHalts(context.halts),
+        find_callers=find_callers,
         due_after=due_after,
         stages=StageTracker(ledger, context.stages.stages, cluster_uid=context.stages.cluster_uid),
     )

@@ -227,6 +227,7 @@ class WhyReport:
         # List the fault's own refusals first: a label that a guard asks for would not help with those.
         with_others = replace(fault, others=scene.blast_radius or ())
         unfit, warnings = ([], ()) if simulated_ledger.holder(target.id) else _prepare(context, with_others)
+        warnings = (*warnings, *scene.callers.warnings)
         dry_run = denials([DryRunCheck("" if context.dry_run else entry.name, self._needed_when_live(scene))(scene)])
         current = CurrentAnswer(entry, scene, guards, verdicts)
         later = [

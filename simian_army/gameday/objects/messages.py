@@ -32,11 +32,22 @@ from simian_army.results.record import RunRecord
 LONGEST = 600  # characters of a message
 
 ABOUT_THE_TARGET = frozenset(
-    {NAMESPACE, "opt-in", "blast-radius", "spare-on", "quorum", "budget", "min-age", "controlled", "irreversible"}
+    {
+        NAMESPACE,
+        "opt-in",
+        "blast-radius",
+        "callers",
+        "spare-on",
+        "quorum",
+        "budget",
+        "min-age",
+        "controlled",
+        "irreversible",
+    }
 )
 """The guards whose denial reasons are safe to show to a namespace's users.
 
-These reasons mention only the target, its blast radius, and the limits that apply.
+These reasons mention only the target, its blast radius, its callers in the same namespace, and the limits that apply.
 """
 
 DENIALS: Mapping[str, str] = {

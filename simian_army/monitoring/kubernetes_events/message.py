@@ -1,10 +1,11 @@
-"""Convert a run's ledger events into Kubernetes Events about the targets and their workloads."""
+"""Convert a run's ledger events into Kubernetes Events about the targets, their workloads and callers."""
 
 from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
+from simian_army.core.callers import Caller
 from simian_army.core.events import ENDS, AuditEvent, Phase
 from simian_army.core.payloads import EndData, IntentData
 from simian_army.core.ports.kubernetes import ObjectEvent
@@ -45,21 +46,25 @@ def events_of_run(fleet: str, run: Sequence[AuditEvent], new: Iterable[AuditEven
     """
     intents = {event.target: event for event in run if event.phase is Phase.INTENDED}
     intents = {target: event for target, event in intents.items() if IntentData.of(event).platform == "kubernetes"}
-    news = _News(fleet, read_record(run), intents)
+    callers = {target: _callers_by_name(intent) for target, intent in intents.items()}
+    news = _News(fleet, read_record(run), intents, callers)
     for event in new:
         if event.phase in NEWS and event.target in news.intents:
             yield from news.about_workloads(event) if news.is_large else news.about_target(event)
+            yield from news.about_callers(event)
 
 
 class _News(Value):
     """Builds the Kubernetes Events for one run.
 
     ``intents`` maps each target ID to its INTENDED event, the ledger record that was written before the fault began.
+    ``callers`` maps each target ID to that fault's callers, by name.
     """
 
     fleet: str
     record: RunRecord
     intents: Mapping[str, AuditEvent]
+    callers: Mapping[str, Mapping[str, Caller]]
 
     @property
     def is_large(self) -> bool:
@@ -82,19 +87,36 @@ class _News(Value):
             if event.phase not in ENDS or all(fault.end for fault in faults):
                 yield self._event(event, about, faults or [self.record.faults[event.target]])
 
+    def about_callers(self, event: AuditEvent) -> Iterator[ObjectEvent]:
+        """Create an Event for each known caller. In a large run, a caller gets one for all of its faults together.
+
+        These Events give no reasons or details, which could name another tenant's workloads.
+        """
+        for caller in self.callers[event.target].values():
+            faults = [self.record.faults[event.target]]
+            if self.is_large:
+                faults = [fault for fault in self.record.injected if caller.group in self.callers.get(fault.target, ())]
+            if not faults or (event.phase in ENDS and not all(fault.end for fault in faults)):
+                continue
+            reason, text = _describe_to_caller(event, faults)
+            stop = ". To stop this test and opt out for today: " if event.phase is Phase.INJECTED else ""
+            end = f" (fleet {self.fleet}, run {event.run})" + (stop + caller.spare if stop and caller.spare else "")
+            name = _event_name(event, caller.workload, "" if self.is_large else event.target)
+            is_warning = reason not in ("FaultEnded", "FaultStopped")
+            yield ObjectEvent(name, caller.workload, reason, _message(text, end), event.at, self.fleet, is_warning)
+
     def _target(self, target: str) -> ObjectReference:
         data = IntentData.of(self.intents[target])
         return ObjectReference("", data.target_kind, data.scope, data.name, target)
 
     def _workloads(self, target: str) -> tuple[ObjectReference, ...]:
-        return tuple(IntentData.of(self.intents[target]).workloads)
+        """Return the workloads that a fault affects, except its callers, which get their own Events."""
+        callers = {caller.workload for caller in self.callers[target].values()}
+        return tuple(workload for workload in IntentData.of(self.intents[target]).workloads if workload not in callers)
 
     def _event(
         self, event: AuditEvent, about: ObjectReference, faults: Sequence[FaultRecord], target: str = ""
     ) -> ObjectEvent:
-        # the name is deterministic, so an agent and a watchdog that both revert create only one Event
-        moment = "end" if event.phase in ENDS else str(event.phase)
-        digest = hashlib.sha256(f"{event.run} {moment} {about.uid} {target}".encode()).hexdigest()
         reason, text = _describe(event, faults, _detail(event, self._target(event.target)))
         aim, command = "", ""
         if event.phase is Phase.INJECTED:
@@ -104,10 +126,43 @@ class _News(Value):
             aim, command = _repair(event, self._target(event.target))
         who = f"fleet {self.fleet}, run {event.run}" + (f", by {event.actor}" if event.phase is Phase.INJECTED else "")
         end = f" ({who}){f'. {aim}: {command}' if command else ''}"
-        message = _cut(text, LONGEST_MESSAGE - len(end.encode())) + end
         has_failed = event.phase in ENDS and (verdict := _verdict(faults[0])) is not None and verdict.word == "failed"
         is_warning = has_failed or reason not in ("FaultEnded", "FaultStopped")
-        return ObjectEvent(f"simian-army-{digest[:20]}", about, reason, message, event.at, self.fleet, is_warning)
+        name = _event_name(event, about, target)
+        return ObjectEvent(name, about, reason, _message(text, end), event.at, self.fleet, is_warning)
+
+
+def _callers_by_name(intent: AuditEvent) -> dict[str, Caller]:
+    return {caller.group: caller for caller in IntentData.of(intent).callers}
+
+
+def _event_name(event: AuditEvent, about: ObjectReference, target: str) -> str:
+    """Return a deterministic name, so that an agent and a watchdog that both revert create only one Event."""
+    moment = "end" if event.phase in ENDS else str(event.phase)
+    digest = hashlib.sha256(f"{event.run} {moment} {about.uid} {target}".encode()).hexdigest()
+    return f"simian-army-{digest[:20]}"
+
+
+def _message(text: str, end: str) -> str:
+    """Join the parts of a message, and truncate only ``text``, because ``end`` may hold a command."""
+    return _cut(text, LONGEST_MESSAGE - len(end.encode())) + end
+
+
+def _describe_to_caller(event: AuditEvent, faults: Sequence[FaultRecord]) -> tuple[str, str]:
+    """Return the ``reason`` and ``message`` fields for a Kubernetes Event on a caller of these faults."""
+    fault = faults[0]
+    what = f"{fault.kind} on {join_first([each.name for each in faults], 3)}"
+    test = f"Simian Army test on a dependency of this workload ({what})"
+    match event.phase:
+        case Phase.INJECTED:
+            return "FaultInjected", f"A {test} is running until {fault.deadline:%Y-%m-%d %H:%M:%S} UTC"
+        case Phase.STUCK:
+            return "FaultStuck", f"A {test} has not been reverted yet"
+        case Phase.UNKNOWN:
+            return "FaultUnknown", f"It is not known whether a {test} took effect"
+    if fault.early or EndData.of(event).is_forced:
+        return "FaultStopped", f"A {test} was stopped"
+    return "FaultEnded", f"A {test} has ended"
 
 
 def _describe(event: AuditEvent, faults: Sequence[FaultRecord], detail: str) -> tuple[str, str]:

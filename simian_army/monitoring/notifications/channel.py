@@ -14,15 +14,21 @@ from simian_army.core.clock import Clock
 from simian_army.core.events import AuditEvent, Phase, is_bad_outcome
 from simian_army.core.log import warn
 from simian_army.core.patterns import is_any_of
-from simian_army.core.payloads import EventData
+from simian_army.core.payloads import EventData, OutcomeData
 from simian_army.core.protocols import Notice, Notifier
 from simian_army.core.values import Value
-from simian_army.monitoring.notifications.message import notice_of
+from simian_army.monitoring.notifications.message import caller_notice, notice_of
 
 MAX_WAITING = 100  # notifications; later ones are dropped, because the first are the most informative
 RETRY_DELAYS = (1.0, 5.0, 25.0)  # seconds before each retry
 GRACE = 5.0  # seconds to flush a notifier's queue on exit
 IDLE_WAIT = 60.0  # seconds after which an idle thread checks its queue again
+
+FOR_CALLERS = frozenset({Phase.INTENDED, Phase.INJECTED, Phase.REVERTED, Phase.CLOSED, Phase.STUCK, Phase.UNKNOWN})
+"""The phases of a fault that its callers' owners can subscribe to. They also get JUDGED if their caller failed."""
+
+MAY_NAME_CALLERS = frozenset({Phase.REVERTED, Phase.JUDGED})
+"""The phases whose details may name a caller that failed or opted out."""
 
 
 class Subscription(Value):
@@ -39,6 +45,23 @@ class Subscription(Value):
     def includes(self, event: AuditEvent) -> bool:
         """Return True if the notifier subscribes to this event."""
         return self.hears(event.phase, EventData.of(event).notified_owners)
+
+    def notice_for(self, event: AuditEvent, fleet: str) -> Notice | None:
+        """Return this notifier's notification about an event; None if it does not subscribe to the event.
+
+        The owner of a caller gets a notification that names no other owner's callers.
+        """
+        callers = EventData.of(event).target.caller_owners
+        if not self.owners:
+            return notice_of(event, fleet, list(callers)) if self.includes(event) else None
+        own = [caller for caller, owners in callers.items() if self.hears(event.phase, owners)]
+        may_name_others = event.phase in MAY_NAME_CALLERS and 0 < len(own) < len(callers)
+        if self.includes(event) and not may_name_others:
+            return notice_of(event, fleet, own)
+        is_news = event.phase in FOR_CALLERS
+        if event.phase is Phase.JUDGED:
+            is_news = any(caller in own for caller in OutcomeData.of(event).failed_callers)
+        return caller_notice(event, fleet, own) if own and (is_news or self.includes(event)) else None
 
     def hears(self, phase: Phase, owners: Iterable[str]) -> bool:
         """Return whether this notifier should receive an event of type ``phase`` about a target owned by ``owners``."""
@@ -60,12 +83,9 @@ class Notifications(Value):
         """Queue the notifications for one event without blocking."""
         if is_clean_outcome(event) or event.phase is Phase.ANNOUNCED:  # announcements were already sent by `tell`
             return
-        channels = self._channels_for(event)
-        if not channels:
-            return
-        notice = notice_of(event, self.fleet)
-        for channel in channels:
-            channel.put(notice)
+        for subscription in self.subscriptions:
+            if notice := subscription.notice_for(event, self.fleet):
+                subscription.channel.put(notice)
 
     def hears(self, phase: Phase, owners: Iterable[str]) -> bool:
         """Return whether any notifier would receive an event of type ``phase`` about a target owned by ``owners``."""

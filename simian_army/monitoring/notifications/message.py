@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
+from simian_army.core.callers import MOST_NAMED
 from simian_army.core.events import (
     AuditEvent,
     EventFactory,
@@ -34,7 +35,8 @@ from simian_army.core.payloads import (
 from simian_army.core.printed_commands import config_option, with_plugin
 from simian_army.core.protocols import Notice
 from simian_army.core.spare import SPARE_ON
-from simian_army.core.text import one_line
+from simian_army.core.text import join_first, one_line
+from simian_army.core.values import replace
 from simian_army.results.faults import outcome_word
 
 MAX_VALUE = 300  # the maximum length of one value, such as an error message
@@ -45,6 +47,7 @@ _COMMAND = re.compile(r"[\w ./:=@,'+-]{1,1000}")
 
 Commands cannot be escaped like other text, because users must be able to paste them.
 """
+CALLER_FAILED = "review the caller's timeouts and fallbacks, then record the cause with `simian analyse {run}{config}`."
 NEXT_STEPS = {
     Phase.STUCK: (
         "the agent is still retrying the revert. If `simian status{config}` continues to show the fault as stuck, "
@@ -69,20 +72,38 @@ NEXT_STEPS = {
 }
 
 
-def notice_of(event: AuditEvent, fleet: str) -> Notice:
-    """Return the notification for an event."""
-    phase = event.phase.upper().replace("_", " ")
-    modes = (", dry run" if event.dry_run else "") + (", embedded" if event.embedded else "")
+def notice_of(event: AuditEvent, fleet: str, callers: Sequence[str] = ()) -> Notice:
+    """Return the notification for an event. ``callers`` are the fault's callers that it may name."""
     case = _case(event)
     details = case.reason if case else _details(event)
     lines = [
         *_context_lines(event, fleet),
+        *_caller_lines(callers),
         *([f"What: {plain(details)}"] if details else []),
         *(_rollout_lines(case, OutcomeData.of(event).response) if case else []),
         f"Next: {_next_step(event)}",
     ]
-    title = f"({fleet}{modes}) {plain(f'{phase}: {_headline(event)}', MAX_TITLE)}"
-    return Notice(title, "\n".join(lines), severity_of(event), _facts(event, fleet))
+    return Notice(_title(event, fleet, _headline(event)), "\n".join(lines), severity_of(event), _facts(event, fleet))
+
+
+def caller_notice(event: AuditEvent, fleet: str, callers: Sequence[str]) -> Notice:
+    """Return the notification for the owners of some of a fault's callers.
+
+    It leaves out the event's details and owners, which could reveal other tenants' callers.
+    """
+    caller_owners = EventData.of(event).target.caller_owners
+    owners = sorted({owner for caller in callers for owner in caller_owners[caller]})
+    event = replace(event, data=(EventData.of(event) | EventData(owners=owners)).data)
+    headline = f"{AnyData.of(event).fault or 'a fault'} on {target_name(event)}"
+    failed = [caller for caller in OutcomeData.of(event).failed_callers if caller in callers]
+    if failed:
+        headline = f"{join_first(failed, 1)} failed during {headline}"
+        next_step = CALLER_FAILED.format(run=plain(event.run), config=config_option())
+    else:
+        headline = f"{headline} affects {join_first(callers, 1)}"
+        next_step = f"to stop faults on the Services that a workload calls, set its {SPARE_ON} annotation to the date."
+    lines = [*_context_lines(event, fleet), *_caller_lines(callers), f"Next: {next_step}"]
+    return Notice(_title(event, fleet, headline), "\n".join(lines), severity_of(event), _facts(event, fleet))
 
 
 def trial_notice(fleet: str, event_factory: EventFactory) -> Notice:
@@ -106,6 +127,16 @@ def plain(value: object, max_length: int = MAX_VALUE) -> str:
     return one_line(text, max_length)
 
 
+def _title(event: AuditEvent, fleet: str, headline: str) -> str:
+    phase = event.phase.upper().replace("_", " ")
+    modes = (", dry run" if event.dry_run else "") + (", embedded" if event.embedded else "")
+    return f"({fleet}{modes}) {plain(f'{phase}: {headline}', MAX_TITLE)}"
+
+
+def _caller_lines(callers: Sequence[str]) -> list[str]:
+    return [f"Callers: {join_first([plain(caller) for caller in callers], MOST_NAMED)}"] if callers else []
+
+
 def _headline(event: AuditEvent) -> str:
     data = AnyData.of(event)
     fault, target = data.fault or "a fault", target_name(event) or "an unknown target"
@@ -115,7 +146,9 @@ def _headline(event: AuditEvent) -> str:
         case Phase.HALTED | Phase.RESUMED:
             return f"{data.scope or 'the fleet'} was {event.phase} by {_author(event)}"
         case Phase.JUDGED if is_bad_outcome(event):
-            what = f"{fault} on {target}; new faults on {data.group or target} are blocked"
+            outcome = OutcomeData.of(event)
+            blocked = join_first(outcome.failed_callers, 1) if outcome.only_callers_failed else data.group or target
+            what = f"{fault} on {target}; new faults on {blocked} are blocked"
             return (
                 f"{outcome_word(event)}: {f'a rollout of {target} violated the steady state' if _case(event) else what}"
             )
@@ -187,6 +220,8 @@ def _next_step(event: AuditEvent) -> str:
     if not run:
         default = "run `simian status{config}` to see the fleet's current state."
     approve, step = PendingData.of(event).approve, NEXT_STEPS.get(event.phase, default)
+    if event.phase is Phase.JUDGED and OutcomeData.of(event).only_callers_failed:
+        step = CALLER_FAILED
     if event.phase is Phase.JUDGED and event.dry_run:  # a dry run blocks no group
         step = default
     if event.phase is Phase.PENDING and not _COMMAND.fullmatch(approve):

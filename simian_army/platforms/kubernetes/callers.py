@@ -52,7 +52,7 @@ class Dependents(Value):
 class CallerSearch(Struct):
     """Searches the configured namespaces for workloads that call a Service. Thread-safe.
 
-    Results are cached for 30 s and shared between faults.
+    Results are cached for ``max_age`` seconds and shared between faults.
 
     ``read_dependents`` returns callers that a pod template may not reveal. It lists all workloads again, so it is used
     only if a target is a Service, or if ``always_reads_dependents`` is set.
@@ -62,6 +62,7 @@ class CallerSearch(Struct):
     settings: ClusterSettings
     read_dependents: Callable[[], Dependents] = lambda: Dependents({})
     always_reads_dependents: bool = False
+    max_age: float = KEPT
     _cache: dict[str, tuple[float, object]] = field(default_factory=dict)
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
@@ -131,7 +132,9 @@ class CallerSearch(Struct):
     def _cached(self, key: str, read: Callable[[], T]) -> T:
         clock = self.finder.lists.client.clock
         with self._lock:
-            self._cache = {key: found for key, found in self._cache.items() if clock.monotonic() - found[0] < KEPT}
+            self._cache = {
+                key: found for key, found in self._cache.items() if clock.monotonic() - found[0] < self.max_age
+            }
             if key not in self._cache:
                 value = read()
                 self._cache[key] = clock.monotonic(), value

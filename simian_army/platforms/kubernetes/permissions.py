@@ -72,7 +72,7 @@ class PermissionNeeds(Value):
     - ``game_days``: whether GameDay resources are read.
     - ``exec``: whether faults may run commands in containers.
     - ``callers``: whether workloads that call affected Services are watched; ``search_configmaps``: whether ConfigMaps
-      are also searched to find callers. Faults still run if these permissions are missing.
+      are also searched to find callers. Only faults that check their callers need these permissions.
     - ``optional``: whether the faults' optional permissions are included.
     - ``own``: the names of Simian Army's own objects.
     - ``owners``: the API group and resource name of each custom resource that owns workloads.

@@ -46,7 +46,8 @@ class DependencyLatency(ProxyFault):
     - The host must be listed in `platforms.kubernetes.proxy_pods.hosts`.
     - Affects only new connections, once DNS caches expire. See [external
       hosts](../guides/latency.md#external-hosts).
-    - Callers in other namespaces cannot be detected, so their opt-in is not checked.
+    - Callers in other namespaces need no opt-in, but [can opt
+      out](../guides/opt-in.md#faults-on-a-service-that-you-call).
     """
 
     name = "dependency-latency"

@@ -37,7 +37,7 @@ class RouteFault(KubernetesFault):
     - Adds the fault to every HTTP or gRPC route of the target, except a VirtualService's redirects and direct
       responses. Needs no proxy pods.
     - Takes effect once the target is updated and its status shows no error. This is not verified with real traffic.
-    - Callers cannot be detected, so their opt-in is not checked.
+    - Callers need no opt-in, but [can opt out](../guides/opt-in.md#faults-on-a-service-that-you-call).
     - See [side effects and restrictions](../guides/latency.md#requests-in-a-mesh-or-gateway).
     """
 

@@ -1,0 +1,68 @@
+"""The ``callers`` guard: a workload that allows no faults must not have its requests delayed or broken either."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+from typing import ClassVar
+
+from simian_army.core.callers import TRAFFIC_FAULTS, Caller, name_callers
+from simian_army.core.model import Fix, Target, Verdict
+from simian_army.core.printed_commands import simian
+from simian_army.core.protocols import Scene
+from simian_army.core.text import counted
+from simian_army.core.values import Value, replace
+from simian_army.safety.opt_in import find_opt_out
+from simian_army.safety.spare_on import SpareOnGuard
+
+ASK_OWNERS = Fix("other", "choose another target, or ask the callers' owners to allow faults")
+
+
+class CallersGuard(Value):
+    """Deny faults that delay or break the requests of a known caller that has opted out, or is spared that day.
+
+    Callers need no opt-in.
+    """
+
+    name: ClassVar[str] = "callers"
+    while_held: ClassVar[bool] = True
+    temporary: ClassVar[bool] = True  # a spared day passes; an opt-out has a fix of the kind `other`, which lasts
+    spare_on: SpareOnGuard
+
+    def __call__(self, scene: Scene) -> Verdict:
+        """Check each known caller. Deny the fault if some callers may have been missed."""
+        if scene.fault.kind not in TRAFFIC_FAULTS:
+            return Verdict(self.name, allowed=True, reason="not applicable: not a latency, route or partition fault")
+        callers = scene.callers
+        objections = dict[Caller, Verdict]()
+        for caller, members in callers.members.items():
+            if objection := self._objection(members, scene.now):
+                objections[caller] = objection
+        if objections:
+            return self._denial(objections)
+        if callers.gaps:
+            reason = f"cannot check whether a caller has opted out: {callers.gaps[0].removeprefix('callers: ')}"
+            fix = Fix("command", "check the agent's access to the managed namespaces", value=simian("check"))
+            return Verdict(self.name, allowed=False, reason=reason, fix=fix)
+        count = counted(len(callers.members), "known caller")
+        return Verdict(self.name, allowed=True, reason=f"{count}; none has opted out or is spared today")
+
+    def _objection(self, members: Sequence[Target], now: datetime) -> Verdict | None:
+        """Return the denial for one caller, given its pods; None if it accepts the fault."""
+        for member in members:
+            if opt_out := find_opt_out(member):
+                return replace(opt_out, fix=ASK_OWNERS)
+        verdicts = (self.spare_on.check([(str(member), member)], now) for member in members)
+        return next((verdict for verdict in verdicts if not verdict.allowed), None)
+
+    def _denial(self, objections: dict[Caller, Verdict]) -> Verdict:
+        reason = f"these callers do not allow faults: {name_callers(objections)}"
+        explained = next((caller for caller in objections if not caller.is_hidden), None)
+        if explained:
+            reason += f" ({objections[explained].reason})"
+        ends = [verdict.fix.until if verdict.fix else None for verdict in objections.values()]
+        fix = ASK_OWNERS
+        if all(ends):  # every caller is only spared, so waiting for the last one is enough
+            last = max(filter(None, ends))
+            fix = Fix("wait", f"wait until {last.astimezone(self.spare_on.zone):%a %Y-%m-%d %H:%M}", until=last)
+        return Verdict(self.name, allowed=False, reason=reason, fix=fix)

@@ -1,0 +1,83 @@
+"""List a cluster's workloads, and find the dependencies that annotations declare or resilience tests found."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from contextlib import suppress
+from datetime import timedelta
+from functools import partial
+from typing import TYPE_CHECKING
+
+from simian_army.core.errors import Forbidden, SimianError
+from simian_army.core.model import Selector, Target
+from simian_army.core.plugins import CONFORMITY, pick
+from simian_army.core.protocols import ConfiguredMonkey
+from simian_army.core.subjects import REVISION
+from simian_army.engine.conformity import KUBERNETES
+from simian_army.engine.pod_monkeys import POD_LABELS
+from simian_army.engine.weaknesses import reassess
+from simian_army.monkeys.conformity.exemptions import ANNOTATIONS, TEMPLATE_ANNOTATIONS
+from simian_army.platforms.kubernetes.callers import CallerSearch, Dependents
+from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT
+from simian_army.resilience.kubernetes.declarations import declared_dependencies
+from simian_army.results.dependency_impact import host_of
+from simian_army.results.latest_results import read_test_results
+
+if TYPE_CHECKING:
+    from simian_army.app.context import Context
+    from simian_army.platforms.kubernetes.platform import Kubernetes
+
+WORKLOAD_KINDS = ("deployment", "statefulset", "daemonset")
+FACTS = (POD_LABELS, REVISION, "replicas", ANNOTATIONS, TEMPLATE_ANNOTATIONS)
+
+
+def search_cluster(cluster: Kubernetes) -> tuple[list[Target], list[str]]:
+    """Return the cluster's workloads with ``FACTS``, and the namespaces that could not be read."""
+    selectors = tuple(Selector(kind, facts=FACTS) for kind in WORKLOAD_KINDS)
+    monkey = pick("monkey", CONFORMITY).create_monkey({}, KUBERNETES)
+    targets, gaps = ConfiguredMonkey(CONFORMITY, CONFORMITY, monkey, cluster, selectors, timedelta(0)).search()
+    with suppress(Forbidden):  # a Role covers Argo Rollouts only if the fleet works with them
+        if cluster.finder.catalog.serves(ARGO_ROLLOUT):
+            targets += cluster.find(Selector("rollout", facts=FACTS))
+    return targets, gaps
+
+
+def dependencies_in_annotations(workload: Target) -> list[str]:
+    """Return the dependencies that a workload declares. ``workload`` needs ``FACTS``."""
+    annotations = (workload.facts.get(key) or {} for key in (ANNOTATIONS, TEMPLATE_ANNOTATIONS))
+    return list(declared_dependencies(workload.scope, *annotations))
+
+
+def read_cluster_uid(context: Context, cluster: Kubernetes | None) -> str:
+    """Return the UID of the fleet's cluster; empty if it is neither configured nor readable."""
+    configured = context.loaded.settings.platforms.cluster_uid
+    if configured or cluster is None:
+        return configured
+    with suppress(Forbidden):
+        return cluster.identities()[0].id
+    return ""
+
+
+def caller_search(context: Context, cluster: Kubernetes) -> CallerSearch:
+    """Return a search for callers that uses the manifests, the annotations and the results of resilience tests."""
+    read_dependents = partial(_read_dependents, context, cluster)
+    return CallerSearch(cluster.finder, cluster.settings, read_dependents, always_reads_dependents=True)
+
+
+def _read_dependents(context: Context, cluster: Kubernetes) -> Dependents:
+    """Return the users of each host, according to the ledger and to their annotations. Summaries can be forged."""
+    try:
+        workloads, gaps = search_cluster(cluster)
+        uid = read_cluster_uid(context, cluster)
+        stored = read_test_results(context.ledger, uid, embedded=context.event_factory.embedded)
+        results = reassess(cluster, workloads, stored, context.clock.now().date())
+    except SimianError as error:
+        return Dependents({}, [str(error)])
+    by_host = defaultdict[str, set[str]](set)
+    for workload in workloads:
+        dependencies = dependencies_in_annotations(workload)
+        if tests := results.get(workload.group):
+            dependencies += [past.test.dependency for past in tests.latest.values() if past.test.dependency]
+        for dependency in dependencies:
+            by_host[host_of(dependency, workload.scope)].add(workload.group)
+    return Dependents(by_host, gaps)

@@ -1,0 +1,82 @@
+"""Find the callers of a latency, route or partition fault, and read their labels for the ``callers`` guard."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
+
+from simian_army.core.callers import TRAFFIC_FAULTS, Caller, KnownCallers, callers_of
+from simian_army.core.model import Fault, Selector, Target
+from simian_army.core.protocols import ConfiguredMonkey, Platform
+from simian_army.core.targets import ObjectReference, group_as_target, owners_of, workloads_in
+from simian_army.engine.context import CheckContext
+
+WORKLOAD_KINDS = ("deployment", "statefulset", "daemonset")
+
+HIDDEN_GAP = "some workloads or Services could not be listed"
+"""Replaces the read errors of a GameDay object's fault, because they may name other namespaces."""
+
+
+def read_callers(context: CheckContext, entry: ConfiguredMonkey, fault: Fault, reach: Sequence[Target]) -> KnownCallers:
+    """Search every managed namespace for a fault's callers. ``reach`` is the fault's blast radius.
+
+    Raises:
+        PlatformError: the callers' labels could not be read.
+    """
+    if fault.kind not in TRAFFIC_FAULTS:
+        return KnownCallers()
+    target = fault.target
+    search = context.find_callers([target] if target.kind == "service" else [target, *reach])
+    # An external host has no pods, so the workloads in its blast radius do not provide it.
+    providers = () if fault.kind == "dependency-latency" else [target.group, *(pod.group for pod in reach)]
+    deadline = context.clock.now() + fault.hold
+    callers = dict[Caller, Sequence[Target]]()
+    for _, members in sorted(_read_members(entry.platform, search.groups.difference(providers)).items()):
+        member = members[0]
+        caller = Caller(
+            workload=_reference(member),
+            owners=owners_of(member),
+            spare=context.stop_command(member, fault.hold, deadline),
+            is_hidden=entry.only_in not in ("", member.scope),
+        )
+        callers[caller] = members
+    return KnownCallers(callers, (HIDDEN_GAP,) if search.gaps and entry.only_in else search.gaps)
+
+
+def reread_callers(entry: ConfiguredMonkey, fault: Fault) -> KnownCallers:
+    """Read the current labels of an active fault's callers.
+
+    This does not search for new callers: listing every workload could delay the response to an opt-out.
+
+    Raises:
+        PlatformError: the callers' labels could not be read.
+    """
+    callers = callers_of(fault.target)
+    members = _read_members(entry.platform, {caller.group for caller in callers})
+    return KnownCallers({caller: members[caller.group] for caller in callers if caller.group in members})
+
+
+def _read_members(platform: Platform, groups: Collection[str]) -> Mapping[str, Sequence[Target]]:
+    """Return each workload's running pods, or the workload itself if it has none. Deleted workloads are left out."""
+    kinds = ["pod", *WORKLOAD_KINDS]
+    if any(group_as_target(group).kind == "rollout" for group in groups):
+        kinds.append("rollout")
+    members = defaultdict[str, list[Target]](list)
+    for kind in kinds:
+        missing = {group for group in groups if group not in members}
+        if not missing:
+            break
+        namespaces = tuple(sorted({group_as_target(group).scope for group in missing}))
+        for target in platform.find(Selector(kind, namespaces)):
+            if target.group in missing:
+                members[target.group].append(target)
+    return dict(members)
+
+
+def _reference(member: Target) -> ObjectReference:
+    """Return a reference to the top-level owner of a pod or workload, or to the workload itself if it has no owner."""
+    if owners := workloads_in(member.facts):
+        return owners[0]
+    _, kind, name = member.group.split("/", 2)
+    api_version = "argoproj.io/v1alpha1" if member.kind == "rollout" else "apps/v1"
+    return ObjectReference(api_version, kind, member.scope, name, member.id)
