@@ -20,7 +20,7 @@ class Call(Value):
 
     Set ``partial`` to fetch only metadata, and ``protobuf`` to fetch that metadata as protobuf where supported. Set
     ``table`` to fetch the columns that kubectl prints. ``merge`` sends a merge patch instead of a JSON patch, and
-    ``path`` is the URL path of a non-resource request, such as ``/version``.
+    ``apply`` a server-side apply. ``path`` is the URL path of a non-resource request, such as ``/version``.
     """
 
     verb: str
@@ -34,6 +34,7 @@ class Call(Value):
     protobuf: bool = False
     table: bool = False
     merge: bool = False
+    apply: bool = False
     path: str = ""
 
     @property
@@ -64,7 +65,9 @@ class Call(Value):
             if self.protobuf:
                 accept = f"application/vnd.kubernetes.protobuf;{form},{accept}"
         content = "application/json"
-        if self.verb == "patch":
+        if self.apply:
+            content = "application/apply-patch+yaml"  # JSON is valid YAML
+        elif self.verb == "patch":
             content = "application/merge-patch+json" if self.merge else "application/json-patch+json"
         return {"Accept": accept, **({"Content-Type": content} if self.body is not None else {})}
 
