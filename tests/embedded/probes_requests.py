@@ -243,6 +243,6 @@ def an_unknown_field(api: ProbedApi) -> Json:
     return "wishes" in api.make("configmaps", "a", wishes=1)
 
 
-@probe(False, real=True, why="there are no field managers, so no server-side apply")
+@probe(False, real=True, why="only a server-side apply records its field manager")
 def who_manages_a_field(api: ProbedApi) -> Json:
     return "managedFields" in api.make("configmaps", "a", data=DATA)["metadata"]

@@ -11,14 +11,14 @@ import pytest
 from simian_army.core.model import Selector
 from simian_army.embedded.kube.server import KubeServer
 from simian_army.platforms.kubernetes.settings import ClusterSettings
-from tests.embedded import probes_objects, probes_requests
+from tests.embedded import probes_apply, probes_objects, probes_requests
 from tests.embedded.kubernetes_api import NODE, ProbedApi
 from tests.platforms.kubernetes.grounds import OpenApi
 from tests.platforms.kubernetes.stub import connected
 from tools.cluster.plane import Cluster
 from tools.cluster.world import node
 
-PROBES = {**probes_requests.probe, **probes_objects.probe}
+PROBES = {**probes_requests.probe, **probes_objects.probe, **probes_apply.probe}
 FORGOTTEN = probes_objects.forgotten
 
 

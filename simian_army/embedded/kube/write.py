@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
 from simian_army.core.label_selectors import selector_to_query
+from simian_army.embedded.kube.apply import APPLICABLE, apply_to, release_changed_fields
 from simian_army.embedded.kube.cluster import Cluster, WriteOptions
-from simian_army.embedded.kube.errors import bad_request, conflict, invalid, success, unsupported_media
+from simian_army.embedded.kube.errors import ApiError, bad_request, conflict, invalid, success, unsupported_media
 from simian_army.embedded.kube.eviction import evict
 from simian_army.embedded.kube.objects import dig, meta, name_of, put, spec_of, uid_of
 from simian_army.embedded.kube.patches import json_patch, merge
@@ -23,6 +25,7 @@ VERSIONED = frozenset({"leases.coordination.k8s.io", "poddisruptionbudgets.polic
 
 PATCHES = ("application/json-patch+json", "application/merge-patch+json")
 STRATEGIC = "application/strategic-merge-patch+json"
+APPLY = "application/apply-patch+yaml"
 
 
 def media_of(request: Request) -> str:
@@ -86,21 +89,61 @@ def replace(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json
             )
         return body if meta(body).get("name") else put(body, ("metadata", "name"), "")
 
-    return 200, cluster.update(route.resource, _key(route), change, options, route.sub)
+    return 200, _update(cluster, route, change, options)
 
 
 def patch(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json]:
     """Handle a PATCH request for an object, or for its ``status`` or ``scale`` subresource.
 
     Raises:
-        ApiError: 400, 404, 409, 415 (server-side apply, or a strategic merge patch with a list), 422 (the patch cannot
-            be applied).
+        ApiError: 400, 404, 409, 415 (server-side apply of anything but a ConfigMap, or a strategic merge patch with a
+            list), 422 (the patch cannot be applied).
     """
+    if media_of(request) == APPLY and route.resource.id == APPLICABLE and not route.sub:
+        return _apply(cluster, route, request)
     options = WriteOptions(dry=is_dry(request.query(WRITES)))
     change = _patching(request)
     if route.sub == "scale":
         return _rescale(cluster, route, options, change)
-    return 200, cluster.update(route.resource, _key(route), change, options, route.sub)
+    return 200, _update(cluster, route, change, options)
+
+
+def _update(cluster: Cluster, route: Route, change: Callable[[Json], Json], options: WriteOptions) -> Json:
+    """Change an object by any means other than server-side apply."""
+
+    def change_and_release(old: Json) -> Json:
+        new = change(old)
+        return release_changed_fields(old, new) if route.resource.id == APPLICABLE else new
+
+    return cluster.update(route.resource, _key(route), change_and_release, options, route.sub)
+
+
+def _apply(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json]:
+    """Handle a server-side apply, which creates the object if it does not exist."""
+    resource = route.resource
+    query = request.query(WRITES | {"force"})
+    manager = query.get("fieldManager")
+    if not manager:
+        raise ApiError(422, "Invalid", "fieldManager: Required value: is required for apply patch", {})
+    body = request.object()
+    if (body.get("apiVersion"), body.get("kind")) != (resource.api_version, resource.kind):
+        raise bad_request(f"invalid object type: expected {resource.api_version}, Kind={resource.kind}")
+    if name_of(body) != route.name or meta(body).get("namespace", route.namespace) != route.namespace:
+        raise bad_request("the name and namespace of the object do not match those in the URL")
+    if meta(body).get("managedFields"):
+        raise bad_request("metadata.managedFields must be nil")
+    options = WriteOptions(dry=is_dry(query))
+
+    def change(old: Json) -> Json:
+        if version_of(body) not in ("", version_of(old)):
+            raise conflict(resource, route.name)
+        return apply_to(old, body, manager, cluster.now(), force=query.get("force") == "true")
+
+    with cluster.lock:
+        if cluster.store.get(_key(route)) is None:
+            created = apply_to({"metadata": {"name": route.name}}, body, manager, cluster.now(), force=False)
+            return 201, cluster.create(resource, route.namespace, created, options)
+        return 200, cluster.update(resource, _key(route), change, options)
 
 
 def _patching(request: Request) -> Any:
