@@ -68,7 +68,7 @@ class Listener(Section):
 
 
 class Observe(Listener):
-    """Observability settings: the metrics and health server, logging of the ledger's hash, and policy reports."""
+    """Observability settings: the metrics and health server, logging of the ledger's hash, and reports in the cluster."""
 
     NAME: ClassVar[str] = "observe"
 
@@ -81,6 +81,10 @@ class Observe(Listener):
     policy_reports: bool = Field(
         default=False,
         description="Write conformity findings to the cluster as `PolicyReport` objects.",
+    )
+    summaries: bool = Field(
+        default=False,
+        description="Publish a ConfigMap in each namespace with its workloads' verdicts and latest faults.",
     )
 
 

@@ -454,6 +454,13 @@ class Settings(Section):
         return self
 
     @model_validator(mode="after")
+    def _check_summaries(self) -> Settings:
+        if self.observe.summaries and not self.platforms.kubernetes:
+            hint = "add `platforms.kubernetes`, or remove this key"
+            raise LocatedError([("observe.summaries", "summaries require Kubernetes", hint)])
+        return self
+
+    @model_validator(mode="after")
     def _check_reports(self) -> Settings:
         needed = {"observe.policy_reports": self.observe.policy_reports, "safety.policies": self.safety.policies}
         why, hint = "policy reports require Kubernetes", "add `platforms.kubernetes`, or remove this key"

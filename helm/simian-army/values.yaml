@@ -27,6 +27,7 @@ config:
       namespaces: ["*"]        # without wildcards, the chart creates a Role in each namespace instead of cluster-wide rules
   # watchdog: {namespace: ...}  # an existing namespace for the watchdog's records; by default the chart creates one
   # console: {start: true}     # the agent serves the console on loopback, for kubectl port-forward; {listen: ""} disables it
+  # observe: {summaries: true} # a ConfigMap in each namespace, so that engineers can run `kubectl simian why` with the view role
   monkeys: []
   # - name: pods
   #   use: chaos
@@ -104,7 +105,7 @@ watchdog:
   priorityClassName: ""
 
 # The pre-delete Job. It halts the fleet, reverts all faults, stops the agent and the watchdog, and deletes the Lease,
-# the records and the halt ConfigMap.
+# the records, the summaries and the halt ConfigMap.
 leave:
   enabled: true
   seconds: 240                 # the Job, and the uninstall, fail if a fault is not reverted within this time

@@ -54,6 +54,9 @@ ROLLOUTS_INTERVAL = 10.0
 ANNOUNCEMENTS_INTERVAL = 5.0
 """How often to check whether an upcoming run needs to be announced, in seconds."""
 
+SUMMARIES_INTERVAL = 5.0
+"""Seconds between checks for ledger events that change a namespace's summary."""
+
 GAME_DAYS_INTERVAL = 1.0
 """The polling interval for running GameDay resources, in seconds."""
 
@@ -99,6 +102,7 @@ class Agent(Struct):
     - ``make_immune_system``: creates the task that monitors workloads after faults and rollouts.
     - ``make_rollout_watcher``: creates the task that runs monkeys after rollouts.
     - ``make_announcer``: creates the task that notifies the targets' owners before runs.
+    - ``make_summary_publisher``: creates the task that publishes a summary in each namespace.
     - ``game_days``: runs GameDay resources.
     """
 
@@ -114,6 +118,7 @@ class Agent(Struct):
     make_immune_system: Callable[[], PeriodicWork] | None = None
     make_rollout_watcher: Callable[[Agent], PeriodicWork] | None = None
     make_announcer: Callable[[Agent], PeriodicWork] | None = None
+    make_summary_publisher: Callable[[], PeriodicWork] | None = None
     game_days: GameDayWork | None = None
     audience: Audience = field(default_factory=NullAudience)
     stopping: threading.Event = field(default_factory=threading.Event)
@@ -210,6 +215,9 @@ class Agent(Struct):
             tasks.append(PeriodicTask(self.make_rollout_watcher(self), clock, ROLLOUTS_INTERVAL, GRACE))
         if self.make_announcer:
             tasks.append(PeriodicTask(self.make_announcer(self), clock, ANNOUNCEMENTS_INTERVAL))
+        if self.make_summary_publisher:
+            # Never waited for, so that a slow write cannot delay the final reverts.
+            tasks.append(PeriodicTask(self.make_summary_publisher(), clock, SUMMARIES_INTERVAL, leave=0))
         if self.game_days:
             tasks.append(PeriodicTask(self.game_days, clock, GAME_DAYS_INTERVAL))
         return tasks

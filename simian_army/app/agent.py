@@ -4,13 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from typing import TYPE_CHECKING, cast
 
 from simian_army.agent.after_rollouts import AfterRollouts
 from simian_army.agent.agent import Agent, Trigger
 from simian_army.agent.announcer import Announcer
 from simian_army.agent.revisions import RevisionReader
 from simian_army.agent.search_ahead import search_ahead
+from simian_army.agent.summaries.history import WorkloadHistory
+from simian_army.agent.summaries.publisher import SummaryPublisher
 from simian_army.app.build import App
+from simian_army.app.cluster import KUBERNETES
 from simian_army.app.gameday_objects import game_day_controller
 from simian_army.app.immune import immune_system, revision_reader
 from simian_army.config.compared_settings import compared_settings
@@ -19,6 +23,9 @@ from simian_army.core.values import replace
 from simian_army.gameday.step_monkeys import entry_for_request
 from simian_army.scheduler.monkeys import Monkeys
 from simian_army.scheduler.trigger import Callbacks, MonkeyScheduler
+
+if TYPE_CHECKING:
+    from simian_army.platforms.kubernetes.platform import Kubernetes
 
 
 def build_agent(app: App) -> Agent:
@@ -39,9 +46,18 @@ def build_agent(app: App) -> Agent:
         make_immune_system=immune_system(app, workloads),
         make_rollout_watcher=_runs_after_rollouts(loaded.settings, monkeys, workloads),
         make_announcer=(lambda agent: Announcer(agent, monkeys.upcoming, monkeys.zone)) if announces else None,
+        make_summary_publisher=partial(summary_publisher, app) if loaded.settings.observe.summaries else None,
         game_days=game_day_controller(app),
         stopping=app.stopping,
     )
+
+
+def summary_publisher(app: App) -> SummaryPublisher:
+    """Build the task that publishes a summary in each namespace of the configured cluster."""
+    kubernetes = cast("Kubernetes", app.platforms[KUBERNETES])
+    monkeys = {name: entry for name, entry in app.entries.items() if entry.platform.name == KUBERNETES}
+    context = app.engine.context
+    return SummaryPublisher(context, monkeys, kubernetes.summary_configmaps(), WorkloadHistory(context))
 
 
 def _trigger(monkeys: Monkeys, agent: Agent) -> Trigger:

@@ -67,6 +67,7 @@ def cluster_settings(loaded: LoadedConfig, url: str = "", home: str | None = Non
         rollouts=bool(settings.immune.after_rollout),
         rollback=settings.immune.rollback,
         reports=settings.observe.policy_reports,
+        summaries=settings.observe.summaries,
         revisions=bool(settings.immune.after_rollout) or any(monkey.schedule.after for monkey in settings.monkeys),
         policies=bool(settings.safety.policies),
         game_days=bool(settings.game_day_objects.monkeys),

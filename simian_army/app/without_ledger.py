@@ -113,6 +113,7 @@ def open_uninstaller(loaded: LoadedConfig, clock: Clock | None = None) -> Iterat
             leftover_finders=[leftovers.find for leftovers in _secret_backups(kubernetes)],
             clock=clock,
             reports=kubernetes.policy_reports() if kubernetes.settings.reports else None,
+            summaries=kubernetes.summary_configmaps() if kubernetes.settings.summaries else None,
             has_game_days=kubernetes.settings.game_days,
         )
 

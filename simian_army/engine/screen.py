@@ -37,7 +37,7 @@ def screen_targets(context: CheckContext, entry: ConfiguredMonkey, found: Sequen
     spared: Counter[tuple[str, str]] = Counter()
     eligible: list[Target] = []
     consenting, refusing = set[str](), set[str]()
-    screen = _once_for_each_group(context, found, _screener(context, entry))
+    screen = target_screener(context, entry, found)
     for target in found:
         denial = screen(target)
         (refusing if denial and _is_refused_by_owner(denial, target) else consenting).add(target.group)
@@ -46,6 +46,13 @@ def screen_targets(context: CheckContext, entry: ConfiguredMonkey, found: Sequen
         else:
             spared[denial.guard, explain(denial)] += 1
     return Candidates(found, eligible, spared, unwilling=frozenset(refusing - consenting - {""}))
+
+
+def target_screener(
+    context: CheckContext, entry: ConfiguredMonkey, targets: Sequence[Target]
+) -> Callable[[Target], Verdict | None]:
+    """Return a function that screens any one of ``targets``. It returns the denial, or None for an eligible target."""
+    return _once_for_each_group(context, targets, _screener(context, entry))
 
 
 def early_guards(context: CheckContext, entry: ConfiguredMonkey) -> Callable[[Fault], Verdict | None]:

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.own_objects import OwnObjects
     from simian_army.platforms.kubernetes.policy_reports import PolicyReports
     from simian_army.platforms.kubernetes.settings import OwnNames
+    from simian_army.platforms.kubernetes.summary_configmaps import SummaryConfigMaps
 
 POLL_INTERVAL = 1.0  # seconds
 AGENT_SHARE = 0.3
@@ -35,6 +36,7 @@ class Uninstaller(Value):
     - ``leftover_finders``: functions that find objects left behind by faults, such as backups of Secrets. Each
       returns messages that describe the objects and what to do with them.
     - ``reports``: the fleet's policy reports, which are deleted too; None if the fleet writes none.
+    - ``summaries``: the fleet's summary in each namespace, likewise; None if the fleet publishes none.
     - ``has_game_days``: true if teams may have created GameDay resources, which are not deleted.
     """
 
@@ -45,6 +47,7 @@ class Uninstaller(Value):
     leftover_finders: Sequence[Callable[[], Sequence[str]]]
     clock: Clock
     reports: PolicyReports | None = None
+    summaries: SummaryConfigMaps | None = None
     has_game_days: bool = False
 
     def uninstall(self, deployments: Sequence[str], reason: str, timeout: float, report: Report) -> None:
@@ -76,6 +79,9 @@ class Uninstaller(Value):
         self._stop(deployments[-1:], end, report)
         if self.reports:
             self.reports.remove()
+        if self.summaries:
+            self.summaries.remove()
+            report("removed the summary in each namespace")
         self.records.clear()
         if names.lease:
             self.objects.remove_lease(names.lease, f"simian-army-{names.fleet}")

@@ -48,6 +48,8 @@ CONFIGS: dict[str, dict[str, Any]] = {
     ),
     "rollbacks without monkeys": values(namespaces=["shop"], immune={**WATCH, "rollback": True}),
     "policy reports": values({"use": "conformity"}, namespaces=["shop"], observe={"policy_reports": True}),
+    "summaries": values(strikes("pod-evict"), namespaces=["shop"], observe={"summaries": True}),
+    "summaries everywhere": values(strikes("pod-evict"), observe={"summaries": True}),
     "some rules": values({"use": "conformity", "with": {"rules": ["readiness-probe"]}}, namespaces=["shop"]),
     "rules with budgets": values({"use": "conformity", "with": {"rules": ["blocked-drain"]}}, namespaces=["shop"]),
     "rules as a gate": values(strikes("node-cordon"), namespaces=["shop"], safety={"conformity": ["node-loss"]}),

@@ -13,6 +13,7 @@ from simian_army.report.coverage import cell_text, rows
 from simian_army.results import measuring, run_measurements
 from simian_army.results.record import read_record
 from simian_army.results.runs import run_result
+from tests.stories.namespace_summaries import entry, publish
 from tests.stories.shop import NOON, OPT_IN, denials, events, monkey, result, run_monkey, skip_time, workload
 from tests.stub_server import Reply, serving
 from tools.cluster.waiting import until
@@ -200,3 +201,29 @@ def test_failed_caller_is_blocked_instead_of_its_dependency(shop, statuses):
     advice = " ".join(step.text for step in to_unblock(attempt))
     assert f"timeouts and fallbacks of {FRONT}" in advice
     assert "shop/web" not in advice
+
+
+def test_summary_has_the_result_of_a_failing_caller(shop, statuses):
+    with shop.app() as app:
+        run = fail_as_caller(app, statuses)
+    publish(shop)
+
+    (fault,) = entry(shop, "front").faults
+    assert (fault.run, fault.target, fault.role, fault.result) == (run, "service shop/web", "caller", "failed")
+    (fault,) = entry(shop, "web", kind="Service").faults
+    assert (fault.result, fault.code) == ("inconclusive", "only-callers-failed")
+
+
+def test_summary_names_no_caller_or_monkey_of_another_namespace(shop):
+    audit = workload("Deployment", "audit", {}, replicas=1)
+    audit["metadata"]["namespace"] = "default"
+    audit["spec"]["template"]["spec"]["containers"][0]["args"] = ["--backend=http://web.shop:80"]
+    shop.create(audit)
+    with shop.app() as app:
+        hold_to_the_end(shop, app, inject(app))
+    publish(shop)
+
+    (fault,) = entry(shop, "audit", "default").faults
+    assert (fault.target, fault.monkey, fault.role, fault.result) == ("service shop/web", "", "caller", "not tested")
+    assert "front" not in str(shop.server.objects("ConfigMap", "default"))
+    assert "audit" not in str(shop.server.objects("ConfigMap", "shop"))

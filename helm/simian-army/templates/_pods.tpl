@@ -39,7 +39,7 @@
 {{- $monkeys := list -}}
 {{- range $config.monkeys -}}{{- $monkeys = append $monkeys (pick . "name" "use" "on" "schedule" "with") -}}{{- end -}}
 {{- $_ := set $left "monkeys" $monkeys -}}
-{{- if dig "observe" "policy_reports" false $config -}}{{- $_ := set $left "observe" (dict "policy_reports" true) -}}{{- end -}}
+{{- with pick ($config.observe | default dict) "policy_reports" "summaries" -}}{{- $_ := set $left "observe" . -}}{{- end -}}
 {{- with $config.game_day_objects -}}{{- $_ := set $left "game_day_objects" (pick . "monkeys") -}}{{- end -}}
 {{- toYaml $left -}}
 {{- end -}}

@@ -85,6 +85,7 @@ compares with the program's own). Each is a key "scope|group|resource|name|verb"
   {{- if has "rollout" (dig "kinds" list (.select | default dict) | toStrings) -}}{{- $_ := set $when "selectsRollouts" true -}}{{- end -}}
 {{- end -}}
 {{- $_ := set $when "references" $when.rollback -}}
+{{- $_ := set $when "summaries" (dig "observe" "summaries" false $config) -}}
 {{- $_ := set $when "gameDays" $values.gameDays.enabled -}}
 {{- $revisions := $when.rollouts -}}
 {{- range $config.monkeys -}}{{- if dig "schedule" "after" "" . -}}{{- $revisions = true -}}{{- end -}}{{- end -}}
@@ -105,6 +106,7 @@ compares with the program's own). Each is a key "scope|group|resource|name|verb"
 {{- $names := dict "" (list "") "namespaces" (ternary (list "") $exact.names $wide) "root" (ternary (list "") (list "kube-system") $wide) -}}
 {{- $_ := set $names "lease" (list (printf "simian-army-%s" $config.fleet)) -}}
 {{- $_ := set $names "halt" (list (dig "halt" "configmap" "simian-army-halt" $config)) -}}
+{{- $_ := set $names "summary" (list (printf "simian-army-summary-%s" $config.fleet)) -}}
 {{- $_ := set $names "deployments" (list (printf "%s-agent" $fullname) (printf "%s-watchdog" $fullname)) -}}
 {{- $rows := $table.rows -}}
 {{- range $values.rights.owners -}}

@@ -40,7 +40,7 @@ from simian_army.platforms.kubernetes.kinds import (
     WEBHOOKS,
     find_kind,
 )
-from simian_army.platforms.kubernetes.settings import ClusterSettings, OwnNames
+from simian_army.platforms.kubernetes.settings import ClusterSettings, OwnNames, summary_name
 
 EXEC = ("pods", "exec")
 """The RBAC resource and subresource needed to run a command in a container."""
@@ -68,6 +68,7 @@ class PermissionNeeds(Value):
       continues if this permission is missing.
     - ``revisions``: whether earlier revisions of workloads are read.
     - ``reports``: whether findings are written as PolicyReport objects.
+    - ``summaries``: whether a summary is published in each namespace.
     - ``policies``: whether guards read the policy reports of other tools.
     - ``game_days``: whether GameDay resources are read.
     - ``exec``: whether faults may run commands in containers.
@@ -88,6 +89,7 @@ class PermissionNeeds(Value):
     rollback: bool = False
     references: bool = True
     reports: bool = False
+    summaries: bool = False
     revisions: bool = False
     policies: bool = False
     game_days: bool = False
@@ -129,6 +131,7 @@ def needs_of(settings: ClusterSettings, kinds: Sequence[object], finds: Sequence
         rollouts=settings.rollouts,
         rollback=settings.rollback,
         reports=settings.reports,
+        summaries=settings.summaries,
         revisions=settings.revisions,
         policies=settings.policies,
         game_days=settings.game_days,
@@ -226,6 +229,7 @@ class PermissionRow(Value):
     ``names`` selects the rule's ``resourceNames``:
 
     - ``lease``, ``halt``, ``deployments``: our own Lease, halt ConfigMap or Deployments.
+    - ``summary``: the ConfigMap with a namespace's summary.
     - ``namespaces``: the configured namespaces.
     - ``root``: the kube-system namespace, whose UID identifies the cluster.
     """
@@ -294,6 +298,8 @@ TABLE: tuple[PermissionRow, ...] = (
         PermissionRow(_AGENT, "near", kind.group, (kind.plural,), _REPORT_VERBS, when="reports")
         for kind in POLICY_REPORTS
     ),
+    # to publish summaries; with a name, `create` allows a server-side apply to create the object, but allows no POST
+    PermissionRow(_AGENT, "near", "", ("configmaps",), ("get", "create", "patch"), when="summaries", names="summary"),
     # to run GameDay objects; the agent cannot change their spec
     PermissionRow(_AGENT, "near", GAME_DAY.group, (GAME_DAY.plural,), ("get", "list"), when="gameDays"),
     PermissionRow(_AGENT, "near", GAME_DAY.group, (f"{GAME_DAY.plural}/status",), ("patch",), when="gameDays"),
@@ -308,6 +314,7 @@ TABLE: tuple[PermissionRow, ...] = (
         PermissionRow(_LEAVER, "near", kind.group, (kind.plural,), ("list", "delete"), when="reports")
         for kind in POLICY_REPORTS
     ),
+    PermissionRow(_LEAVER, "near", "", ("configmaps",), ("delete",), when="summaries", names="summary"),
     PermissionRow(_LEAVER, "lease", "coordination.k8s.io", ("leases",), ("delete",), names="lease"),
     PermissionRow(_LEAVER, "halt", "", ("configmaps",), ("patch", "delete"), names="halt"),
     PermissionRow(_LEAVER, "halt", "", ("configmaps",), ("create",)),
@@ -416,6 +423,7 @@ def _applies(when: str, needs: PermissionNeeds) -> bool:
         "rollback": needs.rollback,
         "references": needs.rollback and needs.references,
         "reports": needs.reports,
+        "summaries": needs.summaries,
         "revisions": needs.revisions,
         "policies": needs.policies,
         "gameDays": needs.game_days,
@@ -438,6 +446,7 @@ def _names(which: str, needs: PermissionNeeds) -> Sequence[str]:
         "root": ("",) if needs.wide else (_ROOT,),
         "lease": (f"simian-army-{own.fleet}",),
         "halt": (own.configmap,),
+        "summary": (summary_name(own.fleet),),
         "deployments": own.deployments,
     }
     return names[which]

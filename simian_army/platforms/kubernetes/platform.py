@@ -50,6 +50,7 @@ from simian_army.platforms.kubernetes.policy_violations import PolicyResults
 from simian_army.platforms.kubernetes.request import Call
 from simian_army.platforms.kubernetes.settings import IN_CLUSTER, ClusterSettings
 from simian_army.platforms.kubernetes.subjects import subject_facts
+from simian_army.platforms.kubernetes.summary_configmaps import SummaryConfigMaps
 from simian_army.platforms.kubernetes.survey import survey
 from simian_army.platforms.kubernetes.target_reads import CheckedPods, TargetReads
 from simian_army.platforms.kubernetes.webhooks import WebhookServices
@@ -479,6 +480,10 @@ class Kubernetes(Value):
     def policy_reports(self, monkeys: Collection[str] = ()) -> PolicyReports:
         """Return a writer that publishes these monkeys' findings as policy reports."""
         return PolicyReports(self.finder, self.settings.fleet, frozenset(monkeys), self.reason_to_stop)
+
+    def summary_configmaps(self) -> SummaryConfigMaps:
+        """Return the ConfigMaps in which the fleet publishes a summary of each namespace."""
+        return SummaryConfigMaps(self.finder.lists, self.settings.fleet, self.settings.namespaces)
 
     def policy_results(self, policies: tuple[str, ...], results: frozenset[str]) -> PolicyResults:
         """Return a reader that finds violations of ``policies`` in the cluster's policy reports.

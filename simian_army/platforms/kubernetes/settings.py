@@ -88,6 +88,7 @@ class ClusterSettings(Value):
       back.
     - ``revisions``: whether earlier revisions of workloads are read.
     - ``reports``: whether findings are written as PolicyReport objects.
+    - ``summaries``: whether a summary is published in each namespace.
     - ``policies``: whether guards read the policy reports of other tools.
     - ``game_days``: whether GameDay resources are read.
     - ``own``: the names of Simian Army's own objects.
@@ -120,6 +121,7 @@ class ClusterSettings(Value):
     rollback: bool = False
     reports: bool = False
     revisions: bool = False
+    summaries: bool = False
     policies: bool = False
     game_days: bool = False
     own: OwnNames = field(default_factory=OwnNames)
@@ -130,6 +132,11 @@ class ClusterSettings(Value):
     key: bytes = b""
 
     __repr__ = object.__repr__  # the default repr would reveal the key
+
+
+def summary_name(fleet: str) -> str:
+    """Return the name of the ConfigMap with a namespace's summary. Two fleets may manage the same namespace."""
+    return f"simian-army-summary-{fleet}"
 
 
 def own_namespace() -> str:

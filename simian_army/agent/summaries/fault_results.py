@@ -1,0 +1,96 @@
+"""Determine which workloads a run's faults reached, and the result for each of them."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from simian_army.agent.summaries.workloads import Workload, workload_of
+from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.payloads import IntentData, OutcomeData
+from simian_army.core.reasons import Code
+from simian_army.core.values import replace
+from simian_army.results import summary_codes as codes
+from simian_army.results.affected_callers import affected_callers
+from simian_army.results.model import STUCK, Result
+from simian_army.results.namespace_summary import FaultResult, PastFault, Role
+from simian_army.results.record import FaultRecord, RunRecord
+from simian_army.results.runs import run_result
+
+_CODES_BY_STATE: Mapping[str, str] = {
+    STUCK: codes.NOT_REVERTED,
+    "no effect": codes.NO_EFFECT,
+    "cut short": codes.ENDED_EARLY,
+}
+
+
+class ReachedWorkload(NamedTuple):
+    """A workload's entry for one fault. ``was_injected`` is False if the fault was recorded, but then withdrawn."""
+
+    workload: Workload
+    fault: PastFault
+    was_injected: bool
+
+
+def reached_workloads(run: RunRecord, events: Sequence[AuditEvent], *, is_running: bool) -> Iterator[ReachedWorkload]:
+    """Yield an entry for each workload that each fault reached. Resilience tests are not faults."""
+    events_by_target = defaultdict[str, list[AuditEvent]](list)
+    for event in events:
+        events_by_target[event.target].append(event)
+    for event in events:
+        fault = run.faults.get(event.target)
+        if event.phase is Phase.INTENDED and fault and not fault.is_test:
+            callers = affected_callers(events_by_target[fault.target])
+            yield from _entries(run, fault, IntentData.of(event), callers, is_running=is_running)
+
+
+def _entries(
+    run: RunRecord, fault: FaultRecord, intent: IntentData, callers: frozenset[str], *, is_running: bool
+) -> Iterator[ReachedWorkload]:
+    # A later role takes precedence, because a workload can call a Service that leads to its own pods.
+    roles: dict[str, Role] = dict.fromkeys(callers, "caller")
+    roles.update(dict.fromkeys((*intent.reached, *intent.undisturbed), "affected"))
+    roles[fault.group] = "target"
+    overall = run_result(replace(run, faults={fault.target: fault}))  # another target's failure does not count here
+    for group, role in roles.items():
+        workload = workload_of(group, fault.name)
+        if workload is None:
+            continue
+        result: FaultResult
+        if is_running and not fault.over:
+            result, code = "running", codes.IN_PROGRESS
+        elif role == "caller":
+            result, code = _caller_result(fault, group)
+        elif _final_outcome(fault).only_callers_failed and overall.state != STUCK:
+            result, code = "inconclusive", codes.ONLY_CALLERS_FAILED  # as in `simian coverage`
+        else:
+            result, code = overall.word, _result_code(fault, group, overall)
+        # A monkey may be named after the tenant whose namespace it selects.
+        monkey = run.entry if intent.scope in ("", workload.namespace) else ""
+        entry = PastFault(fault.injected, run.run, monkey, fault.kind, fault.name, role, result, code)
+        yield ReachedWorkload(workload, entry, was_injected=fault.end_phase != Phase.DENIED)
+
+
+def _caller_result(fault: FaultRecord, caller: str) -> tuple[FaultResult, str]:
+    """Return a caller's own result. It does not inherit a pass, because it may not have felt the fault."""
+    if caller in _final_outcome(fault).failed_callers:
+        return "failed", codes.CALLER_FAILED
+    return "not tested", codes.NOT_MEASURED
+
+
+def _result_code(fault: FaultRecord, group: str, overall: Result) -> str:
+    if overall.word == "passed":
+        return codes.RECOVERED
+    if overall.state in _CODES_BY_STATE:
+        return _CODES_BY_STATE[overall.state]
+    if overall.word != "failed":
+        return codes.NO_EVIDENCE
+    outcome = _final_outcome(fault)
+    if outcome.coded_detail.code is not Code.NOT_RECOVERED:
+        return codes.HARMFUL
+    return codes.NOT_RECOVERED if group in (outcome.unrecovered or [fault.group]) else codes.OTHER_NOT_RECOVERED
+
+
+def _final_outcome(fault: FaultRecord) -> OutcomeData:
+    return OutcomeData.of(fault.harm) if fault.harm else fault.judgement

@@ -1,0 +1,111 @@
+"""Screen the workloads that a monkey finds, and reduce each verdict to a code.
+
+This repeats the first two steps of a run. A run cannot supply the verdicts: it may be days away or limited to one
+target, and recording a verdict for every workload would slow down its selection.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from datetime import UTC, datetime
+
+from simian_army.agent.summaries.workloads import Workload, workload_of
+from simian_army.core.model import Fault, Target, Verdict
+from simian_army.core.protocols import ConfiguredMonkey
+from simian_army.core.values import Value, replace
+from simian_army.engine.advice import has_opted_out
+from simian_army.engine.context import CheckContext
+from simian_army.engine.screen import OPT_IN, affects, early_guards, target_screener
+from simian_army.engine.select import pace_of
+from simian_army.results import summary_codes as codes
+from simian_army.results.namespace_summary import Screening
+from simian_army.scheduler.pacing import GUARD as PACE
+
+_UNKNOWN_AGE = datetime.min.replace(tzinfo=UTC)
+
+
+class MonkeyScreening(Value):
+    """One monkey's verdicts, and when its search began, in monotonic seconds.
+
+    ``has_gaps`` is True if some namespaces could not be read. ``is_outdated`` is True if the whole search failed, so
+    that the verdicts are those of an earlier one.
+    """
+
+    verdicts: Mapping[Workload, Screening]
+    began: float
+    has_gaps: bool = False
+    is_outdated: bool = False
+
+    def may_have_missed(self, namespace: str) -> bool:
+        """Return True if the verdicts for this namespace may be missing or outdated."""
+        if self.has_gaps and not any(workload.namespace == namespace for workload in self.verdicts):
+            return True
+        return self.is_outdated
+
+
+def screen_workloads(context: CheckContext, entry: ConfiguredMonkey) -> MonkeyScreening:
+    """Return a verdict for each workload that the monkey finds. A workload is eligible if any of its pods is.
+
+    Raises:
+        PlatformError: no namespace could be read.
+    """
+    began = context.clock.monotonic()
+    if not entry.monkey.needs.faults:  # only its rules need the facts, which take many requests
+        entry = replace(entry, selectors=tuple(replace(selector, facts=()) for selector in entry.selectors))
+    targets, gaps = entry.search()
+    members = defaultdict[Workload, list[Target]](list)
+    for target in targets:
+        if workload := workload_of(target.group, str(target)):
+            members[workload].append(target)
+    screen = target_screener(context, entry, targets)
+    verdicts = {workload: _screen(context, entry, screen, pods) for workload, pods in members.items()}
+    return MonkeyScreening(verdicts, began, has_gaps=bool(gaps))
+
+
+def _screen(
+    context: CheckContext,
+    entry: ConfiguredMonkey,
+    screen: Callable[[Target], Verdict | None],
+    members: Sequence[Target],
+) -> Screening:
+    # The newest pod has the current template's labels. The name breaks ties, so that the verdict is stable.
+    newest = max(members, key=lambda member: (member.created or _UNKNOWN_AGE, member.name))
+    denial = screen(newest)
+    if denial and all(map(screen, members)):
+        return _denied(entry, newest, _first_denial(context, entry, newest) or denial)
+    if not entry.monkey.needs.faults:
+        return Screening(entry.name, codes.READ_ONLY)
+    if isinstance(pace_of(entry, members), str):
+        return Screening(entry.name, PACE)
+    return Screening(entry.name, codes.ELIGIBLE, dry_run=context.is_dry_run(entry))
+
+
+def _first_denial(context: CheckContext, entry: ConfiguredMonkey, target: Target) -> Verdict | None:
+    """Return the denial of the first applicable fault, because the merged denial of several faults has no fix."""
+    for kind in entry.monkey.needs.faults:
+        if affects(context.kinds.options[kind], target):
+            return early_guards(context, entry)(Fault(kind, target))
+    return None
+
+
+def _denied(entry: ConfiguredMonkey, target: Target, denial: Verdict) -> Screening:
+    if denial.guard != OPT_IN:
+        return Screening(entry.name, denial.guard if denial.guard in codes.GUARD_TEXTS else codes.OTHER_GUARD)
+    if has_opted_out(target):
+        return Screening(entry.name, codes.OPTED_OUT)
+    if any(level.labels is None for level in target.levels):
+        return Screening(entry.name, codes.LABELS_UNREADABLE)
+    if label := _opt_in_label(target, denial):
+        return Screening(entry.name, codes.NOT_OPTED_IN, label)
+    return Screening(entry.name, OPT_IN)
+
+
+def _opt_in_label(target: Target, denial: Verdict) -> str:
+    """Return the label that would opt in if it were set on the workload, or an empty string if there is none."""
+    fix = denial.fix
+    if fix is None or fix.change != "label":
+        return ""
+    deciding_kind, _ = fix.place
+    is_overridden_by_pods = target.kind == "pod" and bool(target.group) and deciding_kind in ("pod", "ReplicaSet")
+    return "" if is_overridden_by_pods else fix.key

@@ -1,0 +1,26 @@
+"""Identify the workloads in a summary."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class Workload(NamedTuple):
+    """A top-level object in a namespace, such as a Deployment, a Service, or a pod without an owner."""
+
+    namespace: str
+    name: str
+    kind: str
+
+
+def workload_of(group: str, target_name: str = "") -> Workload | None:
+    """Return the workload for a group such as ``shop/Deployment/web``, or else for a target such as ``pod shop/debug``.
+
+    Return None for anything outside a namespace, such as a node or an AWS resource.
+    """
+    if not group and target_name.startswith("pod "):
+        group = target_name.removeprefix("pod ").replace("/", "/Pod/", 1)
+    match group.split("/"):
+        case [namespace, kind, name] if namespace:
+            return Workload(namespace, name, kind)
+    return None

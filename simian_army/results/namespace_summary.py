@@ -1,0 +1,170 @@
+"""The summary that the agent publishes in each namespace, for engineers who can read nothing else of the fleet.
+
+It has no free text, only names, times and the codes of `summary_codes.py`, because messages can name other tenants'
+workloads and quote their errors. Tenants can also edit it, so a summary that breaks any limit is rejected as a whole.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime
+from typing import Annotated, Literal, TypeAlias
+
+import msgspec
+from msgspec import Meta, field
+
+from simian_army.core.values import Value, replace
+from simian_army.results.summary_codes import TEXTS
+
+MAX_SIZE = 256 * 1024
+"""The maximum size in bytes: a quarter of a ConfigMap's limit, and enough for 100 workloads with ten faults each."""
+
+MAX_FAULTS = 10
+"""How many of a workload's latest faults are listed."""
+
+HISTORY_DAYS = 90
+"""How far back faults and denials are listed. It covers ten weekly faults, and limits what a new leader must read."""
+
+_YEARS = range(2000, 3000)  # converting a time near the year 1 or 9999 to another zone overflows
+
+_Word = Annotated[str, Meta(pattern=r"\A[a-z0-9][a-z0-9._-]{0,62}\Z")]
+_OptionalWord = Annotated[str, Meta(pattern=r"\A([a-z0-9][a-z0-9._-]{0,62})?\Z")]
+_Kind = Annotated[str, Meta(pattern=r"\A[A-Za-z][A-Za-z0-9]{0,62}\Z")]
+_Name = Annotated[str, Meta(pattern=r"\A[a-z0-9][a-z0-9.-]{0,252}\Z")]
+_Target = Annotated[str, Meta(pattern=r"\A([a-z-]{1,40} [A-Za-z0-9][A-Za-z0-9./:_-]{0,320})?\Z")]
+_OptInLabel = Annotated[str, Meta(pattern=r"\A(simian-army/[a-z0-9][a-z0-9._-]{0,62})?\Z")]
+_Time = Annotated[datetime, Meta(tz=True)]
+_Count = Annotated[int, Meta(ge=0, le=10**9)]
+
+Role: TypeAlias = Literal["target", "affected", "caller"]
+"""How a fault reached a workload: as its target, indirectly such as through a node, or through a dependency."""
+
+FaultResult: TypeAlias = Literal["passed", "failed", "inconclusive", "not tested", "running"]
+
+
+class Screening(Value, omit_defaults=True):
+    """One monkey's verdict on a workload. ``label`` is the label that would opt it in, if one would."""
+
+    monkey: _Word
+    code: _Word
+    label: _OptInLabel = ""
+    dry_run: bool = False
+
+
+class Denial(Value):
+    """A fault that a monkey selected, with a code for each guard that denied it."""
+
+    at: _Time
+    run: _Word
+    monkey: _OptionalWord
+    codes: tuple[_Word, ...]
+
+    def __post_init__(self) -> None:
+        check_time(self.at)
+
+
+class PastFault(Value):
+    """A fault that reached a workload. ``target`` has the form ``pod shop/web-1``, and ``code`` explains ``result``."""
+
+    at: _Time
+    run: _Word
+    monkey: _OptionalWord
+    fault: _OptionalWord
+    target: _Target
+    role: Role
+    result: FaultResult
+    code: _Word
+
+    def __post_init__(self) -> None:
+        check_time(self.at)
+
+
+class WorkloadSummary(Value, omit_defaults=True):
+    """The entry of one workload. ``faults`` are oldest first, and ``omitted_faults`` earlier ones did not fit."""
+
+    kind: _Kind
+    name: _Name
+    screenings: tuple[Screening, ...] = ()
+    denial: Denial | None = None
+    faults: Annotated[tuple[PastFault, ...], Meta(max_length=MAX_FAULTS)] = ()
+    omitted_faults: _Count = 0
+
+
+class NamespaceSummary(Value):
+    """The content of one fleet's ConfigMap in one namespace.
+
+    - ``is_complete``: False if a monkey's latest search may have missed workloads in this namespace.
+    - ``texts``: the text of each code, for users who read the ConfigMap directly. Our commands never print these.
+    """
+
+    version: Literal[1]
+    fleet: _Word
+    workloads: tuple[WorkloadSummary, ...]
+    omitted_workloads: _Count = 0
+    is_complete: bool = True
+    history_days: _Count = HISTORY_DAYS
+    texts: Mapping[str, str] = field(default_factory=dict)
+
+
+def encode_summary(summary: NamespaceSummary) -> str:
+    """Return the summary as JSON of at most ``MAX_SIZE`` bytes.
+
+    If it is too large, omit the oldest faults of each workload first, and then the last workloads. Also omit any
+    workload that would make readers reject the summary, for example because its owner's kind is invalid.
+    """
+    workloads = [workload for workload in summary.workloads if _is_valid(workload)]
+    texts = {code: TEXTS[code] for code in sorted(set(_codes(workloads)))}
+
+    def encode(listed: Sequence[WorkloadSummary]) -> bytes:
+        omitted = len(summary.workloads) - len(listed)
+        return msgspec.json.encode(replace(summary, workloads=tuple(listed), omitted_workloads=omitted, texts=texts))
+
+    for fault_count in range(MAX_FAULTS, 0, -1):
+        workloads = [_with_latest_faults(workload, fault_count) for workload in workloads]
+        if len(encoded := encode(workloads)) <= MAX_SIZE:
+            return encoded.decode()
+    while len(encoded) > MAX_SIZE:
+        workloads = workloads[: len(workloads) * MAX_SIZE // len(encoded)]
+        encoded = encode(workloads)
+    return encoded.decode()
+
+
+def decode_summary(text: str) -> NamespaceSummary:
+    """Parse an untrusted summary.
+
+    Raises:
+        ValueError: the summary is too large, is malformed, or has another version. The message does not quote it.
+    """
+    if len(text) > MAX_SIZE:
+        raise ValueError(f"it exceeds the limit of {MAX_SIZE // 1024} KiB")
+    try:
+        return msgspec.json.decode(text, type=NamespaceSummary)
+    except (msgspec.DecodeError, UnicodeError, RecursionError):
+        raise ValueError("it was edited, or was written by a newer version of Simian Army") from None
+
+
+def check_time(moment: datetime) -> None:
+    """Raise ``ValueError`` if no agent can have written this time."""
+    if moment.tzinfo is None or moment.year not in _YEARS:
+        raise ValueError("invalid time")
+
+
+def _is_valid(workload: WorkloadSummary) -> bool:
+    try:
+        msgspec.json.decode(msgspec.json.encode(workload), type=WorkloadSummary)
+    except msgspec.ValidationError:
+        return False
+    return True
+
+
+def _codes(workloads: Sequence[WorkloadSummary]) -> Iterator[str]:
+    for workload in workloads:
+        yield from (screening.code for screening in workload.screenings)
+        yield from workload.denial.codes if workload.denial else ()
+        yield from (fault.code for fault in workload.faults)
+
+
+def _with_latest_faults(workload: WorkloadSummary, count: int) -> WorkloadSummary:
+    faults = workload.faults[-count:]
+    omitted = workload.omitted_faults + len(workload.faults) - len(faults)
+    return replace(workload, faults=faults, omitted_faults=omitted)

@@ -1,0 +1,79 @@
+"""A namespace's summary is bounded in size, and a malformed one is rejected."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from simian_army.results.namespace_summary import (
+    MAX_SIZE,
+    NamespaceSummary,
+    PastFault,
+    Screening,
+    WorkloadSummary,
+    decode_summary,
+    encode_summary,
+)
+
+NOON = datetime(2026, 11, 23, 12, tzinfo=UTC)
+FAULT_FIELDS = ("abcdefghij", "pods", "pod-evict", "pod shop/web-5d9c7b6f4-x7k2p", "target", "passed", "recovered")
+FAULTS = tuple(PastFault(NOON + timedelta(hours=hour), *FAULT_FIELDS) for hour in range(10))
+SCREENING = Screening("pods", "not-opted-in", "simian-army/chaos")
+
+
+def summary_of(count: int) -> NamespaceSummary:
+    workloads = (WorkloadSummary("Deployment", f"web-{number}", (SCREENING,), faults=FAULTS) for number in range(count))
+    return NamespaceSummary(1, "test", tuple(workloads))
+
+
+def test_hundred_busy_workloads_fit() -> None:
+    summary = summary_of(100)
+    assert decode_summary(encode_summary(summary)).workloads == summary.workloads
+
+
+def test_oldest_faults_are_omitted_before_any_workload() -> None:
+    summary = decode_summary(encode_summary(summary_of(400)))
+
+    assert (len(summary.workloads), summary.omitted_workloads) == (400, 0)
+    workload = summary.workloads[0]
+    assert 0 < workload.omitted_faults < 10
+    assert workload.faults == FAULTS[workload.omitted_faults :]
+
+
+def test_omitted_workloads_are_counted() -> None:
+    summary = decode_summary(encode_summary(summary_of(1500)))
+
+    assert len(summary.workloads) > 500
+    assert summary.omitted_workloads == 1500 - len(summary.workloads) > 0
+
+
+def test_invalid_name_does_not_spoil_the_other_entries() -> None:
+    workloads = (WorkloadSummary("Not a kind", "a"), WorkloadSummary("Deployment", "b"))
+    summary = decode_summary(encode_summary(NamespaceSummary(1, "test", workloads)))
+    assert (summary.workloads, summary.omitted_workloads) == (workloads[1:], 1)
+
+
+@pytest.mark.parametrize(
+    ("original", "edited"),
+    [
+        ('"version":1', '"version":2'),
+        ('"web-0"', '"--all"'),
+        ('"web-0"', '"web-0\\n"'),
+        ('"Deployment"', '"pods,secrets"'),
+        ('"simian-army/chaos"', '"pod-security.kubernetes.io/enforce"'),
+        ('"pod-evict"', '"\\u001b[2J"'),
+        ('"pod shop/', '"see the wiki about shop/'),
+        ('"passed"', '"perfect"'),
+        ("2026-11-23T12:00:00Z", "0001-01-01T00:00:00+14:00"),
+        ("2026-11-23T12:00:00Z", "2026-11-23T12:00:00"),
+        ('"test"', '"\ud800"'),
+        pytest.param("{", "{" + " " * MAX_SIZE, id="too large"),
+        pytest.param("{", '{"deep":' + "[" * 100_000, id="too deep"),
+    ],
+)
+def test_edited_summary_is_rejected(original: str, edited: str) -> None:
+    text = encode_summary(summary_of(1))
+    assert original in text
+    with pytest.raises(ValueError, match=r"^it "):
+        decode_summary(text.replace(original, edited, 1))
