@@ -14,6 +14,7 @@ from simian_army.cli.kubectl.arguments import STARTED_BY_CHART, FleetCommand, pa
 from simian_army.cli.kubectl.client import OlderAgent, read_files, run_in_agent
 from simian_army.cli.kubectl.cluster import Cluster, exec_command
 from simian_army.config.halt import HALT_CONFIGMAP
+from simian_army.core.clock import SystemClock
 from simian_army.core.errors import Forbidden, PlatformError, SimianError, UsageError
 from simian_army.core.printed_commands import CHART_CONFIG, FLEET_NAMESPACE, LOCAL_COMMANDS, PLUGIN
 
@@ -35,6 +36,7 @@ Usage: {PLUGIN} [OPTIONS] COMMAND [ARGS]...
 
   You need pods/exec in the fleet's namespace, which gives you all of the agent's permissions.
   `{PLUGIN} rbac --operators GROUP` prints a Role that grants it.
+  Without it, `why` and `audit --target` show the summary that the agent publishes in your namespace.
 
 Options:
   --context NAME          The kubeconfig context. Defaults to the current one.
@@ -77,6 +79,10 @@ def _run(words: Sequence[str]) -> int:
 
 def _run_without_exec(cluster: Cluster, command: FleetCommand) -> int:
     """Handle a user who may not exec in the fleet's namespace, and perhaps may not even list its pods."""
+    from simian_army.cli.kubectl import summary_commands  # its imports would slow down an operator's halt
+
+    if summary_commands.works_with_summary(command):
+        return summary_commands.show_summary(cluster, command, SystemClock())
     apply = shlex.join([*cluster.program, "apply", "-f", "-"])
     grant = f"{cluster.plugin('rbac', '--operators', 'GROUP')} | {apply}"
     raise Forbidden(
