@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+import yaml
 
 from tests.helm.chart import FULL, WHO, Helm, granted, of_kind
 from tests.helm.rights import FAULTS, OPENING, same
@@ -166,3 +167,8 @@ def test_without_rights_there_are_accounts_and_no_roles(helm: Helm) -> None:
     assert of_kind(made, "Role", "ClusterRole", "RoleBinding", "ClusterRoleBinding") == []
     assert len(of_kind(made, "ServiceAccount")) == len(WHO)
     assert of_kind(made, "Namespace") == [], "what `simian rbac` prints for this configuration is enough"
+
+
+def test_uninstall_job_knows_about_the_summaries(helm: Helm) -> None:
+    (configmap,) = of_kind(helm.template(CONFIGS["summaries"]), "ConfigMap")
+    assert yaml.safe_load(configmap["data"]["revert.yaml"])["observe"] == {"summaries": True}
