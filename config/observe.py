@@ -68,7 +68,7 @@ class Listener(Section):
 
 
 class Observe(Listener):
-    """Observability settings: the metrics and health server, logging of the ledger's hash, and reports in the cluster."""
+    """Observability settings: the metrics and health server, logging of the ledger's hash, reports and summaries."""
 
     NAME: ClassVar[str] = "observe"
 

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import json
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from typing import Any
 
 import pytest
 
+from simian_army.core.clock import SystemClock
 from simian_army.core.values import replace
 from simian_army.results.namespace_summary import (
     Denial,
@@ -24,7 +25,7 @@ from tests.stories.shop import EVICT_PODS, Shop
 
 pytestmark = pytest.mark.slow
 
-NOW = datetime.now(UTC)
+NOW = SystemClock().now()
 LAST_MONTH = NOW - timedelta(days=30)
 EVICTION = PastFault(LAST_MONTH, "run1", "pods", "pod-evict", "pod shop/web-1", "target", "passed", "recovered")
 LATENCY = PastFault(NOW, "run2", "", "service-latency", "service data/redis", "caller", "not tested", "not-exposed")
