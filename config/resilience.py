@@ -144,10 +144,6 @@ class ResilienceSection(Section):
         """The maximum requests per second in a burst, or None if there is no limit."""
         return self.rate if self._limits_burst("rate") else None
 
-    @property
-    def max_writes(self) -> None:
-        """Not a setting: only `simian test` sends writes, and it has an option for their maximum."""
-
     def as_settings(self) -> ResilienceSettings:
         """Return the settings for a test, with the burst reduced to the limits that the user has set."""
         burst = min(self.burst, self.outstanding) if self._limits_burst("outstanding") else self.burst

@@ -9,6 +9,7 @@ from simian_army.core.model import Fix, Target, Verdict
 from simian_army.core.overlaps import ActiveFault, Footprint, describe_overlap
 from simian_army.core.protocols import Scene
 from simian_army.core.values import Value
+from simian_army.resilience.parameters import is_attended
 
 
 class OverlapGuard(Value):
@@ -23,7 +24,7 @@ class OverlapGuard(Value):
 
     def __call__(self, scene: Scene) -> Verdict:
         """Deny the test, and name the fault that it waits for."""
-        if not scene.fault.is_test or scene.fault.params.get("attended"):
+        if not scene.fault.is_test or is_attended(scene.fault.params):
             return Verdict(self.name, allowed=True, reason="not applicable: only scheduled tests wait for faults")
         faults = [
             ActiveFault(fault.kind, fault.name, fault.run, (fault.target, fault.group, *fault.groups), fault.platform)

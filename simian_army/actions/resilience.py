@@ -20,17 +20,20 @@ from simian_army.app.fleet import build_fleet
 from simian_army.config.yaml_text import documents
 from simian_army.core.errors import LeaseTaken, PlatformError, Refused, UsageError
 from simian_army.core.events import AuditEvent
-from simian_army.core.model import NOTHING, Fault, Json, Verdict
+from simian_army.core.model import Fault, Json, Verdict
 from simian_army.core.payloads import RequestData
 from simian_army.core.resilience import TEST_POD, VerifiedPatch
 from simian_army.core.targets import find_by_name
+from simian_army.core.values import replace
 from simian_army.engine.advice import CommandBuilder, changes
 from simian_army.engine.screen import early_guards
+from simian_army.resilience.options import TestOptions
+from simian_army.resilience.parameters import encode_options
 from simian_army.results.record import RunRecord
 
 
 class WorkloadTest(Struct):
-    """Runs the resilience tests for ``workload``, passing ``params`` to the ``test-pod`` fault.
+    """Runs the resilience tests for ``workload``, passing the resolved ``options`` to the ``test-pod`` fault.
 
     ``on_progress`` receives the run's state after each change. Setting ``stop`` ends the tests and deletes the test
     pod.
@@ -38,7 +41,7 @@ class WorkloadTest(Struct):
 
     context: Context
     workload: str
-    params: Json = NOTHING
+    options: TestOptions = TestOptions()
     dry_run: bool = False
     on_progress: Callable[[RunRecord], None] = lambda _record: None
     stop: threading.Event = field(default_factory=threading.Event)
@@ -76,6 +79,10 @@ class WorkloadTest(Struct):
         return None
 
     @property
+    def _params(self) -> Json:
+        return encode_options(replace(self.options, attended=True))
+
+    @property
     def _seconds(self) -> float:
         return self.context.loaded.settings.resilience.base_time_limit.total_seconds()
 
@@ -85,7 +92,7 @@ class WorkloadTest(Struct):
     @contextmanager
     def _here(self, *, dry_run: bool) -> Iterator[str]:
         with build_app(self.context, dry_run=dry_run, stopping=self.stop) as app:
-            entry = entry_for_test(app.kinds, self.workload, {**self.params, "attended": True}, self._seconds)
+            entry = entry_for_test(app.kinds, self.workload, self._params, self._seconds)
             check_identities(app)
             # Engineers may share a configuration but not a ledger, and must not delete each other's test pods.
             with leading(app, "the command was interrupted", scan_marks=False):
@@ -96,7 +103,7 @@ class WorkloadTest(Struct):
         agent = agent_for_run(self.context.fleet_access)
         if agent is None:
             raise Refused("the agent has just stopped; run the command again")
-        details = RequestData(only=self.workload, params={**self.params, "attended": True}, seconds=self._seconds)
+        details = RequestData(only=self.workload, params=self._params, seconds=self._seconds)
         request = agent.request("test", BY_COMMAND, details)
         run = wait_for_start(self.context, request)
         yield run

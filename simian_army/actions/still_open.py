@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, suppress
 
-from simian_army.actions.retests import Invocation, Retest, plan_retests
+from simian_army.actions.retests import Retest, plan_retests, with_used_dependencies
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import Context
 from simian_army.app.platforms import connect
@@ -14,6 +14,7 @@ from simian_army.core.experiments import Experiment
 from simian_army.core.resilience import ResilienceReport, ResilienceTest
 from simian_army.core.values import Value
 from simian_army.engine.weaknesses import find_tested, reassess
+from simian_army.resilience.options import TestOptions
 from simian_army.results.exemptions import accept_command
 from simian_army.results.readiness import read_weak_workloads
 from simian_army.results.resilience_history import WorkloadTests
@@ -30,7 +31,7 @@ class StillOpen(Value):
     exempt_command: str
 
 
-def find_still_open(context: Context, report: ResilienceReport, invocation: Invocation) -> Iterator[StillOpen]:
+def find_still_open(context: Context, report: ResilienceReport, options: TestOptions) -> Iterator[StillOpen]:
     """Yield the weaknesses that are still open although their test has run without finding them.
 
     Raises:
@@ -41,13 +42,13 @@ def find_still_open(context: Context, report: ResilienceReport, invocation: Invo
     if not ran or (history := _read_history(context, report, found_again)) is None:
         return
     settings = context.loaded.settings.resilience.as_settings()
-    invocation = invocation.with_dependencies_of(past.test for past in history.of_dependencies)
+    options = with_used_dependencies(options, (past.test for past in history.of_dependencies))
     for each in history.open_weaknesses:
         test = ran.get(each.found.test.title)
         if test is None or (test.title, each.weakness.id) in found_again:
             continue
-        if retests := list(plan_retests(test, each.unsettled, invocation, settings)):
-            notes = list(_notes(test, each.unsettled, invocation))
+        if retests := list(plan_retests(test, each.unsettled, options, settings)):
+            notes = list(_notes(test, each.unsettled, options))
             exempt = accept_command(report, each.weakness, context.clock.now().date())
             yield StillOpen(each.weakness.id, test.name, test.dependency, retests, notes, exempt)
 
@@ -67,8 +68,8 @@ def _read_history(
     return history
 
 
-def _notes(test: ResilienceTest, unsettled: Sequence[Experiment], invocation: Invocation) -> Iterator[str]:
-    if invocation.has_headers:
+def _notes(test: ResilienceTest, unsettled: Sequence[Experiment], options: TestOptions) -> Iterator[str]:
+    if options.header:
         yield "Add the same --header options as in this run."
     ran = [each.experiment for each in test.experiments]
     requested = {route for each in ran for route in each.routes}

@@ -11,7 +11,7 @@ from typing import Annotated, Any
 
 import typer
 
-from simian_army.actions.tests.options import TestOptions
+from simian_army.actions.tests.options import parse_headers, parse_outage
 from simian_army.actions.tests.spellings import normalise
 from simian_army.cli.common import output
 from simian_army.cli.common.fail_on import Strictness
@@ -25,6 +25,7 @@ from simian_army.cli.common.resilience_options import GROUPS, Place
 from simian_army.cli.common.resilience_runs import show_cluster_run, show_local_run
 from simian_army.core.errors import Refused, UsageError
 from simian_army.core.values import replace
+from simian_army.resilience.options import TestOptions
 from simian_army.results.model import result
 
 Subject = Annotated[
@@ -65,7 +66,10 @@ def test(context: typer.Context, workload: Subject = None, arguments: Arguments 
 
 
 def _parse(context: typer.Context, words: Sequence[str], typed: Mapping[str, Any]) -> TestOptions:
-    options = TestOptions(**{name: value for name, value in typed.items() if value is not None})
+    values = {name: value for name, value in typed.items() if value is not None}
+    values["header"] = parse_headers(typed["header"] or ())
+    values["outage"] = parse_outage(typed["outage"])
+    options = TestOptions(**values)
     place = _find_place(words, options)
     _reject_other_options(context, place)
     for file in options.report:

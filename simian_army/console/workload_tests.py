@@ -7,7 +7,7 @@ from datetime import date
 from typing import TypeAlias
 
 from simian_army.actions.resilience import patch_yaml
-from simian_army.actions.retests import Invocation, Retest, plan_retests
+from simian_army.actions.retests import Retest, plan_retests, with_used_dependencies
 from simian_army.app.context import Context
 from simian_army.core.request_plots import Plot
 from simian_army.core.resilience import ResilienceReport, ResilienceTest, Weakness
@@ -21,6 +21,7 @@ from simian_army.report.resilience.content import (
     title_of,
     without_repeats,
 )
+from simian_army.resilience.options import TestOptions
 from simian_army.results import coverage
 from simian_army.results.coverage import TESTS, WorkloadCoverage
 from simian_army.results.record import read_record
@@ -68,8 +69,8 @@ def latest_tests(workload: WorkloadCoverage, plots: Plots, today: date) -> Lates
 def retests_of(context: Context, workload: WorkloadCoverage, weakness: coverage.Weakness) -> list[Retest]:
     """Return the commands that can close a weakness. A test with the default options may be too easy for that."""
     settings = context.loaded.settings.resilience.as_settings()
-    invocation = Invocation(workload.name).with_dependencies_of(past.test for past in workload.tests)
-    return list(plan_retests(_test_of(weakness), weakness.experiments, invocation, settings))
+    options = with_used_dependencies(TestOptions(workload=workload.name), (past.test for past in workload.tests))
+    return list(plan_retests(_test_of(weakness), weakness.experiments, options, settings))
 
 
 def is_from_test(weakness: coverage.Weakness) -> bool:

@@ -73,7 +73,6 @@ class ResilienceSettings(Value):
     - ``outage``: None stands for ``OUTAGE``, or for longer if the workload's probes need that to have an effect.
     - ``burst``, ``burst_rate``: the most requests that fill a pool, and the most of them per second (None for no
       limit). Both already allow for a configured ``rate`` and ``outstanding``.
-    - ``max_writes``: the value of ``--max-writes``, which has no setting. None stands for enough to cover the plan.
     """
 
     image: str = PYTHON_IMAGE
@@ -96,7 +95,6 @@ class ResilienceSettings(Value):
     burst: int = 20
     burst_rate: float | None = None
     allow_env: tuple[str, ...] = ()
-    max_writes: int | None = None
 
     @property
     def effective_burst(self) -> int:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from simian_army.core.discovery import RequestPath, Source
 from simian_army.core.nouns import POD, Nouns
@@ -21,6 +21,7 @@ from simian_army.core.text import counted
 from simian_army.core.values import Value
 from simian_army.resilience.jobs import Jobs
 from simian_army.resilience.languages import Language
+from simian_army.resilience.options import Need, TestOptions
 from simian_army.resilience.software import Software, identify
 
 CLUSTER_ONLY = "this depends on the pod's manifest, so test the Deployment in a cluster"
@@ -29,9 +30,6 @@ MAX_ROUTES = MAX_DEPENDENCIES = 10
 
 UNKNOWN_PORT = -1
 """The port of a local process whose replicas get or choose theirs only when they start."""
-
-Need: TypeAlias = Literal["", "optional", "required"]
-"""How the owner has declared a dependency, if at all."""
 
 _EXPECTED = {STARTUP: 15, SHUTDOWN: 15, DEPENDENCY: 215}
 """Without the outage, and with probes that have the default timing."""
@@ -169,6 +167,7 @@ class Plan(Value):
     - ``failures``: the names of the only failures to try; empty for all. ``fills_pool``: one of them sends a burst.
     - ``nouns``: the terms that messages use for a replica. ``language``: the service's programming language.
     - ``jobs``: submits the jobs with which a queue worker is tested; None for a service that gets requests.
+    - ``options``: what the test was asked to do. They may contain credentials.
     """
 
     endpoint: Endpoint
@@ -186,6 +185,7 @@ class Plan(Value):
     nouns: Nouns = POD
     language: Language = ""
     jobs: Jobs | None = None
+    options: TestOptions = TestOptions()
 
     @property
     def tests(self) -> tuple[ResilienceTest, ...]:
@@ -213,8 +213,8 @@ class Plan(Value):
         """The most writes that the run may send: the user's limit, or enough for a weak service. 0 without writes."""
         if not self.has_writes:
             return 0
-        if self.settings.max_writes:
-            return self.settings.max_writes
+        if self.options.max_writes:
+            return self.options.max_writes
         # Without either test, a replica may still be started to look for dependencies.
         lifecycle_tests = max(1, len({STARTUP, SHUTDOWN}.intersection(self.names)))
         dependencies = max(len(self.testable), self.watches_connections)

@@ -62,4 +62,4 @@ def test_open_weakness_shows_its_retest(shop):
     record_test(shop, replace(DROPS_REQUESTS, weaknesses=(weakness,)))
     with visiting(shop) as visitor:
         text = visitor.get("/workload", id="shop/web").text
-    assert "test shop/web --only shutdown --request /cart --drain 12" in text
+    assert "test shop/web --request /cart --only shutdown --drain 12" in text

@@ -18,6 +18,7 @@ from simian_army.resilience.harness import clock
 from simian_army.resilience.harness.messages import Forward, encode
 from simian_army.resilience.harness.sidecar import Sidecar
 from simian_army.resilience.harness_spec import harness_spec
+from simian_army.resilience.options import TestOptions
 from simian_army.resilience.overlaps import Overlaps
 from simian_army.resilience.plan import Dependency, Endpoint, Plan
 from simian_army.resilience.replica import HookFailure, Lifecycle, Replica, Termination
@@ -185,7 +186,9 @@ class World:
 
     direct_port = 0  # without the proxy, the application skips its calls to the store
 
-    def __init__(self, app, pod=None, *, paths=("/products",), need="", protocol="http", exempt=(), **settings):
+    def __init__(
+        self, app, pod=None, *, paths=("/products",), need="", protocol="http", exempt=(), max_writes=None, **settings
+    ):
         self.app, self.pod, self.replicas, self.reports = app, pod or Pod(), [], []
         self.stops_at, self.is_stopped = lambda _report, _activity: False, False
         self.kubelet_delays = iter(())
@@ -200,6 +203,7 @@ class World:
             Endpoint(8080, tuple(paths), protocol, ("/ready",), requests=tuple(map(HttpRequest.parse, paths))),
             dependencies=[Dependency("cache", need, (6379,))],
             settings=ResilienceSettings(**settings),
+            options=TestOptions(max_writes=max_writes),
             exempt=dict.fromkeys(exempt, "exempt"),
         )
 

@@ -4,12 +4,12 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from simian_army.actions.tests.options import TestOptions
 from simian_army.actions.tests.repeats import local_repeater
 from simian_army.core.discovery import Source
 from simian_army.core.experiments import Experiment
 from simian_army.core.resilience import ResilienceReport, ResilienceTest, Weakness
 from simian_army.core.values import replace
+from simian_army.resilience.options import TestOptions
 from simian_army.resilience.plan import Dependency, Endpoint, Plan
 from simian_army.resilience.selection import select_experiments
 from simian_army.results.published import parse_summary, write_summary
@@ -59,7 +59,9 @@ def test_compose_rebuilds_the_same_project():
 
 
 def test_command_has_no_credentials_or_bodies():
-    options = replace(TYPED, header=["X-Key: hunter2"], request=["POST /a hunter2"], command=["app", "--token=hunter2"])
+    options = replace(
+        TYPED, header={"X-Key": "hunter2"}, request=["POST /a hunter2"], command=["app", "--token=hunter2"]
+    )
     assert "hunter2" not in command_for(fails("POST /a"), options)
 
 

@@ -6,14 +6,14 @@ import shlex
 import pytest
 
 from simian_army.actions.retests import plan_retests
-from simian_army.actions.tests.options import TestOptions
-from simian_army.actions.tests.requests import read_requests
+from simian_army.actions.tests.resolution import resolve
 from simian_army.actions.tests.spellings import normalise
-from simian_army.actions.tests.workload import fault_params, invocation_of
 from simian_army.core.errors import UsageError
 from simian_army.core.experiments import Experiment
 from simian_army.core.resilience import ResilienceSettings, ResilienceTest
 from simian_army.core.routes import MAX_BODY_BYTES, names_of
+from simian_army.resilience.command_line import format_command
+from simian_army.resilience.options import TestOptions
 
 
 @pytest.fixture(autouse=True)
@@ -23,7 +23,7 @@ def folder(tmp_path, monkeypatch):
 
 
 def read(*requests):
-    return read_requests(normalise(TestOptions(request=requests)))
+    return resolve(normalise(TestOptions(request=requests))).routes.requests
 
 
 def test_only_a_get_keeps_its_query_in_its_name():
@@ -78,24 +78,24 @@ def test_invalid_request_is_refused_without_being_quoted(folder, requests):
 def test_retests_have_placeholders_and_keep_file_names():
     options = TestOptions(workload="shop/web", request=["POST /a?k=s3cret s3cret", "PUT /b @b.json"], max_writes=99)
     unsettled = [Experiment("stop", ("POST /a?k=***", "PUT /b"))]
-    (retest,) = plan_retests(ResilienceTest("shutdown"), unsettled, invocation_of(options), ResilienceSettings())
-    for command in (options.command_line(), retest.command):
+    (retest,) = plan_retests(ResilienceTest("shutdown"), unsettled, options, ResilienceSettings())
+    for command in (format_command(options), retest.command):
         assert {"POST /a?k=*** BODY", "PUT /b @b.json", "99"} <= {*shlex.split(command)}
 
 
 def test_write_can_have_a_successor():
     options = TestOptions(request=["PUT /basket {}"], successor=["POST /cart=PUT /basket"])
-    assert fault_params(options)["successors"] == {"POST /cart": "PUT /basket"}
+    assert resolve(options).routes.successors == {"POST /cart": "PUT /basket"}
 
 
 @pytest.mark.parametrize("successor", ["POST /a?k=s3cret=/b", "POST /a s3cret=/b", "POST /a s3cret", "/a=/b s3cret"])
 def test_invalid_successor_is_refused_without_being_quoted(successor):
     with pytest.raises(UsageError) as error:
-        fault_params(TestOptions(successor=[successor]))
+        resolve(TestOptions(successor=[successor]))
     assert "s3cret" not in str(error.value)
 
 
 def test_pasted_retest_sends_no_placeholder():
-    printed = TestOptions(request=["POST /a?token=s3cret"]).command_line()
+    printed = format_command(TestOptions(request=["POST /a?token=s3cret"]))
     with pytest.raises(UsageError):
         read(shlex.split(printed)[-1])

@@ -4,16 +4,17 @@ import json
 
 import pytest
 
-from simian_army.actions.tests.options import TestOptions
-from simian_army.actions.tests.workload import fault_params
+from simian_army.actions.tests.resolution import resolve
 from simian_army.core.errors import Refused
 from simian_army.core.masking import PAYLOADS, masked_errors
 from simian_army.platforms.kubernetes.service_address import REQUEST
 from simian_army.resilience.kubernetes.endpoint import REQUESTS
 from simian_army.resilience.kubernetes.write_consent import WRITES
+from simian_army.resilience.options import TestOptions
+from simian_army.resilience.parameters import encode_options
 from tests.resilience.objects import web
 
-ORDER = fault_params(TestOptions(request=["POST /orders?key=s3cret s3cret"]))
+ORDER = encode_options(resolve(TestOptions(request=["POST /orders?key=s3cret s3cret"])))
 
 
 def annotated(text, *keys):

@@ -9,6 +9,7 @@ from simian_army.actions.resilience import WorkloadTest
 from simian_army.app.context import open_context, read_config
 from simian_army.core.resilience import ResilienceReport, ResilienceTest
 from simian_army.embedded.kube.patches import merge
+from simian_army.resilience.options import TestOptions
 from simian_army.resilience.replica import Stopped
 from simian_army.results.published import ANNOTATION, parse_summary
 from tests.stories.resilience_results import DRAINS, DROPS, DROPS_REQUESTS, replace_measurement
@@ -37,7 +38,7 @@ def summary(shop):
 def publication(shop, before=lambda: None):
     """Test shop/web, call ``before``, and return the outcome of publishing."""
     with open_context(read_config(shop.config)) as context:
-        events = WorkloadTest(context, "shop/web", {"only": ["shutdown"]}).run()
+        events = WorkloadTest(context, "shop/web", TestOptions(only=["shutdown"])).run()
         before()
         return publish_summary(context, events).outcome
 

@@ -5,7 +5,7 @@ import shlex
 
 import pytest
 
-from simian_army.actions.tests.workload import parse_successors
+from simian_army.actions.tests.requests import parse_successors
 from simian_army.app.context import read_config
 from simian_army.core.errors import ConfigError, UsageError
 from simian_army.core.experiments import Experiment

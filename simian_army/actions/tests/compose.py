@@ -7,11 +7,8 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from simian_army.actions.tests.options import TestOptions, check_params
-from simian_army.actions.tests.requests import read_requests
+from simian_army.actions.tests.options import check_options, check_probes
 from simian_army.actions.tests.settings import read_exemptions, read_settings
-from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP
-from simian_army.core.values import replace
 from simian_army.resilience.compose.docker import Docker, project_directory
 from simian_army.resilience.compose.engine import check_engine, read_inventory
 from simian_army.resilience.compose.images import prepare_service_image, prepare_sidecar_image, service_image
@@ -19,10 +16,10 @@ from simian_army.resilience.compose.planning import Choices, ComposePlan, plan_t
 from simian_army.resilience.compose.project import load_project
 from simian_army.resilience.compose.replica import Containers
 from simian_army.resilience.compose.service import Service, check_supported
-from simian_army.resilience.harness.attached import Probing
 from simian_army.resilience.local.planning import plan_endpoint
 from simian_army.resilience.local.replica import Host
 from simian_army.resilience.local.service import COMPOSE_KIND
+from simian_army.resilience.options import TestOptions
 from simian_army.resilience.subject import Subject
 
 
@@ -47,29 +44,18 @@ def plan_compose(options: TestOptions, docker: Docker, host: Host) -> ComposePla
     Raises:
         UsageError: an option is invalid, or the project cannot be tested in its current state.
     """
-    requests = read_requests(options)
-    check_params(requests=list(filter(None, (options.liveness, options.readiness))))
-    for texts in options.dependencies.values():
-        # Unlike a DNS name, a service's name may contain underscores and capitals.
-        check_params(dependencies=[text.replace("_", "-").lower() for text in texts])
+    check_probes(options)
+    # Unlike a DNS name, a service's name may contain underscores and capitals.
+    check_options(TestOptions(dependency=[text.replace("_", "-").lower() for text in options.addresses]))
     settings = read_settings(options)
     exempt = read_exemptions(options, settings, COMPOSE_KIND, options.compose, host.clock.now().date())
 
     service = _find_service(options, docker, host)
     port = 0 if options.job else service.find_port(options.port)
-    choices = Choices(
-        options.tests or (STARTUP, SHUTDOWN, DEPENDENCY),
-        plan_endpoint(port, requests, options.liveness, options.readiness),
-        Probing(options.parse_headers(), options.liveness, options.readiness),
-        options.dependencies,
-        replace(settings, image=options.image or settings.image),
-        exempt,
-        options.schemes,
-        selects_experiments=bool(options.experiment),
-    )
-    planned = plan_tests(service, choices, docker)
+    endpoint = plan_endpoint(port, options.routes.requests, options.liveness, options.readiness)
+    planned = plan_tests(service, Choices(options, endpoint, settings, exempt), docker)
     if not options.dry_run:
-        prepare_sidecar_image(docker, choices.settings.image, host)
+        prepare_sidecar_image(docker, settings.image, host)
     return planned
 
 

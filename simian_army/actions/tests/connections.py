@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
-from simian_army.actions.tests.options import TestOptions
 from simian_army.actions.tests.repeats import typed_variables
 from simian_army.core.errors import ConfigError
 from simian_army.core.printed_commands import as_called
 from simian_army.core.text import join_first
 from simian_army.core.values import replace
+from simian_army.resilience.command_line import format_command
 from simian_army.resilience.discovery import Peer
 from simian_army.resilience.local.addresses import LOOPBACK, Address, Command, addresses_in, redirect
 from simian_army.resilience.local.mistakes import peers_of
+from simian_army.resilience.options import TestOptions
 from simian_army.resilience.plan import MAX_DEPENDENCIES, Dependency
 
 
@@ -27,7 +28,7 @@ def describe_connections(
     if testable:
         added = [str(each) for each in testable[: MAX_DEPENDENCIES - len(named)]]
         suggestion = replace(options, dependency=(*options.dependency, *added), only=(), experiment=())
-        line = typed_variables(options, command.environment) + as_called(suggestion.command_line())
+        line = typed_variables(options, command.environment) + as_called(format_command(suggestion))
         yield f"Not tested: the connections to {_labels(testable)}. To test them, run `{line}`"
     if fixed := [each for each in others if each not in testable]:
         yield (

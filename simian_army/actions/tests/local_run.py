@@ -13,9 +13,9 @@ from pathlib import Path
 
 from simian_army.actions.tests.compose import prepare_compose
 from simian_army.actions.tests.local_report import build_report
-from simian_army.actions.tests.options import TestOptions
 from simian_army.actions.tests.process import prepare_process
 from simian_army.actions.tests.project import read_project
+from simian_army.actions.tests.resolution import resolve
 from simian_army.actions.tests.selection import apply_selection, check_experiments
 from simian_army.actions.tests.worker import as_worker, read_jobs
 from simian_army.core.clock import Clock
@@ -25,6 +25,7 @@ from simian_army.core.values import Value, replace
 from simian_army.report.model import Report
 from simian_army.resilience.local.replica import Host
 from simian_army.resilience.local.service import SCOPE
+from simian_army.resilience.options import TestOptions
 from simian_army.resilience.subject import Subject, run_tests
 from simian_army.results.model import Result, result
 from simian_army.results.resilience import report_result
@@ -49,6 +50,7 @@ def run_locally(
     Raises:
         UsageError: an option is invalid, or the service cannot be tested as it is set up.
     """
+    options = resolve(options)
     check_experiments(options)
     started = clock.now()
     jobs = read_jobs(options, clock, notify)

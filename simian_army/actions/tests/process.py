@@ -11,11 +11,9 @@ from random import SystemRandom
 from shutil import which
 
 from simian_army.actions.tests.connections import describe_connections
-from simian_army.actions.tests.options import TestOptions, check_params
-from simian_army.actions.tests.requests import read_requests
+from simian_army.actions.tests.options import check_options, check_probes
 from simian_army.actions.tests.settings import read_exemptions, read_settings
 from simian_army.core.errors import UsageError
-from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP
 from simian_army.core.text import quoted, whole_number
 from simian_army.resilience.harness.prober import Probe
 from simian_army.resilience.local import ports
@@ -26,7 +24,8 @@ from simian_army.resilience.local.planning import Choices, plan_tests
 from simian_army.resilience.local.processes import ProcessFactory
 from simian_army.resilience.local.replica import Host
 from simian_army.resilience.local.service import KIND, Service
-from simian_army.resilience.plan import UNKNOWN_PORT, Need
+from simian_army.resilience.options import Need, TestOptions
+from simian_army.resilience.plan import UNKNOWN_PORT
 from simian_army.resilience.subject import Subject
 
 
@@ -40,9 +39,7 @@ def prepare_process(options: TestOptions, host: Host) -> Iterator[Subject]:
     service = _service(options)
     settings = read_settings(options)
     exempt = read_exemptions(options, settings, KIND, service.name, host.clock.now().date())
-    choices = Choices(
-        options.tests or (STARTUP, SHUTDOWN, DEPENDENCY), _needs(options, service), settings, exempt, options.schemes
-    )
+    choices = Choices(options, _needs(options, service), settings, exempt)
     listeners = ports.find_listeners()
     if service.port in listeners or ports.is_in_use(service.port):  # a port that the firewall forwards has no listener
         raise UsageError(f"{ports.describe_conflict(service.port, listeners)}; stop it, or change --port")
@@ -66,15 +63,14 @@ def _service(options: TestOptions) -> Service:
         UsageError: an option is invalid, or the program does not exist.
     """
     port = _port(options)
-    requests = read_requests(options)
-    probes = (options.liveness, options.readiness)
-    check_params(requests=list(filter(None, probes)))
+    check_probes(options)
     if not which(options.command[0]):
         raise UsageError(f"the command {quoted(options.command[0])} was not found, or is not executable")
-    liveness, readiness = (Probe(path) if path else None for path in probes)
+    liveness, readiness = (Probe(path) if path else None for path in (options.liveness, options.readiness))
     loaded = read_env_files(Path(), options.env_file, options.command, os.environ)
     command = Command(options.command, dict(os.environ), loaded)
-    return Service(command, port, requests, options.parse_headers(), liveness, readiness, _signal(options.stop_signal))
+    stop_signal = _signal(options.stop_signal)
+    return Service(command, port, options.routes.requests, options.header, liveness, readiness, stop_signal)
 
 
 def _port(options: TestOptions) -> int:
@@ -94,7 +90,7 @@ def _needs(options: TestOptions, service: Service) -> Mapping[Address, Need]:
     """Return each dependency with what the user has declared. A host alone refers to an earlier dependency."""
     needs: dict[Address, Need] = {}
     for need, text in ((need, text) for need, texts in options.dependencies.items() for text in texts or ()):
-        check_params(dependencies=[text])
+        check_options(TestOptions(dependency=[text]))
         host, _, port = text.partition(":")
         addresses = [Address(host, int(port))] if port else [each for each in needs if need and each.host == host]
         if not addresses:

@@ -8,14 +8,15 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TypeAlias
 
-from simian_army.actions.retests import Invocation, plan_retests, typed_addresses
-from simian_army.actions.tests.options import TestOptions
+from simian_army.actions.retests import plan_retests, typed_addresses, with_used_dependencies
 from simian_army.core.experiments import Experiment
 from simian_army.core.printed_commands import as_called
 from simian_army.core.resilience import SHUTDOWN, ResilienceReport, ResilienceSettings, ResilienceTest, Weakness
 from simian_army.core.routes import BODY, typed_requests
 from simian_army.core.values import Value, replace
+from simian_army.resilience.command_line import format_command
 from simian_army.resilience.compose.docker import project_variables
+from simian_army.resilience.options import TestOptions
 from simian_army.resilience.registry import per_route_failures
 
 _PLACEHOLDERS = ("VALUE", "PASSWORD", BODY, "***")
@@ -38,7 +39,7 @@ def local_repeater(options: TestOptions, environment: Mapping[str, str]) -> Repe
         if not (experiments := _first_finding(test, weakness)):
             return []
         narrow = _narrowed(options, test, experiments)
-        command = narrow.command_line()
+        command = format_command(narrow)
         notes = list(_placeholder_notes(command))
         if others := [event for event in _events(weakness.experiments) if event not in narrow.experiment]:
             more = " ".join(f"--experiment {event}" for event in others)
@@ -48,15 +49,15 @@ def local_repeater(options: TestOptions, environment: Mapping[str, str]) -> Repe
     return repeat
 
 
-def cluster_repeater(invocation: Invocation, settings: ResilienceSettings) -> Repeater:
+def cluster_repeater(options: TestOptions, settings: ResilienceSettings) -> Repeater:
     """Repeat every experiment that showed a weakness, since all of them must pass to close it."""
 
     def repeat(report: ResilienceReport, test: ResilienceTest, weakness: Weakness) -> list[Repeat]:
         experiments = weakness.experiments
         if any(not each.source.is_named for each in report.paths):  # naming a probe's path would make it a real route
             experiments = tuple(replace(each, routes=()) for each in experiments)
-        headers = ["Add the same --header options as in this run."] if invocation.has_headers else []
-        repeated = invocation.with_dependencies_of(report.tests)
+        headers = ["Add the same --header options as in this run."] if options.header else []
+        repeated = with_used_dependencies(options, report.tests)
         retests = plan_retests(test, experiments, repeated, settings, is_whole=False)
         return [Repeat(each.command, [*headers, *_placeholder_notes(each.command)]) for each in retests]
 
@@ -91,9 +92,8 @@ def _narrowed(options: TestOptions, test: ResilienceTest, experiments: Sequence[
         return narrow
     narrow = replace(narrow, dependency=(), optional=(), required=())
     if test.dependency:
-        typed = [each for addresses in options.dependencies.values() for each in addresses]
         option = experiments[0].conditions.declared or "dependency"
-        narrow = replace(narrow, **{option: typed_addresses(test.dependency, typed)})
+        narrow = replace(narrow, **{option: typed_addresses(test.dependency, options.addresses)})
     routes = dict.fromkeys(route for each in experiments for route in each.routes)
     # In any other experiment, one route can affect another.
     if options.request and routes and per_route_failures().issuperset(narrow.experiment):

@@ -1,40 +1,78 @@
-"""Read the values of ``--request``, and the files that they name. No error quotes a body or a write's query values."""
+"""Read the values of ``--request`` and ``--successor``, and the files that they name.
+
+No error quotes a body or a write's query values.
+"""
 
 from __future__ import annotations
 
 import json
 import os
-from collections.abc import Mapping
+import re
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from simian_army.actions.tests.options import TestOptions, check_params
+from simian_army.actions.tests.options import check_options
 from simian_army.core.errors import UsageError
 from simian_army.core.masking import MASK
-from simian_army.core.routes import BODY, GET, MAX_BODY_BYTES, HttpRequest, pack_payloads
+from simian_army.core.routes import BODY, GET, MAX_BODY_BYTES, HttpRequest, names_of, pack_payloads
 from simian_army.core.text import quoted
 from simian_army.core.values import replace
+from simian_army.resilience.options import Routes, TestOptions
 
 _FORM = "use a path such as /products, or 'METHOD PATH [BODY]', such as 'POST /orders @order.json'"
 
 
-def read_requests(options: TestOptions) -> tuple[HttpRequest, ...]:
-    """Return the distinct requests to send.
+def read_routes(options: TestOptions) -> Routes:
+    """Return the distinct routes to request. A successor is one of them.
 
     Raises:
-        UsageError: a request or a header is invalid, or a body cannot be read.
+        UsageError: a request, a successor or a header is invalid, or a body cannot be read.
     """
-    headers = options.parse_headers()
     by_name: dict[str, HttpRequest] = {}
-    for text in options.request:
-        request = _with_body(_parse(text), headers)
+    for text in filter(None, options.request):
+        request = _with_body(_parse(text), options.header)
         if by_name.setdefault(request.name, request) != request:
             raise UsageError(
                 f"two different requests would both be reported as {request.name}; test them separately, or add a "
                 "query parameter such as second=1 to one of them"
             )
-    requests = tuple(by_name.values())
-    check_params(attended=True, requests=list(by_name), payloads=pack_payloads(requests), headers=headers)
-    return requests
+    successors = parse_successors(options.successor, options.request)
+    names = tuple(dict.fromkeys((*by_name, *successors.values())))
+    routes = Routes(names, pack_payloads(by_name.values()), successors)
+    check_options(TestOptions(routes=routes, header=options.header, attended=True))
+    return routes
+
+
+def parse_successors(values: Sequence[str], requested: Sequence[str]) -> dict[str, str]:
+    """Return the new path for each old one. If a path itself contains ``=/``, the new one must be ``requested``.
+
+    Raises:
+        UsageError: a value is malformed or ambiguous, or a path has two successors.
+    """
+    names = names_of(map(HttpRequest.parse, requested))
+    successors: dict[str, str] = {}
+    for value in values:
+        pairs = [(value[: match.start()], value[match.end() :]) for match in re.finditer("=(?=(?:[A-Z-]+ )?/)", value)]
+        option = "a --successor" if " " in value else f"--successor {quoted(value)}"  # a write may have a body
+        if not pairs:
+            raise UsageError(f"{option} is not valid; use OLD=NEW, such as /cart=/basket")
+        if len(pairs) > 1:
+            pairs = [(old, new) for old, new in pairs if HttpRequest.parse(new).name in names]
+        if len(pairs) != 1:
+            raise UsageError(f"{option} is ambiguous; also name the new path with --request")
+        old, new = map(_route_name, pairs[0])
+        if not new.startswith("/") and new not in names:
+            raise UsageError(f"--successor takes only the route {quoted(new)}; give its whole request with --request")
+        if successors.setdefault(old, new) != new:
+            raise UsageError(f"--successor names two successors for {quoted(old)}; choose one")
+    return successors
+
+
+def _route_name(text: str) -> str:
+    request = HttpRequest.parse(text)
+    if request.is_garbled or request.body or (request.method != GET and request.name != text):
+        raise UsageError("--successor takes routes as results name them, such as /cart or 'POST /orders?key=***'")
+    return request.name
 
 
 def _parse(text: str) -> HttpRequest:

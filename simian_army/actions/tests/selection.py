@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from simian_army.actions.tests.options import TestOptions
 from simian_army.core.errors import Refused, UsageError
-from simian_army.core.selected_tests import selected_tests
 from simian_army.core.values import replace
 from simian_army.resilience.estimates import expected_seconds
+from simian_army.resilience.options import TestOptions
 from simian_army.resilience.parallel import MAX_REPLICAS
 from simian_army.resilience.reporting import with_notes
 from simian_army.resilience.selection import check_events, select_experiments
@@ -16,19 +15,18 @@ from simian_army.resilience.subject import Subject
 def check_experiments(options: TestOptions) -> None:
     """Raise ``UsageError`` if ``--experiment`` names something that this kind of service does not have."""
     try:
-        check_events(options.events, is_worker=bool(options.job))
+        check_events(options.experiment, is_worker=bool(options.job))
     except Refused as error:
         raise UsageError(str(error)) from error
 
 
 def apply_selection(subject: Subject, options: TestOptions) -> Subject:
     """Return the subject with only the selected experiments, or raise ``UsageError``."""
-    plan, report = select_experiments(subject.plan, subject.report, options.events)
-    selected = selected_tests(options.tests, *options.dependencies.values(), events=options.events)
+    plan, report = select_experiments(subject.plan, subject.report, options.experiment)
     if options.parallel != 1:
         _check_parallel(subject, options)
         report = with_notes(report, f"Up to {options.parallel} replicas run at a time, each with its own test traffic.")
-    report = replace(report, selected=selected, expected=expected_seconds(plan, options.parallel))
+    report = replace(report, selected=options.selected, expected=expected_seconds(plan, options.parallel))
     return replace(subject, plan=plan, report=report, replicas=options.parallel)
 
 

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import date, timedelta
+from datetime import date
 from pathlib import Path
 
-from simian_army.actions.tests.options import TestOptions, parse_outage
 from simian_army.config.mistakes import locate
 from simian_army.config.model import LocatedError
 from simian_army.config.reading import read_section
@@ -19,6 +18,7 @@ from simian_army.core.values import replace
 from simian_army.monkeys.conformity.exemptions import ANNOTATIONS, PREFIX, exemptions_on
 from simian_army.monkeys.conformity.weaknesses import exempt_weaknesses
 from simian_army.resilience.local.service import SCOPE
+from simian_army.resilience.options import TestOptions
 from simian_army.resilience.registry import all_checks
 
 
@@ -26,13 +26,10 @@ def read_settings(options: TestOptions) -> ResilienceSettings:
     """Return the limits in the configuration, if there is one, with the options that override them.
 
     Raises:
-        UsageError: an option is invalid.
         ConfigError: the configuration's ``resilience`` section is invalid.
     """
     settings = _read_section(options.config) if options.config else ResilienceSettings()
-    if (outage := parse_outage(options.outage)) is not None:
-        settings = replace(settings, outage=timedelta(seconds=outage))
-    return replace(settings, max_writes=options.max_writes)
+    return options.override(settings)
 
 
 def read_exemptions(

@@ -9,12 +9,13 @@ from shutil import which
 from typing import NoReturn
 from urllib.parse import urlsplit
 
-from simian_army.actions.tests.options import TestOptions, without_passwords
 from simian_army.core.errors import UsageError
 from simian_army.core.printed_commands import as_called
 from simian_army.core.text import quoted
 from simian_army.core.values import replace
+from simian_army.resilience.command_line import format_command, without_passwords
 from simian_army.resilience.local.addresses import DEFAULT_PORTS, LOOPBACK, Address
+from simian_army.resilience.options import TestOptions
 
 _REQUEST = re.compile(r"(?P<method>[A-Za-z]+ +)?(?P<target>\S*)(?P<body>.*)", re.DOTALL)
 _RELATIVE_PATH = re.compile(r"(?![A-Z]+/)\w[^=?]*(\?|$)")  # neither "POST/orders" nor a form's body
@@ -152,5 +153,5 @@ def _split(request: str) -> tuple[str, ...]:
 
 
 def _suggest(problem: str, corrected: TestOptions, prefix: str = "") -> NoReturn:
-    command = as_called(corrected.command_line(with_outputs=True))
+    command = as_called(format_command(corrected, with_outputs=True))
     raise UsageError(f"{problem}; run `{prefix}{command}`")

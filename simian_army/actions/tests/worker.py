@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Callable, Sequence
 from shutil import which
 
-from simian_army.actions.tests.options import TestOptions, parse_seconds
+from simian_army.actions.tests.options import parse_seconds
 from simian_army.core.clock import Clock
 from simian_army.core.errors import UsageError
 from simian_army.core.resilience import STARTUP
@@ -17,6 +17,7 @@ from simian_army.resilience.jobs import JOB_TIMEOUT
 from simian_army.resilience.local.addresses import Command
 from simian_army.resilience.local.job_command import JobCommand
 from simian_army.resilience.local.launchers import is_docker
+from simian_army.resilience.options import TestOptions
 from simian_army.resilience.reporting import with_notes
 from simian_army.resilience.subject import Subject
 from simian_army.resilience.workers.planning import plan_for_worker
@@ -43,7 +44,7 @@ def read_jobs(options: TestOptions, clock: Clock, notify: Callable[[str], None])
         if getattr(options, name):
             option = f"--{name.replace('_', '-')}"
             raise UsageError(f"{option} does not apply to a worker, which gets no requests; remove it or --job")
-    if STARTUP in options.tests:
+    if STARTUP in options.only:
         raise UsageError("a worker has no startup test; use --only shutdown or --only dependency")
     command = Command(_split(options.job), dict(os.environ))
     return JobCommand(command, _timeout(options.job_timeout), clock, notify)

@@ -168,8 +168,8 @@ def _masked(option: str, value: str) -> str:
     if option == "--request":
         return mask_request(value)
     if option in ("--dependency", "--optional", "--required"):
-        from simian_army.actions.tests.options import TestOptions
         from simian_army.actions.tests.spellings import normalise
+        from simian_army.resilience.options import TestOptions
 
         return normalise(TestOptions(dependency=[value])).dependency[0]
     return value

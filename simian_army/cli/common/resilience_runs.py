@@ -14,10 +14,11 @@ from simian_army.actions.report import write_for_file
 from simian_army.actions.resilience import WorkloadTest
 from simian_army.actions.still_open import find_still_open
 from simian_army.actions.tests.local_run import run_locally
-from simian_army.actions.tests.options import TestOptions
+from simian_army.actions.tests.options import check_options
 from simian_army.actions.tests.repeats import cluster_repeater, local_repeater
-from simian_army.actions.tests.workload import fault_params, invocation_of, personal_options
+from simian_army.actions.tests.resolution import resolve
 from simian_army.app.context import open_context
+from simian_army.app.personal import PersonalOptions
 from simian_army.cli.common import output
 from simian_army.cli.common.options import DEFAULT_CONFIG
 from simian_army.cli.common.personal import config_for_test
@@ -29,6 +30,7 @@ from simian_army.core.clock import SystemClock
 from simian_army.core.errors import UsageError
 from simian_army.core.resilience import ResilienceReport
 from simian_army.core.threads import stop_on_signals
+from simian_army.resilience.options import TestOptions
 from simian_army.results.denials import not_eligible
 from simian_army.results.model import Result
 from simian_army.results.record import RunRecord, read_record
@@ -63,15 +65,18 @@ def show_local_run(options: TestOptions) -> Outcome:
 def show_cluster_run(options: TestOptions) -> Outcome:
     """Test a workload, and publish the summary."""
     name = options.workload
-    params = fault_params(options)
-    invocation = invocation_of(options)
-    loaded = config_for_test(options.config or DEFAULT_CONFIG, options.kube_context, name, personal_options(options))
+    options = resolve(options)
+    check_options(options)
+    personal = PersonalOptions(
+        options.image, tuple(options.external_host), options.halt_namespace, tuple(options.allow_env)
+    )
+    loaded = config_for_test(options.config or DEFAULT_CONFIG, options.kube_context, name, personal)
     if guards := " ".join(describe_fleet_guards(loaded)):
         output.note(guards)
     with open_context(loaded) as context, stop_on_signals() as stop:
-        repeater = cluster_repeater(invocation, loaded.settings.resilience.as_settings())
+        repeater = cluster_repeater(options, loaded.settings.resilience.as_settings())
         printer = ProgressPrinter(context.clock.now().date(), is_silent=options.as_json, repeater=repeater)
-        workload_test = WorkloadTest(context, name, params, options.dry_run, printer.show, stop)
+        workload_test = WorkloadTest(context, name, options, options.dry_run, printer.show, stop)
         with printer.line.ticking("reading the workload"):
             events = workload_test.run()
         record = read_record(events, all_injected=True)
@@ -79,7 +84,7 @@ def show_cluster_run(options: TestOptions) -> Outcome:
         ineligible = workload_test.explain_ineligible() if not_eligible(record) else None
         denied = {"denied": ineligible_json(*ineligible)} if ineligible else {}
         document = as_document(name, record, found, printer.today) | denied
-        still_open = [each for report in record.test_reports for each in find_still_open(context, report, invocation)]
+        still_open = [each for report in record.test_reports for each in find_still_open(context, report, options)]
         document["still_open"] = to_builtins(still_open)
         if options.as_json:
             output.dump(document)
@@ -89,7 +94,7 @@ def show_cluster_run(options: TestOptions) -> Outcome:
             printer.finish(record, found)
             for weakness in still_open:
                 print_still_open(weakness)
-        if invocation.publishes and (publication := publish_summary(context, events)):
+        if not options.no_publish and (publication := publish_summary(context, events)):
             output.note(publication.message)
         if events:
             save_reports(context, events, options.report, document)

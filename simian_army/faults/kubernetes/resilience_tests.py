@@ -9,13 +9,13 @@ from typing import Any
 from simian_army.core import marks
 from simian_army.core.errors import Conflict, Gone, Refused
 from simian_army.core.fault_options import NOBODY
-from simian_army.core.masking import PAYLOADS, masked_errors
+from simian_army.core.masking import masked_errors
 from simian_army.core.model import Evidence, Fault, Json, Mark, Target
 from simian_army.core.overlaps import FleetProgress
-from simian_army.core.params import Param, read_params
+from simian_army.core.params import read_params
 from simian_army.core.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.printed_commands import simian
-from simian_army.core.resilience import DEPENDENCY, POD_PREFIX, SHUTDOWN, STARTUP, TEST_POD, ResilienceReport
+from simian_army.core.resilience import DEPENDENCY, POD_PREFIX, TEST_POD, ResilienceReport
 from simian_army.core.routes import is_route_name
 from simian_army.core.text import quoted
 from simian_army.core.values import replace
@@ -35,7 +35,7 @@ from simian_army.resilience.kubernetes.admission import (
 )
 from simian_army.resilience.kubernetes.dependencies import ENDPOINT_SLICES, HOST_AND_PORT
 from simian_army.resilience.kubernetes.discovery import PodDiscovery
-from simian_army.resilience.kubernetes.endpoint import HEADER, given_paths, given_requests
+from simian_army.resilience.kubernetes.endpoint import HEADER, given_requests
 from simian_army.resilience.kubernetes.fault_watch import FaultWatch
 from simian_army.resilience.kubernetes.mesh import AUTHORIZATION, MESH_POLICIES, describe_interception, proxy_of
 from simian_army.resilience.kubernetes.planning import Lookups, PodPlan, plan_tests
@@ -45,7 +45,9 @@ from simian_army.resilience.kubernetes.secret_headers import parse_headers
 from simian_army.resilience.kubernetes.surroundings import PRECAUTIONS
 from simian_army.resilience.kubernetes.write_consent import expect_permitted
 from simian_army.resilience.kubernetes.yielding import Lookout, YieldingPod
+from simian_army.resilience.options import TestOptions
 from simian_army.resilience.overlaps import ATTENDED_PATIENCE, SCHEDULED_PATIENCE, Overlaps
+from simian_army.resilience.parameters import PARAMS, decode_options
 from simian_army.resilience.replica import Setup
 from simian_army.resilience.runner import Runner
 from simian_army.resilience.scenarios.bench import first_setup
@@ -85,40 +87,7 @@ class ResilienceTests(KubernetesFault):
     unavailable = NOBODY
     is_test = True
     without_agent = "Kubernetes stops the test pod at its deadline; the stopped pod remains until you revert the fault"
-    params = {
-        "only": Param(list[str], "tests to run; defaults to all tests", choices=(STARTUP, SHUTDOWN, DEPENDENCY)),
-        "experiments": Param(list[str], "the only failures that dependency tests try", example=["hang"]),
-        "request": Param(
-            str, "URL path to request; defaults to the `simian-army/request` annotation", example="/products"
-        ),
-        "requests": Param(list[str], "further URL paths; defaults to the `simian-army/requests` annotation"),
-        PAYLOADS: Param(
-            dict[str, str], "the queries and bodies of requests other than GET; only `simian test` sets this"
-        ),
-        "max_writes": Param(int, "the most writes to send; defaults to enough for the planned tests", least=1),
-        "port": Param(str, "name or number of the port to test; defaults to the Service's first HTTP port"),
-        "headers": Param(dict[str, str], "additional HTTP headers"),
-        "secret_headers": Param(
-            list[str],
-            "headers whose values come from Secrets, each as NAME=SECRET/KEY; added to those in the "
-            "`simian-army/secret-headers` annotation",
-            example=["Authorization=test-login/token"],
-        ),
-        "drain": Param(float, "replaces the setting `resilience.drain`", least=1, most=120, unit="seconds"),
-        "outage": Param(float, "replaces the setting `resilience.outage`", least=1, most=1800, unit="seconds"),
-        "dependencies": Param(list[str], "additional dependencies, each as HOST:PORT", example=["cache:6379"]),
-        "optional": Param(list[str], "dependencies that the workload should work without, each as HOST or HOST:PORT"),
-        "required": Param(list[str], "dependencies that the workload is meant to need, each as HOST or HOST:PORT"),
-        "successors": Param(
-            dict[str, str], "for each URL path that is gone, the path that inherits its weaknesses; requires `attended`"
-        ),
-        "attended": Param(
-            bool,
-            "whether a user started the test: true for `simian test`, and false for scheduled tests. If true, the "
-            "test also [finds paths and dependencies](../guides/test-a-service.md#what-is-found-automatically), and "
-            "runs even if it could add errors to the workload's metrics",
-        ),
-    }
+    params = PARAMS
     undo = {marks.SIGNED_FOR: "the workload", marks.MARKED_OBJECTS: "the test pod"}
     revert_permissions = allow("get,delete", "pods")
     cluster_permissions = (*allow("list", PRIORITY_CLASSES), *allow("list", AUTHORIZATION))
@@ -149,24 +118,26 @@ class ResilienceTests(KubernetesFault):
     @staticmethod
     def check_params(fault: Fault) -> None:
         """Validate the paths, port, headers and dependency addresses."""
-        given_requests(fault.params)
-        port = str(fault.params.get("port") or "")
+        options = decode_options(fault.params)
+        given_requests(options)
+        port = options.port
         if port.isdigit() and not (port.isascii() and 0 < int(port[:6]) < 65536):
             raise Refused(f"the port {quoted(port)} is not valid; use a number from 1 to 65535")
-        for name, value in (fault.params.get("headers") or {}).items():
+        for name, value in options.header.items():
             if not HEADER.fullmatch(f"{name}: {value}"):
                 # An invalid name may contain the start of the value.
                 header = f"the header {quoted(name)}" if HEADER.fullmatch(f"{name}: ") else "the name of a header"
                 raise Refused(f"{header} is invalid; expected 'Name: value' (printable ASCII only)")
-        parse_headers(fault.params.get("secret_headers") or (), "--secret-header")
-        check_events(fault.params.get("experiments") or ())
-        _check_dependencies(fault.params)
-        _check_successors(fault.params)
+        parse_headers(options.secret_header, "--secret-header")
+        check_events(options.experiment)
+        _check_dependencies(options)
+        _check_successors(options)
 
     def prepare(self, fault: Fault) -> Json | None:
         read_params(fault, self.params)
         self.check_params(fault)
-        optional = (*self.optional_permissions, *(self.cluster_permissions if fault.params.get("attended") else ()))
+        is_attended = decode_options(fault.params).attended
+        optional = (*self.optional_permissions, *(self.cluster_permissions if is_attended else ()))
         required = [each for each in self.permissions if each not in optional]
         if missing := self.port.missing_permissions(fault.target.scope, required, self.cluster_permissions):
             raise Refused(
@@ -205,7 +176,7 @@ class ResilienceTests(KubernetesFault):
                 return self._create(fault, mark, discovery.planned, setup)
 
             pods = Pods(self.port, progress, planned, create, lookout, pod, first_setup(planned.plan))
-            is_attended = bool(fault.params.get("attended"))
+            is_attended = planned.plan.options.attended
             watch = FaultWatch(self.port, fault.target, progress, discovery, reads_marks=is_attended)
             lookout.on_check = watch.poll_marks
             patience = ATTENDED_PATIENCE if is_attended else SCHEDULED_PATIENCE
@@ -232,7 +203,7 @@ class ResilienceTests(KubernetesFault):
 
     def _create(self, fault: Fault, mark: Mark, planned: PodPlan, setup: Setup) -> Json:
         pod, seconds = PodForTests(self.port, "pod", fault), (mark.deadline - self.port.clock.now()).total_seconds()
-        with masked_errors(planned.design.target.headers, fault.params.get(PAYLOADS)):
+        with masked_errors(planned.design.target.headers, planned.plan.options.routes.payloads):
             usual = planned.manifest(replace(setup, is_disposable=False), pod.metadata(mark), int(seconds))
             wanted = planned.manifest(setup, pod.metadata(mark), int(seconds))
             return pod.create(wanted if wanted == usual or is_admitted(self.port, wanted) else usual)
@@ -244,7 +215,7 @@ class ResilienceTests(KubernetesFault):
         manifest = planned.manifest(
             setup, PodForTests(self.port, "pod", fault).metadata(), int(planned.plan.time_limit)
         )
-        with masked_errors(planned.design.target.headers, fault.params.get(PAYLOADS)):
+        with masked_errors(planned.design.target.headers, planned.plan.options.routes.payloads):
             admitted = expect_admission(self.port, manifest, planned.design)
         if planned.priority_model:
             expect_harmless_default(admitted, planned.priority_model)
@@ -262,26 +233,25 @@ class ResilienceTests(KubernetesFault):
         port, configured = self.port, self.port.resilience_settings().exemptions
         exemptions = partial(exempt_weaknesses, fault.target, configured=configured, today=port.clock.now().date())
         lookups = Lookups(partial(pod_user, port), partial(is_balanced_directly, port), exemptions, MESHES)
-        planned = plan_tests(port, fault.target, fault.params, lookups, reserves_limits=reserves_limits)
-        return replace(planned, report=replace(planned.report, successors=fault.params.get("successors") or {}))
+        return plan_tests(port, fault.target, decode_options(fault.params), lookups, reserves_limits=reserves_limits)
 
 
-def _check_dependencies(params: Json) -> None:
-    addresses = {name: params.get(name) or () for name in ("dependencies", "optional", "required")}
-    for address in (each for listed in addresses.values() for each in listed):
-        if not (found := HOST_AND_PORT.fullmatch(address)) or int(found[2] or 1) > 65535:
+def _check_dependencies(options: TestOptions) -> None:
+    for address in options.addresses:
+        if not (match := HOST_AND_PORT.fullmatch(address)) or int(match[2] or 1) > 65535:
             raise Refused(f"the dependency {quoted(address)} must have the form HOST:PORT, such as cache:6379")
-    optional, required = ({each.partition(":")[0] for each in addresses[name]} for name in ("optional", "required"))
+    optional = {address.partition(":")[0] for address in options.optional}
+    required = {address.partition(":")[0] for address in options.required}
     for host in sorted(optional & required):
         raise Refused(f"the dependency {host} cannot be both optional and required; choose one")
 
 
-def _check_successors(params: Json) -> None:
-    successors = params.get("successors") or {}
-    if successors and not params.get("attended"):
+def _check_successors(options: TestOptions) -> None:
+    routes = options.routes
+    if routes.successors and not options.attended:
         raise Refused("only an attended test can name the successor of a route; use `simian test --successor`")
-    for old in successors:
+    for old in routes.successors:
         if not is_route_name(old):
             raise Refused(f"the replaced path {quoted(old)} is not valid; use a path such as /products")
-        if old in given_paths(params):
+        if old in routes.names:
             raise Refused(f"the path {quoted(old)} cannot be both replaced and tested; choose one")

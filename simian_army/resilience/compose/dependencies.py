@@ -14,7 +14,8 @@ from simian_army.resilience.compose.neighbours import WEB_PORTS, Neighbour, find
 from simian_army.resilience.compose.service import Service
 from simian_army.resilience.harness.messages import Forward
 from simian_army.resilience.local.addresses import LOOPBACK, Address, Command, redirect
-from simian_army.resilience.plan import Dependency, Need
+from simian_army.resilience.options import Need
+from simian_army.resilience.plan import Dependency
 
 PROXY = "127.0.1.1"
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 
 from simian_army.core.errors import Refused, UsageError
 from simian_army.core.nouns import CONTAINER
@@ -16,7 +16,8 @@ from simian_army.resilience.harness.attached import Probing
 from simian_army.resilience.languages import infer_language
 from simian_army.resilience.local.planning import DRAIN, empty_report, unobservable_checks
 from simian_army.resilience.local.service import COMPOSE_KIND
-from simian_army.resilience.plan import Endpoint, Need, Plan, Remedies
+from simian_army.resilience.options import TestOptions
+from simian_army.resilience.plan import Endpoint, Plan, Remedies
 
 REMEDIES = Remedies(
     cannot_start="check the container's output, --port and --readiness",
@@ -26,16 +27,12 @@ REMEDIES = Remedies(
 
 
 class Choices(Value):
-    """The tests that the user has selected. ``exempt`` describes the exemptions, keyed by weakness ID."""
+    """The ``options``, and what follows from them. ``exempt`` describes the exemptions, keyed by weakness ID."""
 
-    names: Sequence[str]
+    options: TestOptions
     endpoint: Endpoint
-    probing: Probing
-    dependencies: Mapping[Need, Sequence[str]]
     settings: ResilienceSettings
     exempt: Mapping[str, str]
-    schemes: Mapping[str, str]
-    selects_experiments: bool
 
 
 class ComposePlan(Value):
@@ -62,32 +59,33 @@ def plan_tests(service: Service, choices: Choices, docker: Docker) -> ComposePla
         UsageError: a dependency is invalid, or the user has to start or stop a service first.
         Refused: there is nothing to test.
     """
+    options = choices.options
     is_worker = not choices.endpoint.port
     _check_no_conflict(service, docker, is_worker=is_worker)
-    found = plan_dependencies(service, choices.endpoint.port, choices.dependencies, choices.schemes, docker)
+    found = plan_dependencies(service, choices.endpoint.port, options.dependencies, options.schemes, docker)
     dependencies = [each.dependency for each in found.redirects.values()]
-    is_tested = DEPENDENCY in choices.names
-    if is_tested and choices.selects_experiments:  # a retest names its dependency
+    is_tested = DEPENDENCY in options.tests
+    if is_tested and options.experiment:  # a retest names its dependency
         dependencies = [each for each in dependencies if each.source.is_named] or dependencies
     plan = Plan(
         choices.endpoint,
-        choices.names,
+        options.tests,
         dependencies if is_tested else (),
         replace(choices.settings, drain=DRAIN),
         choices.exempt,
-        unobservable=dict(unobservable_checks(choices.probing.liveness, choices.probing.readiness)),
+        unobservable=dict(unobservable_checks(options.liveness, options.readiness)),
         has_manifest=False,
         remedies=REMEDIES,
         delayable=() if is_tested else dependencies,
         nouns=CONTAINER,
         language=infer_language(service.command.words, service.command.environment),
+        options=options,
     )
     if not plan.tests:
         raise Refused(f"{service.name} has no dependency to test; add --dependency SERVICE or HOST:PORT")
     notes = (*_warnings(service, is_worker=is_worker), *(found.notes if is_tested else ()))
-    return ComposePlan(
-        service, plan, choices.probing, found.redirects, empty_report(COMPOSE_KIND, service.name, plan, notes)
-    )
+    probing = Probing(options.header, options.liveness, options.readiness)
+    return ComposePlan(service, plan, probing, found.redirects, empty_report(COMPOSE_KIND, service.name, plan, notes))
 
 
 def _check_no_conflict(service: Service, docker: Docker, *, is_worker: bool) -> None:

@@ -21,7 +21,8 @@ from simian_army.resilience.kubernetes.endpoint import tcp_ports
 from simian_army.resilience.kubernetes.mesh import describe_interception
 from simian_army.resilience.kubernetes.references import References
 from simian_army.resilience.kubernetes.workload import Workload
-from simian_army.resilience.plan import MAX_DEPENDENCIES, Dependency, Need
+from simian_army.resilience.options import Need, TestOptions
+from simian_army.resilience.plan import MAX_DEPENDENCIES, Dependency
 
 DEPENDENCIES = "simian-army/dependencies"
 """The annotation that lists a workload's dependencies, with a value such as ``cache, db.data:5432``."""
@@ -51,17 +52,21 @@ class Redirect(Dependency):
 
 
 def find_dependencies(
-    port: KubernetesResiliencePort, workload: Workload, services: Sequence[Json], params: Json, references: References
+    port: KubernetesResiliencePort,
+    workload: Workload,
+    services: Sequence[Json],
+    options: TestOptions,
+    references: References,
 ) -> list[Redirect]:
-    """Return the dependencies that ``params`` and the workload's annotations list, and then the ``references``."""
+    """Return the dependencies that the options and the workload's annotations list, and then the ``references``."""
     finder = Finder.of(port, workload, services)
-    given = [finder.listed(params.get(need) or (), Source("option", f"--{need}"), need) for need in DECLARATIONS]
+    given = [finder.listed(options.dependencies[need], Source("option", f"--{need}"), need) for need in DECLARATIONS]
     annotated = [
         finder.listed(workload.listed(key), Source("annotation", key), need) for need, key in DECLARATIONS.items()
     ]
     needs = {**_needs(*annotated), **_needs(*given)}
     found = [
-        *finder.listed(params.get("dependencies") or (), Source("option", "--dependency")),
+        *finder.listed(options.dependency, Source("option", "--dependency")),
         *(each for declared in given for each in declared),
         *finder.listed(workload.listed(DEPENDENCIES), Source("annotation", DEPENDENCIES)),
         *(each for declared in annotated for each in declared),

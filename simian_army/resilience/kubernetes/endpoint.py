@@ -10,7 +10,7 @@ from simian_army.core.errors import Refused
 from simian_army.core.manual_pages import manual_page
 from simian_army.core.masking import PAYLOADS
 from simian_army.core.model import Json
-from simian_army.core.routes import GET, MAX_BODY_BYTES, PATH, HttpRequest, unpack_requests
+from simian_army.core.routes import GET, MAX_BODY_BYTES, PATH, HttpRequest
 from simian_army.core.text import maybe_quoted, quoted
 from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.facts import at, items_at
@@ -20,6 +20,7 @@ from simian_army.platforms.kubernetes.workload_facts import is_for_clients
 from simian_army.resilience.kubernetes.secret_headers import SecretHeader, find_secret_headers
 from simian_army.resilience.kubernetes.workload import Workload
 from simian_army.resilience.languages import Language, infer_language
+from simian_army.resilience.options import TestOptions
 from simian_army.resilience.plan import MAX_ROUTES, Endpoint, candidate_paths
 
 REQUESTS = "simian-army/requests"
@@ -45,8 +46,8 @@ class RequestTarget(Value):
     secret_headers: Sequence[SecretHeader] = ()
 
 
-def find_target(workload: Workload, services: Iterable[Json], params: Json) -> RequestTarget:
-    """Return the target port of the workload's Service, or the port specified in ``params``, and the paths to request.
+def find_target(workload: Workload, services: Iterable[Json], options: TestOptions) -> RequestTarget:
+    """Return the target port of the workload's Service, or the port in the ``options``, and the paths to request.
 
     An ``attended`` test also uses the probes on that port: their Host header, and their paths if none was given.
 
@@ -63,7 +64,7 @@ def find_target(workload: Workload, services: Iterable[Json], params: Json) -> R
         )
     ports.sort(key=lambda pair: (_is_for_metrics(pair[1]), not _protocol(pair[1]).startswith("http")))
     service, port = ports[0]
-    if wanted := str(params.get("port") or ""):
+    if wanted := options.port:
         named = (pair for pair in ports if wanted in (str(pair[1].get(key)) for key in ("port", "name", "targetPort")))
         service, port = next(named, (service, {"targetPort": int(wanted) if wanted.isdigit() else wanted}))
     number = port_number(workload.template, port.get("targetPort") or port["port"])
@@ -73,16 +74,16 @@ def find_target(workload: Workload, services: Iterable[Json], params: Json) -> R
         raise Refused(f"the workload's pods have no port named {missing}; set --port to one of {known}")
     protocol, probes = _protocol(port), list(_http_probes(workload.template, number))
     is_http = protocol in ("http", "https") or bool(probes)
-    paths = tuple(given_paths(params) or _annotated_paths(workload, service))
+    paths = tuple(options.routes.names or _annotated_paths(workload, service))
     # A name is only a hint. A port that answers HTTP after all must not pass on connections alone.
     is_other = protocol.startswith(_OTHER_PROTOCOLS) and bool(paths or port.get("appProtocol"))
-    usable = _usable(probes) if params.get("attended") else {}
-    searches = params.get("attended") and not paths and (probes or not is_other)
+    usable = _usable(probes) if options.attended else {}
+    searches = options.attended and not paths and (probes or not is_other)
     endpoint = Endpoint(
         port=number,
         paths=paths,
-        requests=given_requests(params),
-        source=Source("option", "--request") if given_paths(params) else Source("annotation", REQUEST),
+        requests=given_requests(options),
+        source=Source("option", "--request") if options.routes.names else Source("annotation", REQUEST),
         candidates=candidate_paths(usable) if searches else (),
         protocol="other" if is_other and (paths or not probes) else "http" if is_http else "unknown",
         readiness_paths=tuple(probe.get("path", "/") for name, probe in probes if name == "readinessProbe"),
@@ -92,34 +93,29 @@ def find_target(workload: Workload, services: Iterable[Json], params: Json) -> R
         endpoint,
         host=next(hosts, f"{at(service, 'metadata.name')}.{workload.namespace}.svc"),
         probe_headers={each.path: usable[each] for each in endpoint.candidates if each in usable},
-        headers=params.get("headers") or {},
-        secret_headers=find_secret_headers(workload.obj, params) if endpoint.possible_paths else (),
+        headers=options.header,
+        secret_headers=find_secret_headers(workload.obj, options) if endpoint.possible_paths else (),
         tls=protocol == "https" or any(probe.get("scheme") == "HTTPS" for _, probe in probes),
     )
 
 
-def given_paths(params: Json) -> Sequence[str]:
-    """Return the distinct paths in the parameters ``request`` and ``requests``."""
-    return list(dict.fromkeys(filter(None, (params.get("request"), *(params.get("requests") or ())))))
-
-
-def given_requests(params: Json) -> tuple[HttpRequest, ...]:
-    """Return the requests that the parameters describe.
+def given_requests(options: TestOptions) -> tuple[HttpRequest, ...]:
+    """Return the requests of the given routes.
 
     Raises:
         Refused: a request is invalid, exceeds a limit, or is not a GET although no user has started the test.
     """
-    names = given_paths(params)
+    names = options.routes.names
     if len(names) > MAX_ROUTES:
         raise Refused(f"{len(names)} request paths were given, and the limit is {MAX_ROUTES}; test the rest separately")
     try:
-        requests = unpack_requests(names, params.get(PAYLOADS) or {})
+        requests = options.routes.requests
     except ValueError as error:
         raise Refused(f"the parameter {PAYLOADS} is not valid; use `simian test --request`") from error
     for name, request in zip(names, requests, strict=True):
         if not request.is_valid or request.name != name:
             raise Refused(f"the request path {quoted(request.name)} is not valid; use a path such as /products")
-        if (request.method != GET or request.body) and not params.get("attended"):
+        if (request.method != GET or request.body) and not options.attended:
             raise Refused(f"a scheduled test sends only GET requests; to send {name}, use `simian test --request`")
     if (size := sum(len(each.body) for each in requests)) > MAX_BODY_BYTES:
         raise Refused(f"the request bodies total {size:,} bytes, and the limit is {MAX_BODY_BYTES:,}; use smaller ones")

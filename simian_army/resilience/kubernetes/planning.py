@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from datetime import timedelta
 from typing import Any
 
 from simian_army.core.errors import Refused
 from simian_army.core.model import Json, Target
 from simian_army.core.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.printed_commands import simian
-from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, TEST_ENV, TEST_POD, ResilienceReport
-from simian_army.core.selected_tests import selected_tests
+from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, TEST_ENV, TEST_POD, ResilienceReport
 from simian_army.core.subjects import REVISION
 from simian_army.core.values import Value, replace
 from simian_army.platforms.kubernetes.facts import at, items_at
@@ -36,6 +34,7 @@ from simian_army.resilience.kubernetes.surroundings import Surroundings, read_su
 from simian_army.resilience.kubernetes.telemetry import telemetry_warnings
 from simian_army.resilience.kubernetes.workload import Workload, read_workload
 from simian_army.resilience.kubernetes.write_consent import expect_permitted
+from simian_army.resilience.options import TestOptions
 from simian_army.resilience.plan import Plan
 from simian_army.resilience.replica import Setup
 from simian_army.resilience.selection import select_experiments
@@ -90,7 +89,12 @@ class PodPlan(Value):
 
 
 def plan_tests(
-    port: KubernetesResiliencePort, target: Target, params: Json, lookups: Lookups, *, reserves_limits: bool = False
+    port: KubernetesResiliencePort,
+    target: Target,
+    options: TestOptions,
+    lookups: Lookups,
+    *,
+    reserves_limits: bool = False,
 ) -> PodPlan:
     """Plan the tests of a workload, without changing anything.
 
@@ -100,33 +104,29 @@ def plan_tests(
         Refused: a test pod would be unsafe, or there is nothing to test.
     """
     workload, services = read_workload(port, target), port.list_namespace("service", target.scope)
-    requests = find_target(workload, services, params)
+    requests = find_target(workload, services, options)
     expect_permitted(workload.obj, target.kind, requests.endpoint.requests)
     around = read_surroundings(port, workload, lookups.mesh_proxies)
-    isolation, settings = isolate(port, workload, services, around, lookups.is_balanced), port.resilience_settings()
-    if max_writes := params.get("max_writes"):
-        settings = replace(settings, max_writes=max_writes)
-    if drain := params.get("drain"):
-        settings = replace(settings, drain=timedelta(seconds=drain))
-    if outage := params.get("outage"):
-        settings = replace(settings, outage=timedelta(seconds=outage))
-    if isolation.keeps_identity and not params.get("attended"):
+    isolation = isolate(port, workload, services, around, lookups.is_balanced)
+    settings = options.override(port.resilience_settings())
+    if isolation.keeps_identity and not options.attended:
         _expect_consent(workload, isolation, around)
     replica = around.replica or workload.template
     resources = sidecar_resources(settings, around.limit_ranges, replica)
     if reserves_limits:
         resources = {**resources, "requests": {**resources["requests"], **resources["limits"]}}
-    model = replica if params.get("attended") and not may_list_priority_classes(port) else None
+    model = replica if options.attended and not may_list_priority_classes(port) else None
     priority_class = "" if model else choose_priority_class(port, replica)
     likeness, unchecked = likeness_to(around.replica, workload.template), [UNCHECKED_PRIORITY] if model else []
-    names, user = params.get("only") or (STARTUP, SHUTDOWN, DEPENDENCY), lookups.user(target.scope)
-    searches = bool(params.get("attended")) and DEPENDENCY in names
+    names = options.tests
+    user = lookups.user(target.scope)
+    searches = options.attended and DEPENDENCY in names
     variables = annotated_variables(workload, settings.allow_env)
     design = PodDesign(requests, isolation, settings, user, resources, priority_class, likeness, variables)
     expect_headroom(around.quotas, replica, workload.surge, resources, priority_class)
     uses_proxy = DEPENDENCY in names or SHUTDOWN in names
-    references = read_references(port, workload) if uses_proxy and params.get("attended") else References()
-    found = find_dependencies(port, workload, services, params, references) if uses_proxy else []
+    references = read_references(port, workload) if uses_proxy and options.attended else References()
+    found = find_dependencies(port, workload, services, options, references) if uses_proxy else []
     found = [design.check_ports(workload.template, check_mesh(each, around.mesh_proxy)) for each in found]
     dependencies = found if DEPENDENCY in names else []
     delayable = [] if DEPENDENCY in names else [each for each in found if not each.problem]
@@ -140,6 +140,7 @@ def plan_tests(
         watches_connections=searches,
         delayable=delayable,
         language=serving_language(workload.template, requests.endpoint),
+        options=options,
     )
     if plan.is_empty and around.mesh_proxy:
         raise Refused(describe_interception(around.mesh_proxy))
@@ -147,21 +148,21 @@ def plan_tests(
         problems = "; ".join(f"{each.name}: {each.problem}" for each in dependencies)
         raise Refused(problems or "the workload has no known dependencies; add --dependency HOST:PORT")
     notes = (*_notes(workload.template, design, around), *unchecked, *references.notes())
-    events = params.get("experiments") or ()
     report = ResilienceReport(
         workload=target.group,
         revision=str(target.facts.get(REVISION) or ""),
         tests=plan.tests,
-        selected=selected_tests(*map(params.get, ("only", "dependencies", "optional", "required")), events=events),
+        selected=options.selected,
         notes=(*notes, *plan.notes()),
         expected=plan.expected,
         time_limit=plan.time_limit,
         longest_time_limit=plan.longest_time_limit,
         paths=plan.endpoint.given,
+        successors=options.routes.successors,
     )
     redirects = {each.name: each for each in (*dependencies, *delayable)}
     report = replace(report, annotations=matching_annotations(workload, redirects, report))
-    plan, report = select_experiments(plan, report, events)
+    plan, report = select_experiments(plan, report, options.experiment)
     return PodPlan(
         plan,
         workload,

@@ -9,6 +9,7 @@ from simian_army.core.errors import Refused
 from simian_army.core.model import Json
 from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.facts import at
+from simian_army.resilience.options import TestOptions
 
 SECRET_HEADERS = "simian-army/secret-headers"  # noqa: S105 - the name of an annotation
 """The annotation that names such headers, with a value such as ``Authorization=test-login/token``."""
@@ -39,8 +40,8 @@ def parse_headers(entries: Sequence[str], source: str) -> list[SecretHeader]:
     return [SecretHeader(each[1].title(), each[2], each[3]) for each in found if each]
 
 
-def find_secret_headers(workload: Json, params: Json) -> list[SecretHeader]:
-    """Return the headers in ``params``, and those in the workload's annotation that no parameter replaces.
+def find_secret_headers(workload: Json, options: TestOptions) -> list[SecretHeader]:
+    """Return the headers in the options, and those in the workload's annotation that no option replaces.
 
     The pod template's annotations do not count, because a running ReplicaSet would keep one that has been withdrawn.
 
@@ -49,8 +50,8 @@ def find_secret_headers(workload: Json, params: Json) -> list[SecretHeader]:
     """
     text = str((at(workload, "metadata.annotations") or {}).get(SECRET_HEADERS, ""))
     annotated = parse_headers(text.replace(",", " ").split(), f"the annotation {SECRET_HEADERS}")
-    given = parse_headers(params.get("secret_headers") or (), "--secret-header")
-    literal = {name.title() for name in params.get("headers") or {}}
+    given = parse_headers(options.secret_header, "--secret-header")
+    literal = {name.title() for name in options.header}
     return list(
         {each.name: each for each in (*(each for each in annotated if each.name not in literal), *given)}.values()
     )

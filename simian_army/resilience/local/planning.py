@@ -9,7 +9,7 @@ from datetime import timedelta
 from simian_army.core.discovery import RequestPath, Source
 from simian_army.core.errors import Refused
 from simian_army.core.nouns import PROCESS
-from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, ResilienceReport, ResilienceSettings
+from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, ResilienceReport, ResilienceSettings
 from simian_army.core.routes import HttpRequest, names_of
 from simian_army.core.text import join_first
 from simian_army.core.values import Value, replace
@@ -18,12 +18,12 @@ from simian_army.resilience.local.addresses import LOOPBACK, Address, Redirect, 
 from simian_army.resilience.local.env_files import Definition
 from simian_army.resilience.local.proxy_ports import reserve_proxy_address
 from simian_army.resilience.local.service import KIND, SCOPE, Service
+from simian_army.resilience.options import Need, TestOptions
 from simian_army.resilience.plan import (
     CLUSTER_ONLY,
     UNKNOWN_PORT,
     Dependency,
     Endpoint,
-    Need,
     Plan,
     Remedies,
     candidate_paths,
@@ -50,13 +50,12 @@ _MOST_MENTIONED = 5
 
 
 class Choices(Value):
-    """The tests that the user has selected. ``exempt`` describes the exemptions, keyed by weakness ID."""
+    """The ``options``, and what follows from them. ``exempt`` describes the exemptions, keyed by weakness ID."""
 
-    names: Sequence[str] = (STARTUP, SHUTDOWN, DEPENDENCY)
-    dependencies: Mapping[Address, Need] = {}
-    settings: ResilienceSettings = ResilienceSettings()
-    exempt: Mapping[str, str] = {}
-    schemes: Mapping[str, str] = {}
+    options: TestOptions
+    dependencies: Mapping[Address, Need]
+    settings: ResilienceSettings
+    exempt: Mapping[str, str]
 
 
 class LocalPlan(Value):
@@ -77,8 +76,9 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
     Raises:
         Refused: there is nothing to test.
     """
-    is_tested = DEPENDENCY in choices.names
-    needs = choices.dependencies if is_tested or SHUTDOWN in choices.names else {}
+    options = choices.options
+    is_tested = DEPENDENCY in options.tests
+    needs = choices.dependencies if is_tested or SHUTDOWN in options.tests else {}
     with ExitStack() as ports:
         redirects = {
             str(each): redirect(service.command, each, ports.enter_context(reserve_proxy_address())) for each in needs
@@ -89,14 +89,14 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
                 needs[each.dependency],
                 (each.dependency.port,),
                 "" if each.places else _NOT_FOUND,
-                scheme=each.scheme or choices.schemes.get(name, ""),
+                scheme=each.scheme or options.schemes.get(name, ""),
             )
             for name, each in redirects.items()
         ]
         liveness, readiness = (probe.path if probe else "" for probe in (service.liveness, service.readiness))
         plan = Plan(
             plan_endpoint(service.port, service.requests, liveness, readiness),
-            choices.names,
+            options.tests,
             dependencies if is_tested else (),
             replace(choices.settings, drain=DRAIN),
             choices.exempt,
@@ -106,6 +106,7 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
             nouns=PROCESS,
             language=infer_language(service.command.words),
             delayable=() if is_tested else dependencies,
+            options=options,
         )
         if not plan.tests:
             raise Refused("there is no dependency to test; add --dependency HOST:PORT")

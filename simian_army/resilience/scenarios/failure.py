@@ -17,8 +17,8 @@ from simian_army.core.resilience import BURST_DELAY, OUTAGE, Column, DependencyF
 from simian_army.core.values import Value, replace
 from simian_army.resilience.fixes import Fix
 from simian_army.resilience.harness.messages import CLOSED, FORWARD, REFUSE, Step
+from simian_army.resilience.options import Need
 from simian_army.resilience.outage import Outage, Trait
-from simian_army.resilience.plan import Need
 from simian_army.resilience.replica import NotTested, Replica
 from simian_army.resilience.scenarios.bench import Bench, traffic
 from simian_army.resilience.scenarios.periods import LONGEST_WINDOW, SETTLE, Condition, hold, watch

@@ -8,11 +8,12 @@ import json
 from pathlib import Path
 
 from simian_army.actions.tests.compose import plan_compose
-from simian_army.actions.tests.options import TestOptions
+from simian_army.actions.tests.resolution import resolve
 from simian_army.core.clock import SystemClock
 from simian_army.resilience.compose.docker import Docker, DockerError
 from simian_army.resilience.compose.documents import Documents
 from simian_army.resilience.local.replica import Host
+from simian_army.resilience.options import TestOptions
 
 RECORDING = Path(__file__).with_name("shop")
 
@@ -34,7 +35,9 @@ class Shop(Docker):
         self.containers[service]["State"]["Status"] = "exited"
 
     def plan(self, compose="web", **options):
-        return plan_compose(TestOptions(compose=compose, **options), self, Host(SystemClock(), Path("log"), print))
+        return plan_compose(
+            resolve(TestOptions(compose=compose, **options)), self, Host(SystemClock(), Path("log"), print)
+        )
 
     def files(self, redirected="", **options):
         """Return the Compose files of the sidecar and of the test container, each with its only service."""

@@ -10,13 +10,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from simian_army.actions.tests.options import TestOptions
 from simian_army.actions.tests.process import prepare_process
+from simian_army.actions.tests.resolution import resolve
 from simian_army.core.clock import SystemClock
 from simian_army.core.errors import ConfigError, UsageError
 from simian_army.resilience.harness.messages import Step
 from simian_army.resilience.local import trial_start
 from simian_army.resilience.local.replica import Host
+from simian_army.resilience.options import TestOptions
 from simian_army.resilience.replica import NotTested, Setup
 from tools.cluster.process import free_port
 
@@ -48,7 +49,7 @@ def replicas(tmp_path, messages):
             return replica
 
         host = Host(SystemClock(), tmp_path / "log", messages.append)
-        with prepare_process(TestOptions(command=command, **options), host) as subject, ExitStack() as opened:
+        with prepare_process(resolve(TestOptions(command=command, **options)), host) as subject, ExitStack() as opened:
             yield start
 
     return replicas

@@ -2,9 +2,9 @@
 
 import pytest
 
-from simian_army.actions.tests.options import TestOptions
 from simian_army.actions.tests.spellings import normalise
 from simian_army.core.errors import UsageError
+from simian_army.resilience.options import TestOptions
 
 
 def local(command=("true",), **typed):
@@ -49,7 +49,7 @@ def test_a_dependency_may_be_a_url_or_a_port(typed, address):
         {"request": ["http://ann:hunter2@localhost:3000/"]},
         {"request": ["https://shop.example/?token=hunter2"]},
         {"request": ["http://localhost:3000/"], "port": "8000"},
-        {"request": ["slow"], "header": ["Token: hunter2"], "command": ["true", "--password", "hunter2"]},
+        {"request": ["slow"], "header": {"Token": "hunter2"}, "command": ["true", "--password", "hunter2"]},
         {"command": ["URL=redis://:hunter2@localhost", "true"]},
     ],
 )

@@ -7,9 +7,10 @@ from contextlib import closing
 import psutil
 import pytest
 
-from simian_army.actions.tests.options import TestOptions
 from simian_army.actions.tests.worker import read_jobs
 from simian_army.core.clock import SystemClock, wait_until
+from simian_army.resilience.command_line import format_command
+from simian_army.resilience.options import TestOptions
 from tools.command import run_simian
 
 WORKER = ("--", "sleep", "600")
@@ -51,7 +52,7 @@ def test_warning_about_lost_jobs_comes_first(simian):
 
 
 def test_printed_command_hides_the_job_commands_password():
-    line = TestOptions(job="./submit --password hunter2 'a b'", command=["worker"]).command_line()
+    line = format_command(TestOptions(job="./submit --password hunter2 'a b'", command=["worker"]))
     assert shlex.split(shlex.split(line)[3]) == ["./submit", "--password", "PASSWORD", "a b"]
 
 

@@ -4,9 +4,10 @@ from datetime import date
 
 import pytest
 
-from simian_army.actions.tests.options import TestOptions
+from simian_army.actions.tests.resolution import resolve
 from simian_army.cli.common.resilience_output import as_document
 from simian_army.resilience.harness.messages import FAIL_OVER
+from simian_army.resilience.options import TestOptions
 from simian_army.resilience.replica import Launcher
 from simian_army.resilience.workers.events import DISRUPTIONS
 from simian_army.results import dependency_table
@@ -176,4 +177,4 @@ def test_json_marks_an_untested_dependency_as_a_workers():
 
 @pytest.mark.parametrize("name", ["shutdown", "stop"])
 def test_shutdown_experiment_has_its_usual_names(name):
-    assert TestOptions(job="submit", experiment=[name]).events == ["stop_busy"]
+    assert resolve(TestOptions(job="submit", experiment=[name])).experiment == ["stop_busy"]
