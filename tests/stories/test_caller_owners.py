@@ -192,9 +192,12 @@ def test_each_owner_is_notified_only_of_its_own_caller(shop):
         wait_for_revert(app)
         injected, reverted = events(app, Phase.INJECTED, Phase.REVERTED)
 
+    reverted = replace(reverted, data={**reverted.data, "detail": ""})  # or the reason that follows it is truncated
+
     def notice(event, *owners):
         return Subscription(None, frozenset(Phase), owners).notice_for(event, "test")
 
+    assert OPT_OUT in notice(reverted).body
     for event in (injected, reverted):
         assert VAULT in notice(event, "team-bank").body
         assert "front" not in str(notice(event, "team-bank"))

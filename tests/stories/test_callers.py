@@ -29,7 +29,6 @@ def configure(shop, callers="true"):
     shop.configure(
         monkey("slow", "service-latency", use="latency", select="{names: [web]}", hold="1m", callers=callers),
         monkey("evict", "pod-evict", select="{labels: app=front}"),
-        monkey("evict-web", "pod-evict", select="{labels: app=web}"),
         cluster="proxy_pods: {sidecar: 'simian-army:1'}",
         budget="cooldown: 0s, max_percent: 100, concurrent: 5",
     )
@@ -197,7 +196,6 @@ def test_failed_caller_is_blocked_instead_of_its_dependency(shop, statuses):
         assert FRONT in denials(run_monkey(app, "slow", 1))["recovery"], "the same fault would break it again"
         assert run_simian("ready", "shop/front", cwd=shop.folder).returncode == 3
         assert run_simian("ready", "shop/web", cwd=shop.folder).returncode == 0
-        assert "recovery" not in denials(run_monkey(app, "evict-web"))
     advice = " ".join(step.text for step in to_unblock(attempt))
     assert f"timeouts and fallbacks of {FRONT}" in advice
     assert "shop/web" not in advice

@@ -72,6 +72,7 @@ def test_every_guard_has_a_key_or_no_setting():
     names = {guard.name for guard in (*BUILT_IN, *STEPS)}
     from_the_verdict = {"identity", "stuck"}
     without_setting = {
+        "callers",
         "opt-in",
         "spare-on",
         "myself",

@@ -1,0 +1,24 @@
+"""The ``recovery`` guard after a fault on redis that only its caller failed."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from simian_army.core.events import Attempt, Phase, StoppedGroup
+from simian_army.core.model import Fault
+from simian_army.core.protocols import Scene
+from simian_army.core.targets import group_as_target
+from simian_army.safety.recovery import RecoveryGuard
+
+NOW = datetime(2026, 11, 23, 12, tzinfo=UTC)
+REDIS, CART = "shop/StatefulSet/redis", "shop/Deployment/cart"
+
+
+@pytest.mark.parametrize(
+    ("kind", "group", "allowed"), [("pod-evict", REDIS, True), ("scale-down", REDIS, False), ("pod-evict", CART, False)]
+)
+def test_dependency_gets_every_fault_but_the_one_that_broke_its_caller(kind, group, allowed):
+    stopped = StoppedGroup(NOW, "cart returned 503", callers=(CART,), only_callers_failed=True)
+    failed = Attempt("run", "scale", "scale-down", "1", REDIS, "shop", NOW, Phase.REVERTED, False, stopped=stopped)
+    scene = Scene(NOW, "test", "chaos", "monkey", Fault(kind, group_as_target(group)), recent=[failed])
+    assert RecoveryGuard()(scene).allowed is allowed
