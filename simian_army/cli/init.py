@@ -124,8 +124,8 @@ def _read_account_id(region: str) -> str:
     """Return the ID of the AWS account that the user's credentials belong to.
 
     Raises:
-        UsageError: the user's AWS configuration cannot be used.
-        SimianError: there are no valid credentials, or AWS is unreachable.
+        UsageError: the user's AWS configuration or credentials cannot be used.
+        PlatformError: AWS is unreachable.
     """
     from simian_army.platforms.aws.auth import logins
     from simian_army.platforms.aws.settings import AwsSettings
@@ -135,8 +135,13 @@ def _read_account_id(region: str) -> str:
     except ConfigError as error:  # it names a file that does not exist yet
         mistake = error.mistakes[0]
         raise UsageError(f"--aws-region: {mistake.message}; {mistake.suggestion}") from error
-    with closing(login):
-        return login.account
+    try:
+        with closing(login):
+            return login.account
+    except Forbidden as error:
+        raise UsageError(
+            f"--aws-region: {error}. Until there is a configuration, select a profile with AWS_PROFILE=NAME"
+        ) from error
 
 
 def _read_cluster_uid(context: str) -> str:
@@ -173,7 +178,7 @@ def _print_next_steps(config: Path, cluster: Cluster | None, account: Account | 
         say(f"No faults are injected until you set `dry_run: false` in {config}.")
     if cluster and not cluster.uid:
         say(f"Set `platforms.kubernetes.context` in {config} to a name from `kubectl config get-contexts`.")
-        say("For AWS, use `simian init --aws-region REGION` instead.")
+        say("For AWS, delete both files, and run the command again with --aws-region REGION.")
     say("Next, check the connection and your permissions:")
     command(simian("check"))
     say("See what the conformity monkey finds, which needs no opt-in:")

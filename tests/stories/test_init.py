@@ -121,6 +121,16 @@ def test_cluster_and_account_share_a_configuration(folder):
     assert checked.returncode == 0, checked
 
 
+@pytest.mark.slow
+@pytest.mark.usefixtures("aws")
+def test_missing_aws_credentials_write_nothing(folder, monkeypatch):
+    monkeypatch.delenv("AWS_ACCESS_KEY_ID")
+    done = run_simian("init", "--aws-region", REGION, cwd=folder)
+    assert (done.returncode, "AWS_PROFILE" in done.stderr, list(folder.iterdir())) == (2, True, [])
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("aws")
 def test_unknown_aws_profile_writes_nothing(folder):
     done = run_simian("init", "--aws-region", REGION, cwd=folder, AWS_PROFILE="typo")
     assert (done.returncode, "typo" in done.stderr, list(folder.iterdir())) == (2, True, [])
