@@ -177,8 +177,10 @@ def test_agent_and_watchdog_avoid_one_node(rendered: list[dict[str, Any]]) -> No
 def test_probes_pods_and_notes_name_commands_that_there_are(helm: Helm, rendered: list[dict[str, Any]]) -> None:
     containers = {name: spec["containers"][0] for name, spec in pods(rendered).items()}
     probes = [containers[name][f"{probe}Probe"] for name in ("agent", "watchdog") for probe in PROBES]
-    told = [line.split(" -- ")[1].split() for line in helm.notes(config()).splitlines() if " exec " in line]
-    assert [command[:2] for command in told] == [["simian", "check"], ["simian", "plan"]]
+    plugin = f"  kubectl simian --context CONTEXT --fleet-namespace {HOME} "
+    lines = [line.partition(" | ")[0] for line in helm.notes(config()).splitlines() if line.startswith(plugin)]
+    told = [["simian", *line.removeprefix(plugin).split()] for line in lines]
+    assert [command[1] for command in told] == ["check", "plan", "console", "rbac"]
     commands = [*told, *(probe["exec"]["command"] for probe in probes)]
     for command in [*commands, *([*one["command"], *one["args"]] for one in containers.values())]:
         assert command[0] == "simian"
@@ -336,7 +338,7 @@ def test_the_console_is_on_and_nothing_exposes_it(helm: Helm, rendered: list[dic
     ]
     assert "console:\n  listen: 127.0.0.1:9107\n" in with_console[0]["data"]["simian.yaml"]
     assert "9107" not in json.dumps(helm.template(config(console={"listen": ""})))
-    assert f"-n {HOME} port-forward deployment/army-simian-army-agent 9107\n" in helm.notes(config())
+    assert " console\n" not in helm.notes(config(console={"listen": ""}))
     assert "needs a loopback address" in helm.refused(config(console={"listen": "0.0.0.0:9107"}))
 
 

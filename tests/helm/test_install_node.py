@@ -3,29 +3,18 @@
 from __future__ import annotations
 
 import json
-import re
-from collections.abc import Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
-from uuid import uuid4
 
 import pytest
 
-from tests.console.visitor import Visitor
-from tests.helm.chart import CHART, FULL, HOME, KEY, RELEASE, RELEASED, Helm, granted, halting, of_kind, refused, unused
-from tools.cluster import build
-from tools.cluster.audit import Call
-from tools.cluster.node import RESTRICTED, Node
-from tools.cluster.process import Part
+from tests.helm.chart import CHART, FULL, HOME, KEY, RELEASE, RELEASED, granted, halting, of_kind, refused, unused
+from tests.helm.release import IMAGE, SHOP, Release, monkey
+from tests.helm.users import User
+from tools.cluster.node import RESTRICTED
 from tools.cluster.waiting import until
 
 pytestmark = pytest.mark.timeout(580, func_only=True)
-SHOP = "install-node-shop"
-OPTED_IN = {"simian-army/chaos": "enabled"}
-IMAGE = {"repository": "simian.local/simian-army", "tag": "test", "pullPolicy": "Never"}
-RECORDS = f"{HOME}-{FULL}-records"
 LATE = "install-node-late"
 """A class whose volumes are bound once a pod uses them, and its volume."""
 NOT_SEEN = {
@@ -41,133 +30,12 @@ NOT_SEEN = {
 """Rights of the agent that it does not use here."""
 
 
-def monkey(name: str, fault: str, labels: str, every: str = "12h", **more: Any) -> dict[str, Any]:
-    chosen = {"select": {"labels": labels}, "with": {"fault": fault, "params": more.pop("params", {})}}
-    return {"name": name, "use": "chaos", "on": "kubernetes", "schedule": {"every": every}, **chosen, **more}
-
-
 MONKEYS = [
     monkey("pods", "pod-evict", "app in (web, shy)", "5s"),
     monkey("images", "pod-failure", "app in (sick, shy)", "5s", hold="1h"),
     monkey("kill", "container-kill", "app=desk"),
     monkey("touch", "exec", "app=desk", params={"argv": ["touch", "/tmp/touched"]}),
 ]
-
-
-@dataclass(frozen=True)
-class Release:
-    """The release, and the applications that it works on."""
-
-    node: Node
-    helm: Helm
-    volumes: list[str]
-
-    def add_volume(self) -> None:
-        """Create the volume that the next claim gets."""
-        self.volumes.append(f"install-node-{uuid4().hex[:8]}")
-        self.node.volume(self.volumes[-1])
-
-    def run(self, *words: str) -> str:
-        """Run Helm and return what it prints."""
-        done = self.helm.run(*words, "-n", HOME, KUBECONFIG=str(self.node.kubeconfig))
-        assert done.returncode == 0, f"{done.stdout}{done.stderr}\n{self.logs()}"
-        assert "would violate PodSecurity" not in done.stderr
-        return done.stdout
-
-    def apply(self, command: str, monkeys: list[dict[str, Any]]) -> str:
-        """Install or upgrade the release with these monkeys; return its notes."""
-        file = str(self.helm.values(self.values(monkeys)))
-        return self.run(command, RELEASE, str(CHART), "-f", file, "--wait", "--timeout", "120s")
-
-    def values(self, monkeys: list[dict[str, Any]]) -> dict[str, Any]:
-        kube = {"context": "in-cluster", "cluster_uid": self.node.uid, "namespaces": [SHOP], "exec": True}
-        budget = {"cooldown": "0s", "max_percent": 100, "per_day": 1000}
-        config = {
-            "fleet": "on-node",
-            "dry_run": False,
-            "platforms": {"kubernetes": kube},
-            "safety": {"budget": budget, "allow_irreversible": ["exec"]},
-            "halt": {"namespace": SHOP},
-            "monkeys": monkeys,
-        }
-        ledger = {"volumeName": self.volumes[-1], "storageClass": "-"}
-        quick = {"leave": {"seconds": 150}, "agent": {"grace": 3}, "watchdog": {"grace": 3}}
-        return {"config": config, "image": IMAGE, "key": {}, "ledger": ledger, **quick}
-
-    def simian(self, *words: str) -> str:
-        """Run ``simian WORDS`` in the agent's pod, as the notes say; return what it prints."""
-        return self.node.kubectl("exec", "-n", HOME, f"deployment/{FULL}-agent", "--", "simian", *words)
-
-    @contextmanager
-    def console(self, notes: str) -> Iterator[Visitor]:
-        """Forward a free port to the agent's console, with the command of the notes."""
-        ((words, port),) = re.findall(r"kubectl --context CONTEXT (.* port-forward \S+) (\d+)", notes)
-        command = [str(build.kubectl()), f"--kubeconfig={self.node.kubeconfig}", *words.split(), f":{port}"]
-        part = Part(command, self.node.folder / "port-forward.log")
-        try:
-            local = until("kubectl to listen", lambda: re.findall(r"from (127\S+)", part.log.read_text()))[0]
-            yield Visitor(f"http://{local}")
-        finally:
-            part.kill()
-
-    def stop_process(self, component: str) -> None:
-        """Stop the first process of a pod of the release, so that it hangs.
-
-        Not the others: if runc is stopped while it starts a probe, the pod cannot be killed for two minutes.
-        """
-        (pod,) = self.node.pods(HOME, f"app.kubernetes.io/component={component}")
-        container = pod["status"]["containerStatuses"][0]["containerID"].removeprefix("containerd://")
-        processes = self.node.run("cat", f"/sys/fs/cgroup/pids/k8s.io/{container}/cgroup.procs").split()
-        first = self.node.run("sh", "-c", r"grep -ls '^NSpid:.*\s1$' /proc/[0-9]*/status || true").split()
-        (process,) = (pid for pid in processes if f"/proc/{pid}/status" in first)
-        self.node.run("sh", "-c", f"kill -STOP {process}")
-
-    def pods(self, app: str) -> dict[str, dict[str, Any]]:
-        """Return the pods of an application by uid."""
-        return {pod["metadata"]["uid"]: pod for pod in self.node.pods(SHOP, f"app={app}")}
-
-    def restarts(self, app: str) -> int:
-        """Return how often the containers of an application were started again, -1 while one is not ready."""
-        containers = [one for pod in self.pods(app).values() for one in pod["status"]["containerStatuses"]]
-        return sum(one["restartCount"] for one in containers) if all(one["ready"] for one in containers) else -1
-
-    def has_failing_image(self) -> bool:
-        """Return whether a pod of ``sick`` has another image than the other pod."""
-        return len({pod["spec"]["containers"][0]["image"] for pod in self.pods("sick").values()}) == 2
-
-    def is_reverted(self) -> bool:
-        """Return whether no fault is held."""
-        records = "/api/v1/secrets?labelSelector=simian-army/record"
-        return not list(self.node.admin.items(records)) and not self.has_failing_image()
-
-    def objects(self) -> set[str]:
-        """Return all objects of the cluster and of both namespaces, but for those that come and go by themselves."""
-        return self.node.object_names(HOME, SHOP)
-
-    def calls(self, since: int) -> list[Call]:
-        """Return what the accounts of the release asked of the API server."""
-        return [call for call in self.node.calls(since) if f":{HOME}:{FULL}-" in call.user]
-
-    def logs(self) -> str:
-        words = ("logs", "-n", HOME, "--prefix", "--tail=40", "-l", f"app.kubernetes.io/instance={RELEASE}")
-        return self.node.kubectl(*words)
-
-
-@pytest.fixture
-def release(real_node: Node, agents_image: str, helm: Helm) -> Iterator[Release]:
-    """``web`` is evicted on schedule, ``sick`` gets a failing image, ``desk`` waits for commands, ``shy`` did not opt in."""
-    for name in (HOME, SHOP):
-        real_node.namespace(name, RESTRICTED)
-    for app in ("web", "sick", "desk", "shy"):
-        real_node.workload(SHOP, app, 2, {} if app == "shy" else OPTED_IN)
-    real_node.settle(SHOP)
-    made = Release(real_node, helm, [])
-    made.add_volume()
-    with real_node.cpu_priority():  # a starved agent loses its lease
-        yield made
-    made.run("uninstall", RELEASE, "--no-hooks", "--ignore-not-found")  # after a failure
-    for name in (HOME, SHOP, RECORDS):
-        real_node.remove_namespace(name)
 
 
 def test_a_release_injects_answers_halts_reverts_and_leaves_nothing(release: Release) -> None:
@@ -195,7 +63,7 @@ def test_a_release_injects_answers_halts_reverts_and_leaves_nothing(release: Rel
     release.simian("resume", "--reason", "seen")
     until("the schedule to go on", release.has_failing_image)
 
-    with release.console(notes) as visitor:
+    with release.console(User(node.kubeconfig, release.helm.folder)) as visitor:
         page = visitor.get()
         assert "Fault active" in page.text
         assert visitor.post(page.buttons["Stop everything"]).status < 400
