@@ -65,7 +65,10 @@ def stopped_group_text(attempt: Attempt) -> str:
 def print_next_steps(steps: Iterable[Advice], indent: int) -> None:
     """Print the suggested next steps after a failed run."""
     for step in steps:
-        output.remedy(step.command, step.text, indent)
+        if step.command:
+            output.remedy(step.command, step.text, indent)
+        else:
+            output.remedy(f"{step.text}.", "", indent)
 
 
 def stopped_groups_json(attempts: Sequence[Attempt]) -> Iterator[dict[str, Any]]:
