@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 from collections.abc import Iterable
 from contextlib import suppress
+from ipaddress import IPv6Address, ip_address
 from pathlib import Path
 
 from simian_army.core.clock import Clock
@@ -21,12 +23,14 @@ class Connection(Value):
 
     - ``left``: true if the other end has closed the connection.
     - ``blocked``: true if the other end is not reading.
+    - ``remote_address``: the other end's address, in the kernel's hexadecimal form.
     """
 
     local_port: int
     remote_port: int
     left: bool
     blocked: bool
+    remote_address: str
 
 
 def read_connections(folder: Path) -> list[Connection]:
@@ -46,11 +50,35 @@ def _connection(row: list[str]) -> Connection:
     """
     waiting, timer, retransmitted = row[4].partition(":")[0], row[5].partition(":")[0], row[6]
     stuck = timer == _CLOSED_WINDOW or int(retransmitted, 16) > 0
-    return Connection(_port(row[1]), _port(row[2]), row[3] == _CLOSED_BY_PEER, stuck and int(waiting, 16) >= _FULL)
+    return Connection(
+        local_port=_port(row[1]),
+        remote_port=_port(row[2]),
+        left=row[3] == _CLOSED_BY_PEER,
+        blocked=stuck and int(waiting, 16) >= _FULL,
+        remote_address=row[2].partition(":")[0],
+    )
 
 
 def _port(address: str) -> int:
     return int(address.rpartition(":")[2], 16)
+
+
+def source_addresses(folder: Path, ports: Iterable[ProxiedPort]) -> set[str]:
+    """Return the IP addresses that have a connection to one of these ports, except loopback addresses."""
+    listened = {port.listen for port in ports}
+    remotes = {
+        connection.remote_address for connection in read_connections(folder) if connection.local_port in listened
+    }
+    addresses = set[str]()
+    for remote in remotes:
+        # The kernel prints an address as 32-bit words, each in the machine's byte order.
+        words = [int(remote[start : start + 8], 16) for start in range(0, len(remote), 8)]
+        address = ip_address(b"".join(word.to_bytes(4, sys.byteorder) for word in words))
+        if isinstance(address, IPv6Address):  # toxiproxy accepts IPv4 clients on an IPv6 socket
+            address = address.ipv4_mapped or address
+        if not address.is_loopback:
+            addresses.add(str(address))
+    return addresses
 
 
 def find_hanging(folder: Path, ports: Iterable[ProxiedPort], clock: Clock) -> set[str]:

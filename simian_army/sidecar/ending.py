@@ -10,7 +10,7 @@ import msgspec
 
 from simian_army.core.clock import Clock
 from simian_army.core.values import Value
-from simian_army.sidecar.messages import CONFIRMED, ENDING, Measurement, SidecarSpec
+from simian_army.sidecar.messages import CONFIRMED, DELAY_UNTIL, ENDING, Measurement, SidecarSpec
 
 
 class Progress(Value):
@@ -22,6 +22,7 @@ class Progress(Value):
       that the upstreams are reachable and that the Service being measured, if any, responds.
     - ``before``: the response time of the Service or host before the fault; None if it was not measured.
     - ``over``: why the fault is over; empty if it is not.
+    - ``delayed``: when the deferred toxics were applied, in seconds since the node booted; None until then.
     """
 
     began: float
@@ -29,6 +30,7 @@ class Progress(Value):
     tested: bool = False
     before: Measurement | None = None
     over: str = ""
+    delayed: float | None = None
 
 
 def read_progress(file: Path) -> Progress | None:
@@ -54,11 +56,12 @@ def write_progress(file: Path, progress: Progress) -> None:
 class Ending:
     """Decides when to end the fault, based on the pod's annotations and the current time.
 
-    ``by_agent`` is true if the agent ended the fault.
+    ``by_agent`` is true if the agent ended the fault. ``delay_until`` is set once it has requested the deferred toxics.
     """
 
     def __init__(self, spec: SidecarSpec, clock: Clock, annotations: Path, began: float) -> None:
         self.by_agent = False
+        self.delay_until: datetime | None = None
         self._spec = spec
         self._clock = clock
         self._file = annotations
@@ -66,23 +69,39 @@ class Ending:
         self._confirmed = ""
         self._confirmed_at = clock.monotonic()
 
-    def check(self, *, unused: bool) -> str:
+    def check(self, *, unused: bool, delayed: float | None = None) -> str:
         """Return the reason to end the fault, or an empty string if the fault should continue.
 
         A fault normally ends if the agent stops sending heartbeats. That rule is skipped if no client has connected to
-        this pod yet (``unused``), because the pod is not slowing anything down.
+        this pod yet (``unused``), because the pod is not slowing anything down. ``delayed`` is as in ``Progress``.
         """
         now = self._clock.monotonic()
         with suppress(OSError):
             annotations = read_annotations(self._file.read_text())
             self.by_agent = self.by_agent or ENDING in annotations
+            self.delay_until = self.delay_until or parse_time(annotations.get(DELAY_UNTIL, ""))
             if annotations.get(CONFIRMED, "") != self._confirmed:
                 self._confirmed, self._confirmed_at = annotations.get(CONFIRMED, ""), now
         if unused:
             self._confirmed_at = now
         if self.by_agent:
             return "the agent has ended the fault"
+        deferred = self._spec.deferred
+        if deferred and self.delay_until:
+            # Use both clocks, so that a node whose clock is behind the agent's does not extend the delay.
+            lasted = 0.0 if delayed is None else now - delayed
+            if lasted >= deferred.seconds or self._clock.now() >= self.delay_until:
+                return f"the delay reached its duration of {deferred.seconds:g} s"
         return why_over(self._spec, self._clock.now(), now - self._began, now - self._confirmed_at)
+
+
+def parse_time(text: str) -> datetime | None:
+    """Parse an annotation's ISO 8601 time. Return None if it is invalid or has no time zone."""
+    try:
+        time = datetime.fromisoformat(text)
+    except ValueError:
+        return None
+    return time if time.tzinfo else None
 
 
 def read_annotations(text: str) -> dict[str, str]:

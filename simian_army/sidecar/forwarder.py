@@ -14,13 +14,17 @@ import resource
 import signal
 import socket
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import cache
+from pathlib import Path
 from typing import cast
 
 from simian_army.sidecar.messages import (
+    CLIENT_SEEN,
     FIRST_PORT,
     MEASURING,
+    OWN_PROBE,
     PROXIED,
     ProxiedPort,
     SidecarSpec,
@@ -45,19 +49,33 @@ async def _forward_until_told(spec: SidecarSpec) -> None:
         await forwarding
 
 
-async def forward(ports: Sequence[ProxiedPort], upstreams: Upstreams, first_port: int = FIRST_PORT) -> None:
+async def forward(
+    ports: Sequence[ProxiedPort],
+    upstreams: Upstreams,
+    first_port: int = FIRST_PORT,
+    client_seen: Path = Path(CLIENT_SEEN),
+) -> None:
     """Accept toxiproxy's connections and relay them to their upstreams. Runs forever.
 
-    Each entry in ``ports`` gets its own listening port, as assigned by ``forwarded_ports``.
+    Each entry in ``ports`` gets its own listening port, as assigned by ``forwarded_ports``. The file
+    ``client_seen`` is created when the first client sends data.
     """
+
+    @cache  # only the first client costs a write
+    def note_client() -> None:
+        with suppress(OSError):  # a full disk must not break the connection
+            client_seen.touch()
+
     async with asyncio.TaskGroup() as group:
         for port, forwarded in zip(ports, forwarded_ports(ports, first_port), strict=True):
             host, _, number = forwarded.upstream.rpartition(":")
             listener = socket.create_server((host, int(number)), backlog=1024)
-            group.create_task(_accept(listener, port.upstream, upstreams))
+            group.create_task(_accept(listener, port.upstream, upstreams, note_client))
 
 
-async def _accept(listener: socket.socket, upstream: str, upstreams: Upstreams) -> None:
+async def _accept(
+    listener: socket.socket, upstream: str, upstreams: Upstreams, note_client: Callable[[], None]
+) -> None:
     clients = set[asyncio.Task[None]]()  # the event loop itself keeps only weak references
     listener.settimeout(0)
     with listener:
@@ -67,28 +85,32 @@ async def _accept(listener: socket.socket, upstream: str, upstreams: Upstreams) 
             except OSError:  # too many open files: the client waits in the listen backlog
                 await asyncio.sleep(0.1)
             else:
-                task = asyncio.create_task(_forward(client, upstream, upstreams))
+                task = asyncio.create_task(_forward(client, upstream, upstreams, note_client))
                 clients.add(task)
                 task.add_done_callback(clients.discard)
 
 
-async def _forward(client: socket.socket, upstream: str, upstreams: Upstreams) -> None:
+async def _forward(client: socket.socket, upstream: str, upstreams: Upstreams, note_client: Callable[[], None]) -> None:
     try:
         server = await upstreams.connect(upstream)
     except OSError as error:
         print(error, file=sys.stderr, flush=True)
         client.close()
     else:
-        await relay(client, server)
+        await relay(client, server, note_client)
 
 
 BUFFER = 65536  # bytes per read
 
 
-async def relay(client: socket.socket, server: socket.socket) -> None:
-    """Relay data until both sides have finished or one fails, then close both connections."""
+async def relay(client: socket.socket, server: socket.socket, note_client: Callable[[], None] = lambda: None) -> None:
+    """Relay data until both sides have finished or one fails, then close both connections.
+
+    ``note_client`` is called when the first data arrives, unless it comes from a proxy pod's own probe.
+    """
     loop = asyncio.get_running_loop()
-    one, other = _Client(), _Side()
+    one = _Client(note_client)
+    other = _Side()
     one.other, other.other = other, one
     # concurrently, so that both exist before the first one reads
     await asyncio.gather(
@@ -158,11 +180,18 @@ class _Client(_Side):
 
     is_new = True
 
+    def __init__(self, note_client: Callable[[], None]) -> None:
+        super().__init__()
+        self._note_client = note_client
+
     def buffer_updated(self, nbytes: int) -> None:
         if self.is_new:
             self.is_new = False
-            if MEASURING in bytes(self._buffer[:nbytes]):
+            first_data = bytes(self._buffer[:nbytes])
+            if MEASURING in first_data:
                 self.transport.write(PROXIED)
+            if OWN_PROBE.encode() not in first_data:
+                self._note_client()
         super().buffer_updated(nbytes)
 
 

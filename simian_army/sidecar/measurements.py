@@ -136,7 +136,7 @@ def request_timeout(toxics: Iterable[Mapping[str, Any]]) -> float:
 
 
 def _requests(spec: SidecarSpec, ports: Sequence[ProxiedPort]) -> Requests | None:
-    seconds = request_timeout(spec.toxics)
+    seconds = request_timeout(spec.all_toxics)
     if spec.greeting:
         return HostGreetings(spec.greeting, ports, seconds)
     return ServiceRequests(spec, spec.request, seconds) if spec.request else None

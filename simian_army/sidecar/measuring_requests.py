@@ -9,7 +9,15 @@ from functools import cache
 from http.client import HTTPConnection, HTTPResponse, HTTPSConnection, IncompleteRead
 
 from simian_army.core.values import replace
-from simian_army.sidecar.messages import MEASURING, PROXIED, Greeting, ProxiedPort, ServiceRequest, SidecarSpec
+from simian_army.sidecar.messages import (
+    MEASURING,
+    OWN_PROBE,
+    PROXIED,
+    Greeting,
+    ProxiedPort,
+    ServiceRequest,
+    SidecarSpec,
+)
 
 _MAX_BYTES = 1 << 20
 
@@ -49,7 +57,7 @@ def send_request(request: ServiceRequest, seconds: float) -> bool | None:
         connection = HTTPConnection(request.host, request.port, timeout=seconds)
     connection.response_class = _Response
     name, _, value = MEASURING.decode().strip().partition(": ")
-    headers = {name: value, "Connection": "close"}
+    headers = {name: value, OWN_PROBE: "1", "Connection": "close"}
     if request.header:
         headers["Host"] = request.header
     try:
@@ -93,6 +101,7 @@ def _tls() -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False  # only the timing matters, and nothing secret is sent
     context.verify_mode = ssl.CERT_NONE
+    context.set_alpn_protocols(["http/1.1", OWN_PROBE])
     return context
 
 

@@ -31,6 +31,9 @@ FOLDER = "/run/simian-sidecar"
 READY = f"{FOLDER}/ready"
 """A file that exists while the pod can accept connections, both during and after the fault."""
 
+CLIENT_SEEN = f"{FOLDER}/client-seen"
+"""A file that the forwarder creates once it has relayed data from a client other than a proxy pod's own probe."""
+
 READY_PROBE = ("python", "-I", "-S", "-c", f"import os, sys; sys.exit(not os.path.exists('{READY}'))")
 """The readiness probe command. It uses Python because the image has no shell."""
 
@@ -39,6 +42,9 @@ CONFIRMED = "simian-army/confirmed"
 
 The value is a timestamp, but the sidecar only checks that it keeps changing, and never compares it with a clock.
 """
+
+DELAY_UNTIL = "simian-army/delay-until"
+"""The pod annotation that makes a waiting sidecar apply its ``DeferredToxics``. Its value is the time when they end."""
 
 ENDING = "simian-army/ending"
 """The pod annotation that the agent sets to make the sidecar end the fault.
@@ -50,9 +56,14 @@ If the fault targets an external host, clients are redirected through DNS. They 
 proxy pods after the annotation is set, until their cached DNS records expire.
 """
 
-
 MEASURING = b"\r\nUser-Agent: simian-army\r\n"
-"""The HTTP header that distinguishes the sidecar's own test requests from real client traffic."""
+"""The HTTP header of Simian Army's test requests, to which the forwarder responds with ``PROXIED``."""
+
+OWN_PROBE = "simian-proxy-probe"
+"""The token that distinguishes a proxy pod's own test requests from client traffic.
+
+It is sent as a header name, and with TLS also as an ALPN protocol, which is not encrypted.
+"""
 
 PROXIED = b"HTTP/1.1 100 Proxied\r\n\r\n"
 """An interim HTTP response that lets a sidecar detect that its test request went through a proxy pod.
@@ -103,6 +114,16 @@ class OutsideHost(Value):
     cluster_domain: str = "cluster.local"
 
 
+class DeferredToxics(Value):
+    """Toxics that are applied only once the agent sets ``DELAY_UNTIL``, and then for at most ``seconds``.
+
+    They have their own field so that an older sidecar, which would apply them immediately, applies none.
+    """
+
+    toxics: tuple[Mapping[str, Any], ...]
+    seconds: float
+
+
 class SidecarSpec(Value):
     """The sidecar's configuration.
 
@@ -120,6 +141,7 @@ class SidecarSpec(Value):
     - ``request``, ``greeting``: how to measure the response time of a Service or an external host, respectively. If
       both are None, nothing is measured.
     - ``outside``: the external host that all ports forward to instead of their upstreams; None for a Service.
+    - ``deferred``: set instead of ``toxics`` if the Service's callers are restarted before the delay.
     """
 
     ports: tuple[ProxiedPort, ...]
@@ -132,6 +154,12 @@ class SidecarSpec(Value):
     request: ServiceRequest | None = None
     outside: OutsideHost | None = None
     greeting: Greeting | None = None
+    deferred: DeferredToxics | None = None
+
+    @property
+    def all_toxics(self) -> tuple[Mapping[str, Any], ...]:
+        """The fault's toxics, whether they are applied immediately or deferred."""
+        return self.deferred.toxics if self.deferred else self.toxics
 
 
 def read_spec() -> SidecarSpec:
@@ -155,19 +183,21 @@ class Measurement(Value):
     proxied: int | None = None
 
 
-State = Literal["starting", "slow", "ended", "draining"]
+State = Literal["starting", "waiting", "slow", "ended", "draining"]
 
 
 class SidecarStatus(Value):
     """The sidecar's status, written as one line of its log.
 
-    - ``state``: ``starting`` until the pod is ready, and again while toxiproxy is failing; ``slow`` while toxics of any
-      type are applied; ``ended`` once they no longer have any effect; ``draining`` while a deleted pod waits for open
-      connections to close.
+    - ``state``: ``starting`` until the pod is ready, and again while toxiproxy is failing; ``waiting`` while deferred
+      toxics have not been applied; ``slow`` while toxics of any type are applied; ``ended`` once they no longer have
+      any effect; ``draining`` while a deleted pod waits for open connections to close.
     - ``why`` explains the state.
     - ``open``: proxied connections that are open now; ``total``: all proxied connections since the start.
     - ``before``, ``during``, ``after``: the response times, or None if not measured yet. ``during`` covers only the
       most recent requests.
+    - ``has_clients``: whether a connection came from anything but the proxy pods' own probes; None if unknown.
+    - ``sources``: the addresses that were seen to have a connection while the toxics were applied.
     """
 
     state: State
@@ -177,6 +207,8 @@ class SidecarStatus(Value):
     before: Measurement | None = None
     during: Measurement | None = None
     after: Measurement | None = None
+    has_clients: bool | None = None
+    sources: tuple[str, ...] = ()
 
 
 FIRST_PORT = 28474

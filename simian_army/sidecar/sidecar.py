@@ -13,11 +13,12 @@ from pathlib import Path
 
 from simian_army.core.clock import Clock
 from simian_army.core.values import Value, replace
-from simian_army.sidecar.connections import accepted_connections, find_hanging, read_connections
+from simian_army.sidecar.connections import accepted_connections, find_hanging, read_connections, source_addresses
 from simian_army.sidecar.ending import Ending, Progress, read_progress, write_progress
 from simian_army.sidecar.measurements import SETTLE, Measurements
 from simian_army.sidecar.messages import (
     ANNOTATIONS_FILE,
+    CLIENT_SEEN,
     FIRST_PORT,
     FOLDER,
     READY,
@@ -39,6 +40,9 @@ from simian_army.sidecar.upstreams import check_upstreams
 STEP = 0.2
 """Seconds between two iterations of the control loop."""
 
+MAX_SOURCES = 200
+"""The most client addresses to report. It keeps a status line well below the 16 KiB at which a log line is split."""
+
 _CHECK = 1.0  # seconds between checks of toxiproxy, and between measuring requests
 _REPORT = 2.0  # seconds between two reports that differ only in numbers
 
@@ -52,6 +56,7 @@ class Locations(Value):
     ready: Path = Path(READY)
     progress: Path = Path(FOLDER) / "progress"
     network: Path = Path("/proc/net")
+    client_seen: Path = Path(CLIENT_SEEN)
 
 
 class Sidecar:
@@ -80,6 +85,7 @@ class Sidecar:
         self._deleted_at: float | None = None
         self._is_bypassed = False  # whether new connections go elsewhere, so that only open ones matter
         self._open = self._total = 0
+        self._sources = set[str]()
         self._reported = SidecarStatus("starting")
         self._report_due = clock.monotonic()
 
@@ -108,6 +114,9 @@ class Sidecar:
         if deleted and self._deleted_at is None:
             self._deleted_at = self._clock.monotonic()
         self._end_if_over()
+        self._start_deferred_toxics()
+        if self._state == "slow":  # at every step, because many connections last for only one request
+            self._sample_sources()
         if self._clock.monotonic() >= self._check_due:
             self._count_connections()
             self._update_proxies()
@@ -119,7 +128,7 @@ class Sidecar:
         return self._deleted_at is None or self._must_stay(self._deleted_at, measured=measured)
 
     def _end_if_over(self) -> None:
-        why = self._ending.check(unused=self._total == 0)
+        why = self._ending.check(unused=self._total == 0, delayed=self._progress.delayed)
         if self._deleted_at is not None:
             why = why or "the pod is being deleted"
         # an external host's clients keep connecting until their cached DNS records expire
@@ -130,6 +139,27 @@ class Sidecar:
         self._save_progress(replace(self._progress, over=self._progress.over or why))
         self._check_due = self._clock.monotonic() + (SETTLE if is_bypassed else 0)
         self._measurements.plan_after()
+
+    def _start_deferred_toxics(self) -> None:
+        if self._is_waiting() and self._ending.delay_until and not self._progress.over:
+            self._check_due = self._clock.monotonic()
+            self._save_progress(replace(self._progress, delayed=self._check_due))
+
+    def _is_waiting(self) -> bool:
+        return self._spec.deferred is not None and self._progress.delayed is None
+
+    def _sample_sources(self) -> None:
+        new_sources = source_addresses(self._locations.network, self._spec.ports) - self._sources
+        self._sources.update(sorted(new_sources)[: MAX_SOURCES - len(self._sources)])
+
+    def _has_clients(self) -> bool | None:
+        """Return whether anything but the proxy pods' own probes has connected, or None if that is unknown."""
+        if self._spec.request is None:  # other probes never leave this pod, and are not included in the total
+            return self._total > 0
+        # The forwarder recognises a probe by its first data, which these toxics may split or withhold.
+        if any(toxic["stream"] == "upstream" and toxic["type"] != "latency" for toxic in self._spec.all_toxics):
+            return None
+        return self._locations.client_seen.exists()
 
     def _count_connections(self) -> None:
         network, listened = self._locations.network, {port.listen for port in self._spec.ports}
@@ -142,16 +172,16 @@ class Sidecar:
 
     def _update_proxies(self) -> None:
         """Reconcile the proxies, and mark the pod ready if that succeeds."""
-        state: State = "ended" if self._progress.over else "slow"
+        state = self._desired_state()
         self._problem = ""
         try:
-            if state == "slow" and not self._progress.tested:
+            if state != "ended" and not self._progress.tested:
                 check_upstreams(self._spec)
                 self._measurements.measure_before()
                 self._save_progress(replace(self._progress, tested=True, before=self._measurements.before))
             if state == "ended" and self._state != "ended":
                 self._end_toxics()
-            create_proxies(self._api, self._ports, self._spec.toxics if state == "slow" else ())
+            create_proxies(self._api, self._ports, self._spec.all_toxics if state == "slow" else ())
         except OSError as error:
             self._problem = str(error)
             if not (self._is_bypassed and isinstance(error, TimeoutError)):  # otherwise let open connections continue
@@ -161,6 +191,11 @@ class Sidecar:
         self._state = state
         self._locations.ready.touch()
 
+    def _desired_state(self) -> State:
+        if self._progress.over:
+            return "ended"
+        return "waiting" if self._is_waiting() else "slow"
+
     def _end_toxics(self) -> None:
         """Disable the toxics, so that traffic flows normally again.
 
@@ -169,7 +204,7 @@ class Sidecar:
         at risk of hanging is deleted, and later recreated without toxics.
         """
         toxics = read_toxics(self._api)
-        if self._is_bypassed:
+        if self._is_bypassed and not self._spec.deferred:  # restarted callers still need their open connections
             remove_toxics(self._api, toxics)
         elif others := [toxic for toxic in toxics if not zero_short_delay(self._api, toxic)]:
             remove_toxics(self._api, others, find_hanging(self._locations.network, self._ports, self._clock))
@@ -193,9 +228,12 @@ class Sidecar:
             before=self._progress.before,
             during=self._measurements.during,
             after=self._measurements.after,
+            has_clients=self._has_clients(),
+            sources=tuple(sorted(self._sources)),
         )
         now, last = self._clock.monotonic(), self._reported
         urgent = (status.state, status.why, status.after) != (last.state, last.why, last.after)
+        urgent = urgent or status.has_clients != last.has_clients
         if urgent or (status != last and now >= self._report_due):
             self._report(status)
             self._reported, self._report_due = status, now + _REPORT

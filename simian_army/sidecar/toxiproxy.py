@@ -70,23 +70,33 @@ class ToxiproxyApi:
 
 
 def create_proxies(api: ToxiproxyApi, ports: Iterable[ProxiedPort], toxics: Iterable[Mapping[str, Any]]) -> None:
-    """Create the missing proxies. Each proxy accepts connections only after all of its toxics are set.
+    """Create the missing proxies and toxics. A new proxy accepts connections only after all of its toxics are set.
 
     Raises:
         OSError: toxiproxy is not running, did not respond, or rejected a request.
     """
     present = api.call("GET", "/proxies")
+    named = {f"{toxic['type']}-{number}": toxic for number, toxic in enumerate(toxics, 1)}
     for port in ports:
         path = f"/proxies/{port.name}"
         if port.name in present:
             if present[port.name]["enabled"]:
+                _add_toxics(api, path, named, {toxic["name"] for toxic in present[port.name]["toxics"]})
                 continue
             api.call("DELETE", path)  # an earlier attempt did not finish
         proxy = {"name": port.name, "listen": f":{port.listen}", "upstream": port.upstream, "enabled": False}
         api.call("POST", "/proxies", proxy)
-        for number, toxic in enumerate(toxics, 1):
-            api.call("POST", f"{path}/toxics", {**toxic, "name": f"{toxic['type']}-{number}"})
+        _add_toxics(api, path, named, ())
         api.call("PATCH", path, {"enabled": True})
+
+
+def _add_toxics(
+    api: ToxiproxyApi, path: str, toxics: Mapping[str, Mapping[str, Any]], present: Collection[str]
+) -> None:
+    """Add the toxics whose names are not ``present``. They also apply to the proxy's open connections."""
+    for name, toxic in toxics.items():
+        if name not in present:
+            api.call("POST", f"{path}/toxics", {**toxic, "name": name})
 
 
 def read_toxics(api: ToxiproxyApi) -> list[Toxic]:

@@ -6,6 +6,7 @@ import asyncio
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from pathlib import Path
 
 from simian_army.sidecar.forwarder import forward
 from simian_army.sidecar.messages import ProxiedPort, forwarded_ports
@@ -14,13 +15,18 @@ from tools.cluster.process import free_port
 
 
 @contextmanager
-def forwarding(ports: Sequence[ProxiedPort], upstreams: Upstreams, first_port: int = 0) -> Iterator[int]:
+def forwarding(
+    ports: Sequence[ProxiedPort],
+    upstreams: Upstreams,
+    first_port: int = 0,
+    client_seen: Path = Path("/nonexistent/client-seen"),
+) -> Iterator[int]:
     """Forward connections to the ports. The value is where the forwarder listens for the first of them."""
     first_port = first_port or free_port()
     listens, loops = threading.Event(), list[tuple[asyncio.AbstractEventLoop, asyncio.Task[None]]]()
 
     async def run() -> None:
-        task = asyncio.create_task(forward(ports, upstreams, first_port))
+        task = asyncio.create_task(forward(ports, upstreams, first_port, client_seen))
         loops.append((asyncio.get_running_loop(), task))
         await asyncio.sleep(0)  # it listens before it waits for the first time
         listens.set()

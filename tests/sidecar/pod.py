@@ -45,6 +45,7 @@ class Pod:
             progress=folder / "progress",
             network=folder,
             forwarder_port=free_port(),
+            client_seen=folder / "client-seen",
         )
         self.connect(clients=0, total=0)
         self.annotate()
@@ -60,10 +61,10 @@ class Pod:
         lines = (f'simian-army/{name}="{value}"\n' for name, value in annotations.items())
         self.locations.annotations.write_text("".join(lines))
 
-    def connect(self, *, clients: int, total: int, left: bool = False) -> None:
-        """Let Linux count these connections; the clients may have ``left``."""
+    def connect(self, *, clients: int, total: int, left: bool = False, source: str = "0100007F") -> None:
+        """Let Linux count these connections from an address in its notation; the clients may have ``left``."""
         state = "08" if left else "01"
-        row = f"   0: 0100007F:{self.port:04X} 0100007F:D431 {state} 00000000:00000000 00:00000000 00000000 0 0 1 1 0\n"
+        row = f"   0: 0100007F:{self.port:04X} {source}:D431 {state} 00000000:00000000 00:00000000 00000000 0 0 1 1 0\n"
         (self.locations.network / "tcp").write_text("  sl  local_address rem_address st\n" + row * clients)
         accepted = 2 * total  # by toxiproxy and by the forwarder
         (self.locations.network / "snmp").write_text(f"Tcp: ActiveOpens PassiveOpens\nTcp: 7 {accepted}\n")
@@ -85,7 +86,7 @@ def proxy_pod(folder: Path) -> Iterator[Pod]:
     """Run the parts beside the sidecar."""
     with Backend() as backend, ToxiServer() as toxiproxy:
         pod = Pod(folder, toxiproxy, backend.address)
-        with forwarding(pod.spec.ports, Upstreams(None), pod.locations.forwarder_port):
+        with forwarding(pod.spec.ports, Upstreams(None), pod.locations.forwarder_port, pod.locations.client_seen):
             yield pod
         for sidecar in pod.sidecars:
             sidecar.close()

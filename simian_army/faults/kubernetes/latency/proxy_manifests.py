@@ -170,6 +170,7 @@ def _forwarder(image: str, spec: SidecarSpec) -> dict[str, Any]:
         },
         "resources": _resources("50m", "32Mi", "1", "256Mi"),
         "securityContext": _RESTRICTED,
+        "volumeMounts": [{"name": "memory", "mountPath": FOLDER}],
     }
 
 
