@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import sys
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -33,8 +34,11 @@ Description = Mapping[str, Sequence[str]]
 
 
 def describe(outputs: Iterable[Output]) -> Description:
-    """Return the facts about each output."""
-    return {output.name: sorted(set(_facts(output))) for output in outputs}
+    """Return the facts about each output. Outputs with the same name are combined."""
+    facts = defaultdict[str, set[str]](set)
+    for output in outputs:
+        facts[output.name].update(_facts(output))
+    return {name: sorted(known) for name, known in facts.items()}
 
 
 def differences(released: Description, today: Description) -> list[str]:

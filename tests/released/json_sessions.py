@@ -85,6 +85,7 @@ def reading(shop: Shop) -> Iterator[Output]:
     yield simian(shop, "rbac")
     yield simian(shop, "plugins")
     yield simian(shop, "plan", "--days 1")
+    yield simian(shop, "plan", "--days 7")  # whether a single day has a denied run depends on the date
     yield simian(shop, "conform")
     yield simian(shop, "why: allowed", "shop/web")
     yield simian(shop, "why: denied", "shop/checkout")
