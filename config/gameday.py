@@ -20,6 +20,7 @@ from simian_army.config.model import (
     field_validator,
     model_validator,
 )
+from simian_army.config.monkeys import restart_mistakes
 from simian_army.config.probes import keyed, misplaced
 from simian_army.config.schema import LONGEST_HOLD
 from simian_army.config.steady_state import SteadyStateSection
@@ -77,6 +78,7 @@ class StepSection(Section):
     pause: Annotated[Any, BeforeValidator(_pause)] = timedelta(0)
     overlap: bool = False
     traffic: bool = False
+    restart_callers: bool = False
     expect: Annotated[Literal["injected", "denied", "any"], BeforeValidator(_by_todays_name)] = "injected"
     steady_state: tuple[SteadyStateSection, ...] = ()
 
@@ -123,12 +125,14 @@ class KnownNames(Value):
     - ``faults``: a function that validates each fault's parameters, by fault name.
     - ``check_hold``: yields errors if a step's ``hold`` (fault duration) is too long for its monkey or fault.
     - ``lasts``: returns how long a step's fault will last.
+    - ``faults_of``: returns the names of a monkey's faults.
     """
 
     monkeys: Mapping[str, timedelta]
     faults: Mapping[str, Callable[[Mapping[str, Any]], Iterable[tuple[str, str, str]]]]
     check_hold: Callable[[str, str, timedelta], Iterable[tuple[str, str, str]]] = lambda _monkey, _fault, _hold: ()
     lasts: Callable[[str, str, timedelta | None], timedelta | None] = lambda _monkey, _fault, _hold: None
+    faults_of: Callable[[str], Iterable[str]] = lambda _monkey: ()
 
 
 def load_gameday(path: Path, known: KnownNames) -> GameDayPlan:
@@ -233,7 +237,7 @@ def _check_step(where: str, step: StepSection, known: KnownNames) -> Iterator[tu
             f"must not exceed {span(own)}, the fault duration (`hold`) of monkey {step.monkey}",
             "reduce the step's `hold`, or use `fault` instead of `monkey`",
         )
-    for key, text, hint in known.check_hold(step.monkey or "", step.fault or "", step.hold) if step.hold else ():
+    for key, text, hint in _check_settings(step, known):
         yield f"{where}.{key}", text, hint
     if step.fault and step.fault not in known.faults:
         yield (
@@ -244,6 +248,16 @@ def _check_step(where: str, step: StepSection, known: KnownNames) -> Iterator[tu
     elif step.fault:
         for key, text, hint in known.faults[step.fault](step.params):
             yield f"{where}.params.{key}".rstrip("."), text, hint
+
+
+def _check_settings(step: StepSection, known: KnownNames) -> Iterator[tuple[str, str, str]]:
+    """Yield the step's settings that do not suit its faults."""
+    if step.hold:
+        yield from known.check_hold(step.monkey or "", step.fault or "", step.hold)
+    if step.restart_callers and step.fault and step.fault in known.faults:
+        yield from restart_mistakes([step.fault])
+    elif step.restart_callers and step.monkey and step.monkey in known.monkeys:
+        yield from restart_mistakes(known.faults_of(step.monkey))
 
 
 def _step(step: StepSection, known: KnownNames) -> Step:
@@ -260,5 +274,6 @@ def _step(step: StepSection, known: KnownNames) -> Step:
         lasts=known.lasts(step.monkey or "", step.fault or "", step.hold),
         overlap=step.overlap,
         traffic=step.traffic,
+        restart_callers=step.restart_callers,
         expect=REFUSED if step.expect == "denied" else step.expect,
     )

@@ -14,6 +14,7 @@ from simian_army.core.errors import PlatformError
 from simian_army.core.label_selectors import compile_query
 from simian_army.core.params import ParamProblem
 from simian_army.core.plugins import installed
+from simian_army.core.proxy_faults import PROXY_POD_FAULTS
 from simian_army.core.targets import SHORT_KINDS
 from simian_army.core.text import suggest
 from simian_army.platforms.aws import tag_queries
@@ -49,6 +50,13 @@ def hold_mistakes(faults: Iterable[str], hold: timedelta) -> Iterator[ParamProbl
     for name in faults:
         if plugin := installed("fault").get(name):
             yield from plugin.options.find_hold_problems(name, hold)
+
+
+def restart_mistakes(faults: Iterable[str]) -> Iterator[ParamProblem]:
+    """Yield an error and a suggestion if ``restart_callers`` would apply to none of the given faults."""
+    if set(faults).isdisjoint(PROXY_POD_FAULTS):
+        text = f"applies only to the faults {' and '.join(PROXY_POD_FAULTS)}"
+        yield ParamProblem("restart_callers", text, "remove this key, or use one of those faults")
 
 
 def announcement_mistakes(monkey: Any) -> Iterator[tuple[str, str, str]]:

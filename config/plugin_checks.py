@@ -16,6 +16,7 @@ from simian_army.core.model import Fault, Target
 from simian_army.core.optional_methods import HasDefaultFaults, default_fault_of
 from simian_army.core.plugins import Plugin, installed, pick
 from simian_army.core.protocols import Monkey, missing_members
+from simian_army.core.proxy_faults import RESTART_FAULT
 from simian_army.core.resilience import TEST_POD
 from simian_army.core.text import suggest
 
@@ -139,9 +140,14 @@ def _unusable_faults(faults: Sequence[str], on: str) -> list[Problem]:
 
 def configured_faults(settings: Settings, platform: str) -> tuple[object, ...]:
     """Return the classes of the faults that the configured monkeys may propose on a platform, without duplicates."""
-    names = dict.fromkeys(name for monkey in settings.monkeys if monkey.on == platform for name in fault_names(monkey))
+    names = dict.fromkeys(name for monkey in settings.monkeys if monkey.on == platform for name in used_faults(monkey))
     classes = dict.fromkeys(installed("fault")[name].make for name in names if name in installed("fault"))
     return tuple(cls for cls in classes if cls is not None)
+
+
+def used_faults(entry: MonkeyEntry) -> tuple[str, ...]:
+    """Return the names of a monkey's faults, and of the fault that restarts their callers if it does that."""
+    return (*fault_names(entry), RESTART_FAULT) if entry.restart_callers else fault_names(entry)
 
 
 def fault_names(entry: MonkeyEntry) -> tuple[str, ...]:

@@ -36,6 +36,7 @@ from simian_army.config.monkeys import (
     Stages,
     announcement_mistakes,
     hold_mistakes,
+    restart_mistakes,
 )
 from simian_army.config.observe import NoticeSection, Observe
 from simian_army.config.personal import PersonalSection
@@ -226,6 +227,14 @@ class MonkeyEntry(Section):
             "and `simian-army/requests` annotations. Kubernetes only."
         ),
     )
+    restart_callers: bool = Field(
+        default=False,
+        description=(
+            "If true, restart the callers before and after a `service-latency` or `dependency-latency` fault, so that "
+            "their connection pools feel the delay. Only callers that have opted in to `pod-evict` are restarted. "
+            "Implies `callers: true`."
+        ),
+    )
     judge: JudgeSection | None = Field(
         default=None,
         description=(
@@ -254,6 +263,7 @@ class MonkeyEntry(Section):
         wrong += self.each_group.misplaced(self) if self.each_group else ()
         wrong += self.judge.too_short(self.hold) if self.judge else ()
         wrong += hold_mistakes(self.plugin.needs.faults if self.plugin else (), self.hold)
+        wrong += restart_mistakes(self.plugin.needs.faults) if self.plugin and self.restart_callers else ()
         if runs_tests(self.use):
             for_faults = {"hold", "steady_state", "traffic", "callers", "judge", "stages", "announce"}
             unused = sorted(for_faults & self.model_fields_set)

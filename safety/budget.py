@@ -39,7 +39,7 @@ class BudgetGuard(Value):
 
     A fault counts against the budget as soon as it is recorded in the ledger, even if the injection then fails. Denied
     faults do not count. The ``per_hour``, ``per_day`` and ``cooldown`` limits allow for slight scheduling jitter (see
-    ``LATE_START``).
+    ``LATE_START``). A latency fault and the evictions that restart its callers count once against those three limits.
 
     Args:
         fleet: the fault limits for all monkeys combined.
@@ -81,6 +81,8 @@ class BudgetGuard(Value):
             yield self._count_tests(scene)
             return
         spent = [attempt for attempt in scene.recent if attempt.phase is not Phase.DENIED and not attempt.is_test]
+        if run := scene.fault.restart_for:  # the latency fault must not block its own restarts
+            spent = [attempt for attempt in spent if attempt.run != run or attempt.is_restart]
         yield from BudgetCounter(self.fleet, scene, spent, self.week).counts()
         own_limits = self.monkeys.get(scene.entry)
         if own_limits is not None:
@@ -190,6 +192,8 @@ class BudgetCounter(Value):
         limits = self.limits
         if limits.concurrent is not None:
             yield self._count_open("concurrent", "", self._open, limits.concurrent)._replace(final=True)
+        if self.scene.fault.restart_for:  # the run was counted when it began
+            return
         if limits.per_hour is not None:
             yield self._count_begun("per_hour", Rate(limits.per_hour, HOUR), "hour")
         if limits.per_day is not None:
@@ -243,7 +247,7 @@ class BudgetCounter(Value):
 
     def _count_begun(self, name: str, rate: Rate, period: str) -> Count:
         window = rate.period - late_start(rate.period)
-        begun = sum(self.scene.now - attempt.at < window for attempt in self.spent)
+        begun = sum(self.scene.now - attempt.at < window for attempt in self.spent if not attempt.is_restart)
         text = f"{counted(begun, 'fault')} started in the last {period}, and the limit is {rate.limit}"
         fix = f"wait, or raise {name}" if rate.limit else f"raise {name}: a limit of 0 allows no faults"
         return self._result(name, text, room=begun < rate.limit, fix=fix, final=True)
@@ -404,12 +408,15 @@ class BudgetCounter(Value):
 
     def _check_cooldown(self, cooldown: Gap) -> Count:
         target, now = self.scene.fault.target, self.scene.now
-        faults, where = in_group(self.scene, self.spent), in_place(target)
+        faults = in_group(self.scene, self.spent)
+        if own_run := self.scene.fault.restart_for:
+            faults = [attempt for attempt in faults if attempt.run != own_run]
+        where = in_place(target)
         length = span(cooldown) if isinstance(cooldown, timedelta) else str(cooldown)
         if not faults:
             text = f"there was no recent fault {where}, so the cooldown of {length} does not apply"
             return self._result("cooldown", text, room=True)
-        last = max(attempt.at for attempt in faults)
+        last = max(map(self._counted_from, faults))
         end = self.week.end_of_gap(last, cooldown)
         text = f"the last fault {where} started {span(now - last)} ago, and the cooldown is {length}"
         early = timedelta(0) if isinstance(cooldown, WholeDays) or end is None else late_start(end - last)
@@ -418,6 +425,12 @@ class BudgetCounter(Value):
         until = f"until {end.astimezone(self.week.zone):%a %Y-%m-%d %H:%M %Z}" if end else "until the next working day"
         fix = Fix("wait", f"wait {until}", "cooldown", until=end)
         return self._result("cooldown", f"{text}, {until}", room=False)._replace(fix=fix)
+
+    def _counted_from(self, attempt: Attempt) -> datetime:
+        """Return when a fault's cooldown starts. A run's restarts count as one fault, at the start of the run."""
+        if not attempt.is_restart:
+            return attempt.at
+        return min(other.at for other in self.spent if other.run == attempt.run)
 
     def _unknown_size(self, name: str, where: Place) -> Count:
         fix = f"grant the agent permission to list {plural(self._kind)}, or remove the {name} limit"

@@ -143,7 +143,8 @@ def _ask_agent(context: Context, run: str, reason: str) -> Reverted:
 def ends_after(context: Context, run: str, start: int) -> list[AuditEvent]:
     """Return the final event of each fault that has ended since ledger row ``start``."""
     events = context.ledger.query(run=run, after=start)
-    return list({(event.run, event.target): event for event in events if event.phase in ENDS and event.target}.values())
+    ends = {*ENDS, Phase.RESTORED}  # the callers of a restored Service are restarted in the background
+    return list({(event.run, event.target): event for event in events if event.phase in ends and event.target}.values())
 
 
 def _unreadable_places(context: Context, start: int) -> list[str]:
@@ -153,7 +154,8 @@ def _unreadable_places(context: Context, start: int) -> list[str]:
 
 def _open_faults(context: Context, run: str) -> set[tuple[str, str]]:
     """Read the active, reversible faults from the ledger, and return them as (run ID, target ID) pairs."""
-    found = [event for event, _ in context.ledger.open_faults() if run in ("", event.run)]
+    active = [event for event, phase in context.ledger.open_faults() if phase is not Phase.RESTORED]
+    found = [event for event in active if run in ("", event.run)]
     return {(event.run, event.target) for event in found if IntentData.of(event).is_held}
 
 
@@ -166,8 +168,9 @@ def _still_held(context: Context, run: str, request: AuditEvent) -> int:
     answer = next((event for event in later if EventData.of(event).request == request.seq), None)
     named = RevertResponseData.of(answer).held if answer else ()
     ended = {(event.run, event.target) for event in later if event.phase in ENDS and event.target}
+    restored = {(event.run, event.target) for event, phase in context.ledger.open_faults() if phase is Phase.RESTORED}
     known_to_agent = {(fault.run, fault.target) for fault in named}
-    return len(_open_faults(context, run) | (known_to_agent - ended))
+    return len(_open_faults(context, run) | (known_to_agent - ended - restored))
 
 
 def _has_events(context: Context, run: str, start: int) -> bool:

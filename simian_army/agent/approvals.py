@@ -144,7 +144,7 @@ class ApprovalWatcher(Struct):
             return CheckedFault(fault, [Verdict("present", allowed=False, reason=reason)], taken=False)
         # use the shorter hold: the configuration may have changed, or a game day step may have set its own
         entry = replace(entry, hold=min(entry.hold, fault.hold)) if fault.hold else entry
-        entry = replace(entry, only_in=pending.run.only_in)
+        entry = replace(entry, only_in=pending.run.only_in, restart_callers=pending.run.restart_callers)
         neighbours = Neighbours.of(replace(Candidates.none(), found=targets))
         check = partial(self.engine.check, entry, neighbours)
         checked_fault = check(replace(fault, target=target))

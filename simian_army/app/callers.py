@@ -13,6 +13,7 @@ from simian_army.core.reasons import Code, Reason
 from simian_army.core.values import replace
 from simian_army.engine.early_end import allows_fault
 from simian_army.engine.pod_watch import find_callers
+from simian_army.gameday.step_monkeys import entry_of_held_fault
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.pod_feeds import PodFeeds
 from simian_army.results.request_stream import RequestSource
@@ -36,8 +37,11 @@ def caller_traffic(
     context = fleet.engine_context
     protected = tuple(fleet.context.loaded.settings.safety.protected)
 
+    entry = fleet.entries.get(run.entry) or entry_of_held_fault(fleet.monkeys, run.entry, fault.kind)
+
     def has_opted_in(pod: Target) -> bool:
-        return protection(protected, pod.scope).allowed and allows_fault(context, fleet.entries[run.entry], fault, pod)
+        is_protected = not protection(protected, pod.scope).allowed
+        return entry is not None and not is_protected and allows_fault(context, entry, fault, pod)
 
     callers = find_callers(source, run, fault, fault.others)
     yield from CallerTraffic(cluster, has_opted_in, context.event_factory.embedded).find(callers.groups)

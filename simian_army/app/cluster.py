@@ -9,6 +9,7 @@ from simian_army.config.plugin_checks import configured_faults, fault_names, mar
 from simian_army.core.errors import UsageError
 from simian_army.core.label_selectors import query_keys
 from simian_army.core.ports.kubernetes import ProxyPodSettings
+from simian_army.core.proxy_faults import RESTART_FAULT, RESTART_USE
 from simian_army.core.targets import CALENDAR, HALT
 from simian_army.platforms.kubernetes.permissions import needs_of
 from simian_army.platforms.kubernetes.settings import (
@@ -107,6 +108,8 @@ def _needed_annotations(settings: Settings) -> tuple[str, ...]:
     ours = [CALENDAR, HALT, *(f"simian-army/{name}" for name in misspelled)]
     ours += [f"simian-army/{monkey.use}" for monkey in settings.monkeys]
     ours += [f"simian-army/{monkey.use}.{fault}" for monkey in settings.monkeys for fault in fault_names(monkey)]
+    if any(monkey.restart_callers for monkey in settings.monkeys):
+        ours += [f"simian-army/{RESTART_USE}", f"simian-army/{RESTART_USE}.{RESTART_FAULT}"]
     ours += [REQUIRE_CONFIGURATION] if settings.personal else []
     return tuple(dict.fromkeys((*settings.safety.opt_in.annotations, *selected, *ours)))
 

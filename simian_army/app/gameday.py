@@ -51,7 +51,8 @@ def known_names(loaded: LoadedConfig) -> KnownNames:
         is_held = any(plugin and plugin.make and plugin.options.reversible for plugin in plugins)
         return (hold or (monkeys[monkey].hold if monkey else DEFAULT_HOLD)) if is_held else timedelta(0)
 
-    return KnownNames({name: monkey.hold for name, monkey in monkeys.items()}, faults, check_hold, lasts)
+    holds = {name: monkey.hold for name, monkey in monkeys.items()}
+    return KnownNames(holds, faults, check_hold, lasts, faults_of=lambda name: fault_names(monkeys[name]))
 
 
 @contextmanager

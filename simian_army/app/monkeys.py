@@ -93,6 +93,7 @@ def _load_monkey(
         pace=_pace(section),
         optional=optional,
         traffic=section.traffic,
+        restart_callers=section.restart_callers,
     )
 
 

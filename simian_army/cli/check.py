@@ -26,6 +26,7 @@ from simian_army.cli.common.stops import describe_halt
 from simian_army.core.errors import ConfigError, SimianError
 from simian_army.core.model import ASKED, GRANTED, NOTE, Evidence
 from simian_army.core.printed_commands import simian
+from simian_army.core.proxy_faults import RESTART_FAULT
 from simian_army.ledger.sqlite import network_file_system
 from simian_army.safety.blackout import BlackoutGuard
 
@@ -178,7 +179,10 @@ def _check_notices(context: Context, *, notify: bool) -> Iterator[Evidence]:
 def _check_platforms(app: App) -> Iterator[Evidence]:
     for platform in app.platforms.values():
         monkeys = [entry for entry in app.entries.values() if entry.platform is platform]
-        kinds = [app.kinds[name] for name in {fault for entry in monkeys for fault in entry.monkey.needs.faults}]
+        names = {fault for entry in monkeys for fault in entry.monkey.needs.faults}
+        if any(entry.restart_callers for entry in monkeys):
+            names.add(RESTART_FAULT)
+        kinds = [app.kinds[name] for name in names]
         yield from platform.check(kinds, [selector for entry in monkeys for selector in entry.selectors])
 
 

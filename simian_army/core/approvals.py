@@ -11,7 +11,7 @@ from simian_army.core.events import AuditEvent, Phase, Run
 from simian_army.core.model import Fault, Target
 from simian_army.core.payloads import PendingData
 from simian_army.core.printed_commands import kubectl
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
 
 APPROVE = "simian-army/approve"
 """The annotation that approves runs. Its value is a list of run IDs, separated by commas or spaces.
@@ -106,6 +106,7 @@ def to_event_data(pending: PendingApproval) -> PendingData:
         approve=pending.command,
         only_in=run.only_in,
         traffic=run.traffic,
+        restart_callers=run.restart_callers,
     )
 
 
@@ -118,6 +119,7 @@ def from_event(event: AuditEvent) -> PendingApproval:
     data = PendingData.from_json(event.data, strict=True)
     target = Target(data.platform, data.target_kind, event.target, data.name, data.scope, data.group, None, {})
     run = Run(event.run, event.entry, data.at, data.seed, data.digest, only_in=data.only_in, traffic=data.traffic)
+    run = replace(run, restart_callers=data.restart_callers)
     return PendingApproval(run, Fault(data.fault, target, data.params, hold=timedelta(seconds=data.hold)), data.until)
 
 

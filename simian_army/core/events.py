@@ -33,8 +33,11 @@ class Phase(StrEnum):
     PENDING = "pending"  # a fault waits for a person to approve it
     INTENDED = "intended"  # a fault is about to be injected; the event has everything needed to undo it
     INJECTED = "injected"
+    RESTARTED = "restarted"  # a caller of a latency fault was restarted, or left alone
+    DELAYED = "delayed"  # the delay was added, after the callers were restarted
     OBSERVED = "observed"  # the effect was seen on the target
     NO_EFFECT = "no_effect"  # the effect did not appear in time
+    RESTORED = "restored"  # the delay was removed; only the proxy pods remain, while the callers are restarted again
     REVERTED = "reverted"
     FAILED = "failed"  # a run raised an error; the event names no fault
     UNKNOWN = "unknown"  # it is unknown whether a fault happened, and it cannot be reverted
@@ -101,6 +104,7 @@ class Run(Value):
     - ``only_in``: the only namespace that the faults may harm; empty if unrestricted. This is checked again after a
       fault is approved, and while it is active.
     - ``traffic``: if True, test requests are sent to the workloads that the run's faults affect.
+    - ``restart_callers``: if True, the callers of a latency fault are restarted and measured.
     """
 
     id: str
@@ -112,6 +116,7 @@ class Run(Value):
     dry_run: bool = False
     only_in: str = ""
     traffic: bool = False
+    restart_callers: bool = False
 
 
 NO_RUN = Run("", "", datetime.min.replace(tzinfo=UTC), "")
@@ -167,6 +172,7 @@ class Attempt(RenamedValue):
     - ``cluster``: the UID of its Kubernetes cluster; empty on other platforms, or if it was not recorded.
     - ``is_test``: True for a resilience test.
     - ``platform``: the target's platform, such as ``aws``.
+    - ``is_restart``: True for an eviction that restarts a caller of a latency fault in the same run.
     """
 
     run: str
@@ -186,6 +192,7 @@ class Attempt(RenamedValue):
     cluster: str = ""
     is_test: bool = False
     platform: str = "kubernetes"
+    is_restart: bool = False
 
     @property
     def blocked(self) -> tuple[str, ...]:
@@ -291,7 +298,9 @@ def intent_data(fault: Fault, deadline: datetime) -> IntentData:
         created=target.created,
         params=fault.params,
         undo=fault.undo,
-        hold=fault.hold.total_seconds(),
+        hold=fault.lifetime.total_seconds(),
+        restart_limit=fault.restart_limit.total_seconds(),
+        is_restart=bool(fault.restart_for),
         deadline=deadline,
         reached=fault.groups,
         workloads=workloads_in(target.facts),

@@ -152,6 +152,9 @@ class Fault:
     - ``origin``: the cluster in which the fault was injected; None if not recorded (see core/origin.py).
     - ``is_test``: True for a resilience test. The engine sets it from the fault kind's ``FaultOptions.is_test``, and
       ignores the value that a monkey proposes.
+    - ``restart_limit``: the time allowed for restarting the target's callers, once before ``hold`` and once after it;
+      0 if they are not restarted. Only the engine sets it.
+    - ``restart_for``: for an eviction that restarts a caller, the run that it is part of. Only the engine sets it.
     """
 
     kind: str
@@ -165,6 +168,13 @@ class Fault:
     instead: tuple[Fault, ...] = ()
     origin: Identity | None = dataclasses.field(default=None, compare=False, repr=False)
     is_test: bool = dataclasses.field(default=False, compare=False, repr=False)
+    restart_limit: timedelta = dataclasses.field(default=timedelta(0), compare=False, repr=False)
+    restart_for: str = dataclasses.field(default="", compare=False, repr=False)
+
+    @property
+    def lifetime(self) -> timedelta:
+        """The time from recording the fault to its deadline: ``hold``, and the restarts before and after it."""
+        return self.hold + 2 * self.restart_limit
 
 
 class Finding(PublicValue):

@@ -40,6 +40,7 @@ from simian_army.core.payload_fields import (
     values,
 )
 from simian_army.core.pods import PodReport
+from simian_army.core.proxy_faults import CallerExposure
 from simian_army.core.reasons import Reason
 from simian_army.core.request_plots import Plot
 from simian_army.core.resilience import TEST_POD, ResilienceReport
@@ -336,6 +337,7 @@ class PendingData(FaultData):
     digest: str = text("digest")
     only_in: str = text("only_in", optional=True)
     traffic: bool = flag("traffic", optional=True)
+    restart_callers: bool = flag("restart_callers", optional=True)
     until: datetime = time("until")
     approve: str = text("approve")
 
@@ -362,6 +364,8 @@ class IntentData(FaultData):
     - ``recovery_limit``: the time allowed for recovery, in seconds. A fault without a limit gets no JUDGED event.
     - ``approved``: who approved the fault.
     - ``spare``: the kubectl command that stops the fault or excludes its workload from faults.
+    - ``restart_limit``: the seconds allowed for each of the two restarts of the callers. ``hold`` includes both.
+    - ``is_restart``: True for an eviction that restarts such a caller.
     - ``callers``: the known callers of a latency, route or partition fault.
     """
 
@@ -393,6 +397,8 @@ class IntentData(FaultData):
     recovery_limit: float | None = seconds_or_none("recovery_limit")
     approved: str = text("approved", optional=True)
     spare: str = text("spare", optional=True)
+    restart_limit: float = stored("restart_limit", (int, float), 0.0, optional=True)
+    is_restart: bool = flag("is_restart", optional=True)
     callers: Sequence[Caller] = values("callers", tuple[Caller, ...], ())
 
     @property
@@ -423,6 +429,7 @@ class AttemptKeys(TypedDict, total=False):
     kind: Any
     platform: Any
     is_test: Any
+    is_restart: Any
     target: Any
     group: Any
     scope: Any
@@ -442,6 +449,28 @@ class EffectData(EventData):
     """The payload of INJECTED, OBSERVED and NO_EFFECT events."""
 
     fault: str = text("kind")
+    detail: str = text("detail")
+
+
+class DelayData(EffectData):
+    """The payload of a DELAYED event. ``until`` is when the delay ends."""
+
+    until: datetime = time("until")
+
+
+class RestartData(EventData):
+    """The payload of a RESTARTED event, which records one round of evictions from one caller of a latency fault.
+
+    - ``fault_target``: the ID of the fault's target. ``group``: the caller.
+    - ``is_return``: True for the round after the delay, which moves the connections away from the proxy pods.
+    - ``problem``: why the caller was left alone or not completely restarted; empty if all its pods were replaced.
+    """
+
+    fault_target: str = text("fault_target")
+    group: str = text("group")
+    evicted: int = integer("evicted")
+    is_return: bool = flag("is_return")
+    problem: Reason = coded("problem", optional=True)
     detail: str = text("detail")
 
 
@@ -544,6 +573,7 @@ class OutcomeData(EventData):
     - ``failed_callers``: the callers that crashed, or whose requests failed. ``only_callers_failed``: nothing else
       failed, so the failure does not count against the target.
     - ``passed_callers``: the callers whose requests were measured and passed. They count only if the fault passed.
+    - ``exposures``: whether each caller and HTTP probe felt the delay of a fault with proxy pods.
     """
 
     outcome: str = text("outcome")
@@ -564,6 +594,7 @@ class OutcomeData(EventData):
     failed_callers: Sequence[str] = texts("failed_callers", optional=True)
     only_callers_failed: bool = flag("only_callers_failed")
     passed_callers: Sequence[str] = texts("passed_callers", optional=True)
+    exposures: Sequence[CallerExposure] = values("exposures", tuple[CallerExposure, ...], ())
 
 
 OUTCOME_KEYS = (

@@ -285,6 +285,7 @@ class ConfiguredMonkey(Value, dict=True):
     - ``optional``: target kinds that a search may skip if they cannot be read.
     - ``only_in``: the only namespace that the faults may harm; empty if there is no such limit.
     - ``traffic``: if True, test requests are sent to the workloads that the monkey's faults affect.
+    - ``restart_callers``: if True, the callers of a latency fault are restarted and measured.
     """
 
     name: str
@@ -302,6 +303,7 @@ class ConfiguredMonkey(Value, dict=True):
     optional: tuple[str, ...] = ()
     only_in: str = ""
     traffic: bool = False
+    restart_callers: bool = False
 
     @cached_property
     def group_pace(self) -> GroupPace:

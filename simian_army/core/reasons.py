@@ -41,6 +41,7 @@ class Code(StrEnum):
     BY_WATCHDOG = "by-watchdog"  # the agent ended before the fault did
     WATCHDOG_LOST = "watchdog-lost"
     YIELDED = "yielded"  # a test pod made way for a real replica or a drain
+    RESTART_FAILED = "restart-failed"  # callers could not be moved to the proxy pods, so no delay was added
 
     # The outcome of a fault
     RECOVERED = "recovered"
@@ -66,6 +67,7 @@ class Code(StrEnum):
     # Why a fault's proxy may have affected no client
     NO_TRAFFIC = "no-traffic"
     TRAFFIC_UNKNOWN = "traffic-unknown"
+    NOT_EXPOSED = "not-exposed"
 
     # Runs, recovery and game days
     FAULT_BEGINNING = "fault-beginning"  # the text names a fault that may be anywhere in the fleet

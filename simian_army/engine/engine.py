@@ -9,27 +9,27 @@ starts these two steps shortly before a run is due. `hold.py` waits in the backg
 
 from __future__ import annotations
 
-import threading
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
 from datetime import datetime
 from functools import partial
 from typing import TypeAlias
 
-from msgspec import Struct, field
+from msgspec import field
 
-from simian_army.core.errors import STOPPING, PlatformError, Refused
-from simian_army.core.events import Run
+from simian_army.core.errors import STOPPING, LedgerError, PlatformError, Refused
+from simian_army.core.events import HeldFault, Run
 from simian_army.core.model import Fault, Target
 from simian_army.core.protocols import ConfiguredMonkey
+from simian_army.core.reasons import Code, Reason
 from simian_army.core.values import Value, replace
 from simian_army.engine.check import check_fault
 from simian_army.engine.context import EngineContext
 from simian_army.engine.find import FoundCandidates, find_candidates
 from simian_army.engine.hold import FaultHolder
-from simian_army.engine.inject import inject_fault
+from simian_army.engine.in_flight import InFlight
+from simian_army.engine.inject import Injection, inject_fault
 from simian_army.engine.observe import is_followed, observe_effect
-from simian_army.engine.outcome import Candidates, CheckedFault, Neighbours, Outcome
+from simian_army.engine.outcome import Candidates, CheckedFault, Neighbours, Outcome, RestartPlan
 from simian_army.engine.prepare import prepare_fault
 from simian_army.engine.record import (
     record_dry_run,
@@ -42,41 +42,11 @@ from simian_army.engine.record import (
     record_summary,
     record_withdrawal,
 )
+from simian_army.engine.restarts.plan import with_restarts
 from simian_army.engine.select import SelectedFaults, new_run, only_announced, select_targets
 
 ShowWarnings: TypeAlias = Callable[[Target, Sequence[str]], None]
 Check: TypeAlias = Callable[[Fault], CheckedFault]
-
-
-class InFlight(Struct):
-    """The faults that this process is currently injecting.
-
-    They are tracked so that crash recovery does not mistake them for abandoned faults and revert them.
-    """
-
-    _keys: set[tuple[str, str]] = field(default_factory=set)
-    _lock: threading.Lock = field(default_factory=threading.Lock)
-
-    @contextmanager
-    def under_way(self, run: str, target: str) -> Iterator[None]:
-        """Track a fault as in flight for the duration of the ``with`` block. ``run`` and ``target`` are IDs.
-
-        Enter the ``with`` block before writing the fault's INTENDED event to the ledger, and leave it only after
-        handing the fault to the ``FaultHolder``.
-        """
-        key = (run, target)
-        with self._lock:
-            self._keys.add(key)
-        try:
-            yield
-        finally:
-            with self._lock:
-                self._keys.discard(key)
-
-    def now(self) -> frozenset[tuple[str, str]]:
-        """Return the run ID and target ID of each fault that is being injected."""
-        with self._lock:
-            return frozenset(self._keys)
 
 
 class Engine(Value):
@@ -183,7 +153,8 @@ class Engine(Value):
 
     def check(self, entry: ConfiguredMonkey, neighbours: Neighbours, fault: Fault) -> CheckedFault:
         """Run the safety guards on a fault and, if they all allow it, prepare it for injection."""
-        return prepare_fault(self.context, entry, check_fault(self.context, entry, fault, neighbours))
+        checked = check_fault(self.context, entry, fault, neighbours)
+        return with_restarts(self.context, entry, prepare_fault(self.context, entry, checked))
 
     def _act(self, entry: ConfiguredMonkey, run: Run, checked: CheckedFault, check: Check) -> CheckedFault:
         """Inject an allowed fault, unless this is a dry run or the fault needs approval first."""
@@ -229,19 +200,37 @@ class Engine(Value):
         held, denials = record_intent(context, run, checked)
         if held is None:
             return replace(checked, verdicts=denials, taken=False)
-        with self.fault_holder.injecting():
-            injection = inject_fault(context, self.fault_holder, held)
+        injection = self._inject_recorded(held)
         if injection.refused:
             self.fault_holder.release(held)
             record_withdrawal(context, held, injection.refused)
             return checked.denied(fault.kind, injection.refused)
         if injection.done and fault.is_test:
             self.fault_holder.tests.start(held)
+        elif injection.done and checked.restarts:
+            self._start_restarts(held, checked.restarts)
         elif injection.done and not is_followed(context, fault):
             self.fault_holder.expect_effect(held)
             if evidence := observe_effect(context, held, lambda: self.fault_holder.was_stopped(held)):
                 self.fault_holder.note_effect(held, evidence)
         return checked
+
+    def _inject_recorded(self, held: HeldFault) -> Injection:
+        try:
+            with self.fault_holder.injecting():
+                return inject_fault(self.context, self.fault_holder, held)
+        except LedgerError as error:
+            if held.fault.restart_limit:  # otherwise the Service would stay redirected, with no delay to come
+                why = Reason(Code.RESTART_FAILED, f"the callers cannot be restarted: {error}")
+                self.fault_holder.end(held.run.id, why, held.fault.target.id)
+            raise
+
+    def _start_restarts(self, held: HeldFault, plan: RestartPlan) -> None:
+        from simian_army.engine.restarts.steps import CallerRestarts  # an eviction must not wait for this import
+
+        self.fault_holder.expect_effect(held)
+        if open_fault := self.fault_holder.keep_proxies(held):
+            CallerRestarts(self.context, self.fault_holder, self.in_flight, open_fault, plan).start()
 
     def _reason_to_stop(self, run: Run) -> str:
         """Return why a run must stop injecting, or an empty string if it may continue."""

@@ -15,15 +15,17 @@ import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import partial
-from typing import Literal, TypeAlias
+from typing import Literal, TypeAlias, cast
 
 from simian_army.core.backends import Watchdog
-from simian_army.core.errors import NOTHING_CHANGED
+from simian_army.core.errors import NOTHING_CHANGED, SimianError
 from simian_army.core.events import ENDS, WITHOUT_EFFECT, AuditEvent, HeldFault, Phase
 from simian_army.core.model import Evidence, Health, Target
+from simian_army.core.payloads import EndData
 from simian_army.core.pods import PodSource
+from simian_army.core.proxy_faults import PROXY_POD_FAULTS, ProxyPodFault
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.threads import ThreadPools
 from simian_army.engine.context import EngineContext
@@ -33,6 +35,7 @@ from simian_army.engine.momentary import end_of_momentary
 from simian_army.engine.observe import EffectCheck, is_followed
 from simian_army.engine.outbox import LedgerRetries, Outbox
 from simian_army.engine.pod_watch import PodWatch
+from simian_army.engine.proxy_clients import ProxyClients
 from simian_army.engine.resilience_runs import ResilienceRuns
 from simian_army.engine.revert import FaultUpdate, OpenFault, batches, revert_batch, update_of
 from simian_army.results.record import TIME_IS_OVER
@@ -52,6 +55,20 @@ SLOWER = 5
 
 LAST_CHECK = 1.0
 """How many seconds the agent waits at shutdown for a final health check after it has reverted its faults."""
+
+RESTART_AFTER = frozenset(
+    {
+        Code.TIME_OVER,
+        Code.REQUESTED,
+        Code.STEADY_STATE_BROKEN,
+        Code.STEADY_STATE_UNKNOWN,
+        Code.POD_CRASHED,
+        Code.NO_EFFECT,
+        Code.EFFECT_GONE,
+        Code.RESTART_FAILED,
+    }
+)
+"""The endings after which callers are restarted again. After any other, such as a halt, no more pods are evicted."""
 
 Pool: TypeAlias = Literal["reverts", "checks", "ledger", "results", "measurements", "pods"]
 POOLS: Mapping[Pool, int] = {"reverts": 8, "checks": 8, "ledger": 1, "results": 1, "measurements": 4, "pods": 4}
@@ -80,6 +97,7 @@ class FaultHolder:
     has_opted_in: Callable[[HeldFault, Target], bool] = lambda _held, _pod: False
     caller_traffic: FindCallerTraffic = lambda _run, _fault: ()
     pods: PodWatch = field(init=False)
+    proxy_clients: ProxyClients = field(init=False)
     measurements: RunMeasurements = field(init=False)
     group_recovery: GroupRecoveryCheck = field(init=False)
     tests: ResilienceRuns = field(init=False)
@@ -105,10 +123,11 @@ class FaultHolder:
         self._consent = ConsentCheck(context, self._lock)
         self._effects = EffectCheck(context, self._lock, self._outbox.write)
         self.pods = PodWatch(context, self.pod_sources, self.has_opted_in, self.end)
-        self.tests = ResilienceRuns(context, self._write, self._is_ending, self.end)
+        self.proxy_clients = ProxyClients(context)
+        self.tests = ResilienceRuns(context, self.write, self._is_ending, self.end)
         self.measurements = RunMeasurements(
             context,
-            self._write,
+            self.write,
             self.end,
             self._is_unjudged,
             self._are_groups_judged,
@@ -119,7 +138,7 @@ class FaultHolder:
             context,
             self.health,
             self.groups_health,
-            self._write,
+            self.write,
             self._is_reverting,
             self.measurements,
             self.pods.must_wait,
@@ -198,6 +217,10 @@ class FaultHolder:
                 return
         happened = None if self._is_reversible(held) else held.until
         self.measurements.follow(held.run.id, held.fault.target, happened)
+        if held.fault.kind in PROXY_POD_FAULTS:
+            self.proxy_clients.note_redirection(held)
+            if not held.fault.restart_limit:
+                self._note_delay(held)
         if not open_fault.judged:
             self.pods.start(held)
         if self._pools and not self._stop.is_set():  # read now: an evicted pod may be gone by the next tick
@@ -208,6 +231,31 @@ class FaultHolder:
         with self._lock:
             if (open_fault := self._open.get(held.key)) and self._is_reversible(held):
                 open_fault.inconclusive = Reason(Code.EFFECT_UNSEEN, "the fault ended before its effect was observed")
+
+    def keep_proxies(self, held: HeldFault) -> OpenFault | None:
+        """Keep a fault's proxy pods until its callers have been restarted again. Return None if it is ending."""
+        with self._lock:
+            open_fault = self._open.get(held.key)
+            if open_fault is None or open_fault.end_reason:
+                return None
+            open_fault.keeps_proxies = True
+            return open_fault
+
+    def begin_delay(self, open_fault: OpenFault) -> datetime | None:
+        """Start the ``hold`` of a fault whose callers have been restarted, and return its end; None if it is ending."""
+        clock = self.context.clock
+        held = open_fault.held
+        with self._lock:
+            if open_fault.end_reason or not open_fault.keeps_proxies:
+                return None
+            open_fault.delay_until = clock.monotonic() + held.fault.hold.total_seconds()
+            until = clock.now() + held.fault.hold
+        self._note_delay(held)
+        return until
+
+    def _note_delay(self, held: HeldFault) -> None:
+        self.measurements.note_delay(held)
+        self.proxy_clients.note_delay(held)
 
     def why_ended(self, run: str) -> Reason:
         """Return the reason why a run was stopped, or an empty reason if it was not.
@@ -253,6 +301,11 @@ class FaultHolder:
         """Return the faults that still have to be reverted, in the given run or, by default, in all runs."""
         return [held for held in self.open(run) if self._is_reversible(held)]
 
+    def is_restarting(self, run: str) -> bool:
+        """Return True while a run's Service has been restored, and its callers are being restarted again."""
+        with self._lock:
+            return any(fault.held.run.id == run and fault.waits_for_restarts for fault in self._open.values())
+
     def elsewhere(self, run: str = "") -> list[tuple[HeldFault, str]]:
         """Return the faults that this process cannot revert because they are in another cluster, account or server.
 
@@ -296,8 +349,10 @@ class FaultHolder:
     def drop(self, held: HeldFault) -> None:
         """Stop tracking a fault that an operator has force-closed, so that its revert is not retried."""
         with self._lock:
-            self._open.pop(held.key, None)
+            if open_fault := self._open.pop(held.key, None):
+                open_fault.keeps_proxies = False
         self.release(held)
+        self.proxy_clients.forget(held)
         self.pods.forget(held)
 
     def stop(self, grace: float, reason: str = "this process was stopped") -> list[HeldFault]:
@@ -322,6 +377,9 @@ class FaultHolder:
         """Stop the background threads. Faults that are still active are left for the next Simian Army process."""
         self.group_recovery.close()
         self._stop.set()
+        with self._lock:
+            for open_fault in self._open.values():
+                open_fault.keeps_proxies = False
         if self._thread:
             self._thread.join()
         if self._pools:
@@ -351,17 +409,31 @@ class FaultHolder:
         if self._retries.start(now):
             self._run("ledger", self._retries.write_waiting)
         to_revert, to_check = self._take_due(now)
-        for batch in batches(to_revert, self.context.kinds):
-            self._run("reverts", partial(self._revert, batch))
+        self._start_reverts(to_revert)
         for open_fault in to_check:
             self._run("checks", partial(self._check, open_fault))
         if self.pods.start_check():
             self._run("checks", self.pods.check)
         self._read_pods()
+        for sample in self.proxy_clients.due_samples(now):
+            self._run("pods", sample)
         if self.group_recovery.start_check():
             self._run("results", self.group_recovery.check)
         for run in self.measurements.start_due(now):
             self._run("measurements", partial(self.measurements.measure, run))
+
+    def _start_reverts(self, to_revert: Sequence[OpenFault]) -> None:
+        to_undo = list[OpenFault]()
+        for open_fault in to_revert:
+            if open_fault.held.fault.kind in PROXY_POD_FAULTS:
+                self.measurements.note_end(open_fault.held)
+                self.proxy_clients.note_end(open_fault.held)
+            if open_fault.keeps_proxies:
+                self._run("reverts", partial(self._restore, open_fault))
+            else:
+                to_undo.append(open_fault)
+        for batch in batches(to_undo, self.context.kinds):
+            self._run("reverts", partial(self._revert, batch))
 
     def _take_due(self, now: float) -> tuple[list[OpenFault], list[OpenFault]]:
         """Return the faults to revert and the faults to check, marking them so that no other thread picks them up."""
@@ -369,7 +441,7 @@ class FaultHolder:
             ending, others = list[OpenFault](), list[OpenFault]()
             for open_fault in self._open.values():
                 (ending if self._must_end(open_fault, now) else others).append(open_fault)
-            to_revert = [open_fault for open_fault in ending if not open_fault.reverting and now >= open_fault.next_try]
+            to_revert = [open_fault for open_fault in ending if open_fault.is_due_for_revert(now)]
             for open_fault in to_revert:
                 open_fault.reverting = True
             to_check = [open_fault for open_fault in others if not open_fault.checking and now >= open_fault.next_check]
@@ -383,14 +455,21 @@ class FaultHolder:
         held = open_fault.held
         if not self._is_reversible(held):
             return False
-        if not open_fault.end_reason and self._is_past_deadline(held, now):
+        if not open_fault.end_reason and (now >= open_fault.delay_until or self._is_past_deadline(held, now)):
             open_fault.end_reason = TIME_IS_OVER
         if not open_fault.end_reason:
             halted = self._halts.reason(held.fault.target)
             open_fault.end(
                 Reason(Code.WATCHDOG_LOST, self._watchdog_problem) or halted or open_fault.unchecked_too_long(now)
             )
+        if open_fault.end_reason and open_fault.keeps_proxies:
+            open_fault.keeps_proxies = self._may_restart_again(open_fault, now)
         return bool(open_fault.end_reason)
+
+    def _may_restart_again(self, open_fault: OpenFault, now: float) -> bool:
+        held = open_fault.held
+        is_stopped = self._stop_reason or self._watchdog_problem or self._halts.reason(held.fault.target)
+        return open_fault.end_reason.code in RESTART_AFTER and not (is_stopped or self._is_past_deadline(held, now))
 
     def _is_past_deadline(self, held: HeldFault, now: float) -> bool:
         # Use both clocks, so that a wall clock that is set back never extends a fault.
@@ -427,9 +506,31 @@ class FaultHolder:
         for read in self.pods.due_reads(held):
             self._run("pods", read)
 
-    def _write(self, *events: AuditEvent) -> None:
-        """Write events to the ledger, attaching a report on the affected pods to each fault outcome event."""
-        self._outbox.write(*map(self.pods.with_report, events))
+    def write(self, *events: AuditEvent) -> None:
+        """Write events to the ledger, attaching reports on the affected pods and callers to each fault's outcome."""
+        self._outbox.write(*map(self.proxy_clients.with_report, map(self.pods.with_report, events)))
+
+    def _restore(self, open_fault: OpenFault) -> None:
+        """Restore a fault's Service, but keep its proxy pods. If that fails, the ordinary revert follows."""
+        held = open_fault.held
+        kind = cast("ProxyPodFault", self.context.kinds[held.fault.kind])
+        started = self.context.clock.monotonic()
+        try:
+            if kind.restore(held.fault, held.mark).holds:
+                data = EndData(
+                    fault=held.fault.kind,
+                    why=open_fault.end_reason,
+                    detail="the delay is removed and the Service restored; restarting the callers again",
+                    took=round(self.context.clock.monotonic() - started, 3),
+                )
+                self.write(self.context.event_factory.create(Phase.RESTORED, held.run, held.fault.target, data))
+                open_fault.is_restored = True
+        except SimianError:
+            pass  # the ordinary revert retries, and reports the error if it persists
+        finally:
+            if not open_fault.is_restored:
+                open_fault.keeps_proxies = False
+            open_fault.reverting = False
 
     def _revert(self, batch: Sequence[OpenFault]) -> None:
         clock, evidence = self.context.clock, list[Evidence]()
@@ -460,7 +561,7 @@ class FaultHolder:
             elif update := end_of_momentary(self.context, open_fault, self.health, self._outbox.write):
                 self._record([update])
             else:
-                self._write(*self.group_recovery.overdue(open_fault))
+                self.write(*self.group_recovery.overdue(open_fault))
         finally:
             every = CONSENT_EVERY if reversible else RECOVERY_EVERY
             every *= SLOWER if is_followed(self.context, open_fault.held.fault) else 1
@@ -476,7 +577,7 @@ class FaultHolder:
             create(phase, open_fault.held.run, open_fault.held.fault.target, data)
             for open_fault, phase, data in updates
         ]
-        self._write(*self.tests.results(updates), *events, *self.group_recovery.ended(updates))
+        self.write(*self.tests.results(updates), *events, *self.group_recovery.ended(updates))
         for open_fault, phase, _ in updates:
             if phase is Phase.REVERTED:
                 self.measurements.speed_up(open_fault.held.run.id)

@@ -44,8 +44,8 @@ def inject_fault(context: EngineContext, holder: FaultHolder, held: HeldFault) -
         return Injection(refused=str(refusal))
     if kind.reversible and context.clock.monotonic() >= held.until:
         return Injection(refused="the fault's deadline passed before the injection could start")
-    if context.lease.seconds_left() < context.timeout + LEASE_MARGIN:
-        return Injection(refused="the leader lease was lost or is about to expire, so no new faults are injected")
+    if problem := lease_problem(context):
+        return Injection(refused=problem)
     try:
         with holder.revert_if_unknown(held):
             kind.inject(held.fault, held.mark)
@@ -63,3 +63,10 @@ def inject_fault(context: EngineContext, holder: FaultHolder, held: HeldFault) -
     data = EffectData(fault=kind.name)
     context.ledger.append(context.event_factory.create(Phase.INJECTED, held.run, held.fault.target, data))
     return Injection(done=True)
+
+
+def lease_problem(context: EngineContext) -> str:
+    """Return why the leader lease allows no injection now, or an empty string if it does."""
+    if context.lease.seconds_left() < context.timeout + LEASE_MARGIN:
+        return "the leader lease was lost or is about to expire, so no new faults are injected"
+    return ""

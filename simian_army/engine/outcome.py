@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from operator import attrgetter
 
 from simian_army.core.approvals import PendingApproval
@@ -12,9 +12,10 @@ from simian_army.core.events import Run, finding_data, verdict_rows
 from simian_army.core.guards import denials
 from simian_army.core.model import Fault, Finding, Identity, Target, Verdict
 from simian_army.core.payloads import DeniedRow, IneligibleRow, SelectedRow, SummaryData, WarningRow
-from simian_army.core.protocols import Scene
+from simian_army.core.protocols import ConfiguredMonkey, Scene
 from simian_army.core.resilience import ResilienceReport
 from simian_army.core.subjects import Subject
+from simian_army.core.text import counted, join_first, span
 from simian_army.core.values import Value, replace
 from simian_army.engine.advice import CommandBuilder, changes
 
@@ -23,6 +24,32 @@ DRY_RUN = "dry-run"
 
 NAMED = 20
 """The maximum number of denial reasons to list in a run summary. The rest are grouped under "other reasons"."""
+
+
+class RestartPlan(Value):
+    """The callers that a latency fault restarts, because its monkey has ``restart_callers: true``.
+
+    - ``entry``: the monkey as the guards see it for an eviction.
+    - ``pod_counts``: the number of pods of each caller to restart.
+    - ``left_alone``: why each of the other callers must not be restarted.
+    - ``limit``: the time allowed for the restarts before the delay, and again for those after it.
+    """
+
+    entry: ConfiguredMonkey
+    pod_counts: Mapping[str, int]
+    left_alone: Mapping[str, str]
+    limit: timedelta
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """The plan, as it is shown before the injection, in a dry run and by `simian why`."""
+        callers = [f"{group} ({counted(count, 'pod')})" for group, count in self.pod_counts.items()]
+        restarted = "no caller can be restarted, so connection pools will not be delayed"
+        if callers:
+            when = f"before and after the delay, within {span(self.limit)} each time"
+            restarted = f"these callers are restarted {when}: {join_first(callers, NAMED)}"
+        left_alone = [f"the caller {group} is not restarted: {why}" for group, why in self.left_alone.items()]
+        return (restarted, *left_alone[:NAMED])
 
 
 class CheckedFault(Value):
@@ -36,6 +63,7 @@ class CheckedFault(Value):
     - ``tested``: snapshots of the workloads that must recover from the fault.
     - ``identity``: the cluster or account in which those workloads run, if known.
     - ``planned_tests``: the resilience tests to run, if the fault creates a test pod.
+    - ``restarts``: the callers to restart, if the monkey does that.
     """
 
     fault: Fault
@@ -48,6 +76,7 @@ class CheckedFault(Value):
     tested: Sequence[Subject] = ()
     identity: Identity | None = None
     planned_tests: ResilienceReport | None = None
+    restarts: RestartPlan | None = None
 
     @property
     def final(self) -> bool:

@@ -50,9 +50,9 @@ def record_intent(
     fault = checked.fault
     if cluster_of(checked.identity):
         fault = replace(fault, origin=checked.identity)
-    deadline = context.clock.now() + fault.hold
+    deadline = context.clock.now() + fault.lifetime
     # Two deadlines: UTC survives a restart, and monotonic time is immune to changes of the wall clock.
-    until = context.clock.monotonic() + fault.hold.total_seconds()
+    until = context.clock.monotonic() + fault.lifetime.total_seconds()
     data = intent_data(fault, deadline)
     if fault.undo is not None and not context.kinds[fault.kind].reversible:
         data |= IntentData(undo=None, before=fault.undo)
@@ -60,9 +60,9 @@ def record_intent(
     data |= IntentData(
         undisturbed=sorted(affected - {"", fault.target.group, *fault.groups}),
         approved=checked.approved,
-        spare=context.stop_command(fault.target, fault.hold, deadline),
+        spare=context.stop_command(fault.target, fault.lifetime, deadline),
     )
-    if checked.planned_tests is None:  # without this limit, the ledger expects no outcome
+    if checked.planned_tests is None and not fault.restart_for:  # without this limit, the ledger expects no outcome
         data |= IntentData(recovery_limit=seconds_to_recover(context, fault))
     data |= _checks_data(checked) | subjects_data(checked.tested, checked.identity)
     intent = context.event_factory.create(Phase.INTENDED, run, fault.target, data)
@@ -86,7 +86,7 @@ def mark_of(context: EngineContext, run: Run, fault: Fault, deadline: datetime, 
     Raises:
         Refused: the undo data is too large for a mark.
     """
-    command = context.stop_command(fault.target, fault.hold, deadline)
+    command = context.stop_command(fault.target, fault.lifetime, deadline)
     fleet = fleet or context.fleet
     about = about_fault(fleet, run.id, fault.kind, deadline, command)
     unsigned = Mark(fleet, run.id, fault.kind, deadline, fault.undo or {}, "", about)

@@ -19,6 +19,7 @@ from simian_army.core.protocols import FaultKind
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.revert_failures import RevertFailure
 from simian_army.core.values import replace
+from simian_army.results.exposure import no_traffic
 from simian_army.results.record import AS_PLANNED, RAN_ITS_COURSE, UNDONE, broken_steady_state, doubt
 
 BACKOFF = (0.5, 30.0)
@@ -75,6 +76,12 @@ class OpenFault(Struct):
     - ``effect_seen``: True if the fault's effect was observed.
     - ``looks_in_vain``: the number of earlier checks that found no effect.
     - ``inconclusive``: why the outcome is inconclusive, for example because the fault had no effect; otherwise empty.
+
+    If the fault's callers are restarted (see ``restarts/steps.py``):
+
+    - ``keeps_proxies``: True while the proxy pods must outlast the revert of the Service, for the second restart.
+    - ``delay_until``: when the delay ends, which is before the fault's deadline.
+    - ``is_restored``: True once the Service has been restored, while the proxy pods are kept.
     """
 
     held: HeldFault
@@ -96,6 +103,18 @@ class OpenFault(Struct):
     effect_seen: bool = False
     looks_in_vain: int = 0
     inconclusive: Reason = NO_REASON
+    keeps_proxies: bool = False
+    delay_until: float = math.inf
+    is_restored: bool = False
+
+    def is_due_for_revert(self, now: float) -> bool:
+        """Return True if a fault that must end needs an attempt to revert it now."""
+        return now >= self.next_try and not (self.reverting or self.waits_for_restarts)
+
+    @property
+    def waits_for_restarts(self) -> bool:
+        """True while nothing is left to revert but the proxy pods, and callers still use them."""
+        return self.is_restored and self.keeps_proxies
 
     def end(self, reason: Reason) -> None:
         """End the fault for the given reason, unless the reason is empty or ``end_reason`` is already set."""
@@ -249,8 +268,7 @@ def update_of(open_fault: OpenFault, evidence: Evidence, now: float) -> FaultUpd
     if evidence.holds and evidence.ending:
         open_fault.note_ending(evidence)
     if evidence.holds and not open_fault.inconclusive:
-        seconds_left = open_fault.held.until - open_fault.revert_started
-        open_fault.inconclusive = doubt(open_fault.end_reason, seconds_left)
+        open_fault.inconclusive = _why_inconclusive(open_fault, evidence)
     data = EndData(
         why=open_fault.end_reason,
         detail=evidence.detail,
@@ -275,6 +293,16 @@ def update_of(open_fault: OpenFault, evidence: Evidence, now: float) -> FaultUpd
         detail = RevertFailure.of(evidence).as_data()
         return open_fault, Phase.STUCK, data | detail | EndData(tries=open_fault.tries)
     return None
+
+
+def _why_inconclusive(open_fault: OpenFault, reverted: Evidence) -> Reason:
+    """Return why a reverted fault cannot pass even if its workloads recover, or ``NO_REASON``."""
+    held = open_fault.held
+    if reason := doubt(open_fault.end_reason, held.until - open_fault.revert_started):
+        return reason
+    if reverted.code == Code.NO_TRAFFIC:
+        return no_traffic(has_restarts=bool(held.fault.restart_limit))
+    return NO_REASON
 
 
 def _validated(evidence: Sequence[Evidence], count: int) -> list[Evidence]:

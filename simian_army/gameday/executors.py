@@ -60,6 +60,8 @@ class LocalExecutor(Struct):
         for run in runs:
             self.fault_holder.end(run, why)
         wait_until(self.clock, lambda: not self._held(runs), LONGEST_WAIT)
+        while any(map(self.fault_holder.is_restarting, runs)):  # exiting now would cut the callers' connections
+            wait_until(self.clock, lambda: not self._held(runs), LONGEST_WAIT)
         return self._held(runs)
 
     def _held(self, runs: list[str]) -> list[str]:
@@ -109,5 +111,5 @@ class AgentExecutor(Value):
 
     def _held(self, runs: list[str]) -> list[str]:
         """Return the runs in ``runs`` that still have active, revertible faults."""
-        open_faults = [event for event, _ in self.log.ledger.open_faults() if IntentData.of(event).is_held]
-        return sorted({event.run for event in open_faults} & set(runs))
+        active = [event for event, phase in self.log.ledger.open_faults() if phase is not Phase.RESTORED]
+        return sorted({event.run for event in active if IntentData.of(event).is_held} & set(runs))

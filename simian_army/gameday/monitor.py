@@ -28,7 +28,7 @@ class SteadyStateMonitor(Struct):
     clock: Clock
     write: Callable[..., None]
     problem: str = ""
-    earlier_runs: frozenset[str] = frozenset()  # runs that started before the measurement began
+    earlier_runs: frozenset[str] = frozenset()  # runs that started before the measurement, or that it did not feel
     _over: threading.Event = field(default_factory=threading.Event)
     _thread: threading.Thread | None = None
 

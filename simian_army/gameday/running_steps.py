@@ -24,6 +24,7 @@ from simian_army.gameday.progress import GameDayProgress, StepProgress
 from simian_army.gameday.steps import GameDayPlan, Step
 from simian_army.results import measuring
 from simian_army.results.callers import traffic_caveats
+from simian_army.results.exposure import not_exposed
 from simian_army.results.game_days import (
     BROKEN,
     DONE,
@@ -37,7 +38,7 @@ from simian_army.results.game_days import (
     was_stopped_on_purpose,
 )
 from simian_army.results.measurements import Conclusion
-from simian_army.results.model import NOT_STARTED, REFUSED, Result, sentence
+from simian_army.results.model import NOT_STARTED, REFUSED, Result, result, sentence
 from simian_army.results.record import RunRecord, broken_steady_state, read_record
 from simian_army.results.requests import RequestTotals, evidence_text
 from simian_army.results.runs import steady_state_result
@@ -206,11 +207,14 @@ class RunningSteps(Struct):
             self.executor.inject_approved()
         found, skipped_by = step_result(record, self.plan.steps[number - 1].expect), self.day.skipped_by(number)
         state = self._excuse(found, record, skipped_by, halt)
+        unexposed = self._why_unexposed(record) if found.state == DONE else NO_REASON
         if (found.state == DONE or state) and number in self.monitors:
             conclusion = self.conclude(number)
             if found.state == DONE or conclusion.result == "broken":
                 record.conclusions.append(conclusion)
                 found, state = step_result(record, self.plan.steps[number - 1].expect), ""
+        if unexposed and found.state == DONE:
+            found = result("inconclusive", unexposed.text, "inconclusive")
         why = f"Skipped by {skipped_by}. {found.reason}" if state == SKIPPED else found.reason
         return self._end(number, state or found.state, why, halted_scopes(record))
 
@@ -315,7 +319,7 @@ class RunningSteps(Struct):
 
     def _have_faults_changed(self) -> bool:
         """Return whether any of this game day's faults was injected or reverted since the last refresh."""
-        runs, phases = self._runs_of(DAY), (Phase.INJECTED, Phase.REVERTED)
+        runs, phases = self._runs_of(DAY), (Phase.INJECTED, Phase.DELAYED, Phase.RESTORED, Phase.REVERTED)
         return any(
             event.run in runs for each in phases for event in self.log.ledger.query(phase=each, after=self._read)
         )
@@ -387,6 +391,23 @@ class RunningSteps(Struct):
         """
         problem = self.end_steady_state(number)
         return problem if self.broken else None
+
+    def _why_unexposed(self, record: RunRecord) -> Reason:
+        """Return why a latency step proves nothing, if only the game day's probes measured it and none felt the delay.
+
+        The probes' conclusions then do not cover the step's run.
+        """
+        monitors = list(self.monitors.values())
+        for fault in record.injected:
+            window = fault.delay_window
+            if window is None or any(caller.measured for caller in fault.judgement.exposures):
+                continue
+            probes = [probe for monitor in monitors for probe in monitor.record.exposures(fault.target, window)]
+            if probes and not any(probe.exposed for probe in probes):
+                for monitor in monitors:
+                    monitor.earlier_runs |= {record.run}
+                return not_exposed(has_restarts=fault.has_restarts)
+        return NO_REASON
 
     def _excuse(self, found: Result, record: RunRecord, skipped_by: str, halt: str) -> str:
         """Check whether a step's unexpected result is explained by a skip command or a halt.

@@ -33,6 +33,8 @@ def entry_for_step(monkeys: Monkeys, step: Step) -> ConfiguredMonkey:
         raise UsageError(f"the configuration has no monkey named {step.monkey!r}")
     if step.traffic:
         entry = replace(entry, traffic=True)
+    if step.restart_callers:
+        entry = replace(entry, restart_callers=True)
     if step.hold is None:
         return entry
     if step.hold > entry.hold:
@@ -92,4 +94,5 @@ def _monkey_for_fault(monkeys: Monkeys, step: Step) -> ConfiguredMonkey:
         hold=step.hold or DEFAULT_HOLD,
         dry_run=False,
         traffic=step.traffic,
+        restart_callers=step.restart_callers,
     )

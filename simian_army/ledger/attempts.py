@@ -153,6 +153,7 @@ class FaultHistory(Struct):
             cluster=shared(data.cluster),
             is_test=data.is_test,
             platform=shared(data.platform),
+            is_restart=data.is_restart,
         )
 
 

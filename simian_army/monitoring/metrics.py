@@ -40,6 +40,7 @@ NEVER_OF_A_FAULT = frozenset(
         Phase.CHANGED,
         Phase.HALTED,
         Phase.RESUMED,
+        Phase.RESTARTED,
         Phase.GAMEDAY,
         Phase.MEASURED,
         Phase.CONCLUDED,

@@ -179,8 +179,10 @@ def _update(fault: OpenFault | None, event: AuditEvent) -> OpenFault:
     if fault is None:
         data = IntentData.of(event)
         fault = OpenFault(_affected(data.fault, data.scope, target_name(event), data.group, data.reached), event.at)
-    if event.phase is Phase.INJECTED:
+    if event.phase in (Phase.INJECTED, Phase.DELAYED):
         return replace(fault, injected=event.at)
+    if event.phase is Phase.RESTORED:  # the hold ends here, although the proxy pods remain
+        return replace(fault, injected=None)
     return replace(fault, stuck=fault.stuck or event.phase is Phase.STUCK)
 
 
@@ -188,8 +190,9 @@ def _step_seconds(fault: OpenFault | None, event: AuditEvent) -> Mapping[str, fl
     if event.phase is Phase.INJECTED and fault:
         return {"injection": max(0.0, (event.at - fault.intended).total_seconds())}
     revert = EndData.of(event).took
-    if event.phase is not Phase.REVERTED or revert is None:
+    if event.phase not in (Phase.RESTORED, Phase.REVERTED) or revert is None:
         return {}
-    if fault is None or fault.injected is None:
-        return {"revert": revert}
-    return {"revert": revert, "hold": max(0.0, (event.at - fault.injected).total_seconds() - revert)}
+    steps = {"revert": revert} if event.phase is Phase.REVERTED else {}
+    if fault and fault.injected:
+        steps["hold"] = max(0.0, (event.at - fault.injected).total_seconds() - revert)
+    return steps

@@ -21,8 +21,8 @@ from simian_army.core.payloads import AdoptionData, EndData, IntentData
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.values import replace
 from simian_army.engine.context import EngineContext
-from simian_army.engine.engine import InFlight
 from simian_army.engine.hold import FaultHolder
+from simian_army.engine.in_flight import InFlight
 from simian_army.engine.record import mark_of
 from simian_army.recovery.mark_scan import MarkScan, ScanStart, scopes_by_platform
 from simian_army.recovery.record_scan import RecordScan
@@ -234,8 +234,10 @@ def _end_reason(event: AuditEvent, phase: Phase, now: datetime, revert_proof: st
         return reverted_by_watchdog(revert_proof)
     if phase is Phase.INTENDED:
         return Reason(Code.TAKEN_OVER, "the process crashed before it recorded whether the injection succeeded")
-    if IntentData.of(event).is_test:
-        return Reason(Code.TAKEN_OVER, "the process that was running the resilience tests has exited")
+    intent = IntentData.of(event)
+    if intent.is_test or intent.restart_limit:
+        activity = "running the resilience tests" if intent.is_test else "restarting the callers"
+        return Reason(Code.TAKEN_OVER, f"the process that was {activity} has exited")
     if phase is Phase.STUCK:
         return Reason(Code.TAKEN_OVER, "an earlier attempt to revert the fault failed")
     if now < event.at - CLOCK_TOLERANCE:

@@ -201,7 +201,7 @@ def _status(report: PeriodReport, *, is_complete: bool) -> Status:
 
 def _fault_results(ledger: SqlLedger, since: datetime) -> Iterator[TestedFault]:
     """Yield each fault that began at or after ``since``, together with its result, oldest first."""
-    attempts = [attempt for attempt in ledger.attempts(since) if attempt.at >= since]
+    attempts = [attempt for attempt in ledger.attempts(since) if attempt.at >= since and not attempt.is_restart]
     for first in range(0, len(attempts), AT_ONCE):
         some = attempts[first : first + AT_ONCE]
         runs, intents = _read_runs(ledger, {attempt.run for attempt in some})

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from simian_army.core.payloads import EndData
+from simian_army.core.proxy_faults import PROXY_POD_FAULTS, CallerExposure, Errors
 from simian_army.core.reasons import Code
 from simian_army.results.record import FaultRecord, RunRecord
 from simian_army.results.requests import NO_REQUESTS
 
-_PROXY_POD_FAULTS = ("service-latency", "dependency-latency")
+_HOW_TO_MEASURE = "To measure callers, use a monkey with `callers: true`."
 
 _TRAFFIC_CAVEATS: Mapping[str, str] = {
     Code.NO_TRAFFIC: "no traffic crossed the proxy",
@@ -19,7 +20,7 @@ _TRAFFIC_CAVEATS: Mapping[str, str] = {
 
 def uses_proxy(platform: str, fault: str) -> bool:
     """Return True if this kind of fault affects only the traffic that crosses a proxy."""
-    return platform == "toxiproxy" or fault in _PROXY_POD_FAULTS
+    return platform == "toxiproxy" or fault in PROXY_POD_FAULTS
 
 
 def traffic_caveat(platform: str, ending: EndData) -> str:
@@ -44,15 +45,70 @@ def traffic_caveats(injected: Iterable[FaultRecord]) -> Iterator[str]:
 
 
 def caller_notes(run: RunRecord) -> list[str]:
-    """Return sentences that name the known callers, if the run slowed down a Service or measured a caller."""
+    """Return sentences about the callers, if the run slowed down a Service or measured a caller."""
+    return [*(_exposure_notes(run) or _measurement_notes(run)), *_restart_notes(run)]
+
+
+def _exposure_notes(run: RunRecord) -> list[str]:
+    """Return one line for each caller and HTTP probe of each fault with proxy pods."""
+    notes = list[str]()
+    for fault in run.injected:
+        of_target = f" (of {fault.name})" if len(run.injected) > 1 else ""
+        for caller in fault.judgement.exposures:
+            noun = "Probe" if caller.is_probe else "Caller"
+            notes.append(f"{noun} {caller.name}{of_target}: {_describe_exposure(caller)}.")
+    if notes and not (run.unmeasured or run.measured):
+        notes.append(_HOW_TO_MEASURE)
+    return notes
+
+
+def _describe_exposure(caller: CallerExposure) -> str:
+    if caller.exposed:
+        state = "exposed"
+    elif caller.used_proxy:
+        state = "not exposed, although some of its connections used the proxy"
+    else:
+        state = "not exposed"
+    if not caller.measured:
+        return f"not measured, and {state if caller.exposed else 'not known to be exposed'}"
+    times = f"median {_milliseconds(caller.before_ms)} before the delay, {_milliseconds(caller.during_ms)} during it"
+    return f"{state}; {times}; {_describe_errors(caller.errors)}"
+
+
+def _milliseconds(time: float | None) -> str:
+    if time is None:
+        return "unknown"
+    return f"{time:.0f} ms" if time >= 10 else f"{time:g} ms"
+
+
+def _describe_errors(errors: Errors) -> str:
+    if errors == Errors():
+        return "no errors"
+    return f"errors: {errors.before} before the delay, {errors.during} during it, {errors.after} after it"
+
+
+def _restart_notes(run: RunRecord) -> Iterator[str]:
+    """Name the callers that were not restarted, and those that were left connected to the proxy pods."""
+    for restart in run.restarts:
+        if restart.problem:
+            how = "was only partly restarted" if restart.evicted else "was not restarted"
+            yield f"{restart.group} {how} {'after' if restart.is_return else 'before'} the delay: {restart.problem}."
+    returned = {restart.group for restart in run.restarts if restart.is_return and not restart.problem}
+    stranded = sorted(run.restarted_callers - returned)
+    if stranded and all(fault.end for fault in run.injected):
+        yield f"These callers lose their connections when the proxy pods exit: {', '.join(stranded)}."
+
+
+def _measurement_notes(run: RunRecord) -> list[str]:
+    """Name the measured and unmeasured callers of a run that recorded no exposures, such as an eviction."""
     known = {group for fault in run.injected if fault.judgement.pods for group in fault.judgement.pods.callers}
     measured = known.intersection(each.group for each in run.requests if each.is_evidence)
-    if not (measured or any(fault.kind in _PROXY_POD_FAULTS and fault.judged for fault in run.injected)):
+    if not (measured or any(fault.kind in PROXY_POD_FAULTS and fault.judged for fault in run.injected)):
         return []
     if not known:
         return ["No callers are known."]
     lists = {"Callers measured": measured, "Callers not measured": known - measured}
     notes = [f"{title}: {', '.join(sorted(groups))}." for title, groups in lists.items() if groups]
     if not (measured or run.unmeasured or run.measured):
-        notes.append("To measure callers, use a monkey with `callers: true`.")
+        notes.append(_HOW_TO_MEASURE)
     return notes

@@ -130,7 +130,8 @@ def _without_fault(run: RunRecord) -> Mapping[str, str]:
 def _denied_at_last(run: RunRecord) -> Iterator[tuple[str, str]]:
     """Yield the target name and the reason for each fault that was denied just before its injection."""
     yield from run.withdrawn
-    yield from ((fault.name, fault.why.text) for fault in run.faults.values() if fault.end_phase == Phase.DENIED)
+    withdrawn = [fault for fault in run.faults.values() if fault.end_phase == Phase.DENIED and not fault.is_restart]
+    yield from ((fault.name, fault.why.text) for fault in withdrawn)
 
 
 def not_eligible(run: RunRecord) -> Sequence[IneligibleRow]:

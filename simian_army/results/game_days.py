@@ -137,7 +137,8 @@ def ended_step_result(state: str, reason: str, run: RunRecord) -> Result:
         return found
     if not reason:  # version 0.1.0 stored no reason for a step that went as expected
         reason = found.reason if run.injected or run.would_be_injected else _as_expected(found)
-    return replace(stored_result(state, reason, dry_run=run.dry_run), later=found.later, pods=found.pods)
+    stored = stored_result(state, reason, dry_run=run.dry_run)
+    return replace(stored, later=found.later, pods=found.pods, callers=found.callers)
 
 
 def stored_result(state: str, reason: str, *, dry_run: bool = False) -> Result:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 
@@ -11,9 +12,11 @@ from msgspec import Struct, field
 from simian_army.core.events import AuditEvent, EventFactory, Phase, Run
 from simian_army.core.model import Target
 from simian_army.core.payloads import SteadyStateData
+from simian_army.core.proxy_faults import CallerExposure
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.threads import in_background
 from simian_army.core.values import replace
+from simian_army.results.exposure import DelayWindow, combine_routes, judge_exposure
 from simian_army.results.measurements import (
     JUDGE,
     Answer,
@@ -129,6 +132,7 @@ class SteadyStateRecord(Struct):
       is measured, before the first fault. A run that only monitors a rollout has no streams.
     - ``causes``: for each probe of a Service, the faults that could make it fail, identified by target ID. If the probe
       fails, only those faults are reverted and marked as failed.
+    - ``delays``: when each fault with proxy pods added its delay, by target ID.
     """
 
     run: Run
@@ -139,6 +143,7 @@ class SteadyStateRecord(Struct):
     probes: dict[str, ProbeRecord] = field(default_factory=dict)
     streams: dict[str, RequestStream] = field(default_factory=dict)
     causes: dict[str, frozenset[str]] = field(default_factory=dict)
+    delays: dict[str, DelayWindow] = field(default_factory=dict)
     _last_save: float | None = None
 
     def add_baseline(self, targets: Sequence[Target] = ()) -> Reason:
@@ -180,12 +185,44 @@ class SteadyStateRecord(Struct):
                 self.causes[answer.probe], self.probes[answer.probe] = frozenset(), ProbeRecord(answer)
                 self._add("before", answer)
                 self.streams[answer.probe] = stream
+                if stream.source.objection:
+                    stream.decides = partial(self._is_caused, answer.probe)
             else:
                 why = stream.last_failure or f"{stream.source.template.probe}: requests are being rate-limited"
                 gaps.append(Reason(Code.BASELINE_FAILED, f"the baseline failed ({why}); {BASELINE_HINT}"))
         for name in named.keys() & self.streams.keys():
             self.causes[name] |= {target.id}
         return gaps
+
+    def _is_caused(self, probe: str, at: float) -> bool:
+        """Return whether a caller's error at this time counts. With proxy pods, only errors during the delay do."""
+        windows = [self.delays.get(target) for target in self.causes[probe]]
+        return any(window is None or window.covers(at) for window in windows)
+
+    def callers_of(self, target: str) -> list[RequestStream]:
+        """Return the streams that measure the callers of the fault on this target."""
+        streams = list(self.streams.items())
+        return [stream for name, stream in streams if stream.source.objection and target in self.causes.get(name, ())]
+
+    def exposures(self, target: str, window: DelayWindow) -> list[CallerExposure]:
+        """Return whether each of a fault's measured callers, and each probe with a configured URL, felt its delay.
+
+        Requests to the slowed Service itself (``traffic: true``) are left out, since they say nothing about a caller.
+        """
+        routes = defaultdict[str, list[CallerExposure]](list)
+        for stream in self.callers_of(target):
+            routes[stream.source.group].append(self._exposure(stream, stream.source.group, window))
+        callers = [combine_routes(caller_routes) for caller_routes in routes.values()]
+
+        streams = list(self.streams.items())
+        probes = [self._exposure(stream, name, window) for name, stream in streams if stream.is_configured_evidence]
+        return [*callers, *(replace(probe, is_probe=True) for probe in probes)]
+
+    def _exposure(self, stream: RequestStream, name: str, window: DelayWindow) -> CallerExposure:
+        exposure = judge_exposure(name, list(stream.history), window)
+        record = self.probes.get(stream.source.template.probe)
+        has_failed = record is not None and bool(record.broken) and exposure.errors.during > 0
+        return replace(exposure, exposed=exposure.exposed or has_failed)
 
     def drop_traffic(self, target: Target) -> None:
         """Undo ``add_traffic`` for a target whose fault was not injected after all.
@@ -341,6 +378,7 @@ class SteadyStateRecord(Struct):
         reason = "all checks passed" if is_good else tolerated
         if any(stream.totals().failed for stream in self.streams.values()) and is_good:
             reason = "there were only isolated request failures"
+            reason += ", or failures outside the delay" if self.delays else ""
         if late := [name for name in found if self.probes[name].was_late]:
             reason = f"{tolerated}; these probes failed, but recovered within the allowed time: {', '.join(late)}"
         judge_reason = [found[JUDGE].reason] if judgement else []  # it may name a metric that got worse

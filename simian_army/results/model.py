@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Literal, TypeAlias
 
+from msgspec import to_builtins
+
+from simian_army.core.proxy_faults import CallerExposure
 from simian_army.core.values import Value, replace
 
 Word: TypeAlias = Literal["failed", "inconclusive", "not tested", "passed"]
@@ -43,6 +46,7 @@ class Result(Value):
     - ``later``: notes on what happened after the result was known. They do not change the result.
     - ``pods``: notes on pod readiness, restarts and terminations. They do not change the result either.
     - ``missing``: the routes, dependencies and resilience tests that the user named, and that were not tested.
+    - ``callers``: whether each caller and HTTP probe was exposed to a latency fault. ``pods`` has a line for each.
     """
 
     word: Word
@@ -52,6 +56,7 @@ class Result(Value):
     later: tuple[str, ...] = ()
     pods: tuple[str, ...] = ()
     missing: tuple[str, ...] = ()
+    callers: tuple[CallerExposure, ...] = ()
 
     def __str__(self) -> str:
         return " ".join((self.reason, *self.later))
@@ -84,7 +89,9 @@ class Result(Value):
         later = {"later": list(self.later)} if self.later else {}
         pods = {"pods": list(self.pods)} if self.pods else {}
         missing = {"missing": list(self.missing)} if self.missing else {}
-        return {"result": self.word, "reason": self.reason, "exit_code": self.exit_code, **later, **pods, **missing}
+        callers = {"callers": to_builtins(list(self.callers))} if self.callers else {}
+        verdict = {"result": self.word, "reason": self.reason, "exit_code": self.exit_code}
+        return verdict | later | pods | missing | callers
 
 
 def result(word: Word, reason: str, state: str = "", later: Sequence[str] = ()) -> Result:

@@ -13,6 +13,7 @@ from simian_army.core.model import Json
 from simian_army.core.payloads import (
     AnyData,
     CheckedData,
+    DelayData,
     EndData,
     FailureData,
     FindingData,
@@ -20,17 +21,20 @@ from simian_army.core.payloads import (
     OutcomeData,
     PendingData,
     ResilienceData,
+    RestartData,
     RunData,
     SkipData,
     SteadyStateData,
     SummaryData,
     VerdictRow,
 )
+from simian_army.core.proxy_faults import PROXY_POD_FAULTS
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.request_plots import merge_plots
 from simian_army.core.resilience import ResilienceReport
 from simian_army.core.text import span
 from simian_army.core.values import replace
+from simian_army.results.exposure import DelayWindow
 from simian_army.results.measurements import WORST, Conclusion, conclusion_of
 from simian_army.results.requests import RequestTotals
 
@@ -70,6 +74,14 @@ class FaultRecord(Struct):
     - ``recovery_limit``: the time limit for the affected workloads to recover.
     - ``is_test``: True for a resilience test. ``report`` and ``activity`` then hold the results so far and the current
       activity.
+    - ``params``: the fault's parameters.
+    - ``is_restart``: True for an eviction that restarts a caller of a latency fault. It has no result of its own.
+
+    For a fault with proxy pods:
+
+    - ``delayed``: when its delay began; None until then.
+    - ``has_restarts``: True if its callers are restarted. ``hold`` is then the duration of the delay alone,
+      ``delay_until`` its planned end, and ``restored`` the event that removed it.
     """
 
     target: str
@@ -90,6 +102,12 @@ class FaultRecord(Struct):
     report: ResilienceReport | None = None
     activity: str = ""
     is_test: bool = False
+    params: Json = field(default_factory=dict)
+    is_restart: bool = False
+    delayed: datetime | None = None
+    has_restarts: bool = False
+    delay_until: datetime | None = None
+    restored: AuditEvent | None = None
 
     @property
     def is_held(self) -> bool:
@@ -134,10 +152,30 @@ class FaultRecord(Struct):
 
     @property
     def seconds(self) -> float:
-        """The fault's duration in seconds, up to the start of its revert; 0 if it has not ended."""
-        if self.end is None:
+        """The fault's duration in seconds, up to the start of its revert; 0 if it has not ended.
+
+        For a fault with proxy pods, this is the time with the delay.
+        """
+        began = self.delayed if self.has_restarts else self.delayed or self.injected
+        if began is None or self.revert_began is None:
             return 0.0
-        return max(0.0, (self.end.at - self.injected).total_seconds() - (self.ending.took or 0.0))
+        return max(0.0, (self.revert_began - began).total_seconds())
+
+    @property
+    def delay_window(self) -> DelayWindow | None:
+        """When an ended fault with proxy pods had its delay; None for any other fault."""
+        if self.delayed is None or self.revert_began is None:
+            return None
+        window = DelayWindow.of(self.params)
+        window.added = self.delayed.timestamp()
+        window.removed = self.revert_began.timestamp()
+        return window
+
+    @property
+    def revert_began(self) -> datetime | None:
+        """When the fault's revert began; None if it is still active."""
+        event = self.restored or self.end
+        return event.at - timedelta(seconds=EndData.of(event).took or 0.0) if event else None
 
     @property
     def why(self) -> Reason:
@@ -163,7 +201,8 @@ class FaultRecord(Struct):
         """True if the fault was reverted before its deadline."""
         if not self.is_held or self.end is None or self.end.phase is not Phase.REVERTED:
             return False
-        return is_early(self.why, (self.deadline - self.injected).total_seconds() - self.seconds)
+        revert_began = max(self.revert_began or self.injected, self.injected)
+        return is_early(self.why, (self.deadline - revert_began).total_seconds())
 
     @property
     def outcome(self) -> str:
@@ -196,6 +235,7 @@ class RunRecord(Struct):
     - ``is_part``: true if the run is a step of a game day that counts test requests across all of its steps.
     - ``reports``: true if the monkey is read-only. ``findings``: the findings reported by the monkey or by rollout
       monitoring.
+    - ``restarts``: each completed round of evictions from a caller of a latency fault.
     """
 
     run: str = ""
@@ -219,11 +259,17 @@ class RunRecord(Struct):
     is_part: bool = False
     planned_tests: list[ResilienceReport] = field(default_factory=list)
     conclusions: list[Conclusion] = field(default_factory=list)
+    restarts: list[RestartData] = field(default_factory=list)
 
     @property
     def injected(self) -> list[FaultRecord]:
-        """The faults that were injected."""
-        return [fault for fault in self.faults.values() if fault.end_phase != Phase.DENIED]
+        """The faults that were injected, without the evictions that only restarted callers."""
+        return [fault for fault in self.faults.values() if fault.end_phase != Phase.DENIED and not fault.is_restart]
+
+    @property
+    def restarted_callers(self) -> set[str]:
+        """The callers that lost a pod to a restart, even if a crash interrupted that restart."""
+        return {fault.group for fault in self.faults.values() if fault.is_restart and fault.end_phase != Phase.DENIED}
 
     @property
     def over(self) -> bool:
@@ -272,9 +318,15 @@ class RunRecord(Struct):
         self.run, self.entry, self.dry_run = event.run or self.run, event.entry or self.entry, event.dry_run
         if event.phase is Phase.FOUND:
             self.findings.append(event)
+        elif event.phase is Phase.RESTARTED:
+            self.restarts.append(RestartData.of(event))
         elif event.target:
             self._add_to_fault(event)
-        elif event.phase is Phase.FIRED:
+        else:
+            self._add_to_run(event)
+
+    def _add_to_run(self, event: AuditEvent) -> None:
+        if event.phase is Phase.FIRED:
             self.began, self.fired = event.at, RunData.of(event)
             self.reports = self.fired.reports_only
         elif event.phase in (Phase.DENIED, Phase.CLOSED):
@@ -309,6 +361,7 @@ class RunRecord(Struct):
             self.faults[event.target] = _fault(event)
         elif fault := self.faults.get(event.target):
             _add(fault, event)
+            _add_delay(fault, event)
         elif is_bad_outcome(event):  # after a rollout
             self.harm = event
 
@@ -339,7 +392,7 @@ def _fault(intent: AuditEvent) -> FaultRecord:
     data, deadline, hold = IntentData.of(intent), intent.at, 0.0
     with suppress(KeyError, TypeError, ValueError):
         intact = IntentData.from_json(intent.data, strict=True)
-        deadline, hold = intact.deadline, float(intact.hold)
+        deadline, hold = intact.deadline, float(intact.hold) - 2 * data.restart_limit
     about = target_name(intent), data.fault, intent.at, deadline, hold, data.group
     limit = timedelta(seconds=data.recovery_limit or 0)
     return FaultRecord(
@@ -349,6 +402,9 @@ def _fault(intent: AuditEvent) -> FaultRecord:
         platform=data.target.platform,
         report=ResilienceData.of(intent).report,
         is_test=data.is_test,
+        params=data.params,
+        is_restart=data.is_restart,
+        has_restarts=bool(data.restart_limit),
     )
 
 
@@ -370,6 +426,16 @@ def _add(fault: FaultRecord, event: AuditEvent) -> None:
     elif event.phase in ENDS:
         fault.later = event if fault.over else fault.later
         fault.end = event
+
+
+def _add_delay(fault: FaultRecord, event: AuditEvent) -> None:
+    if event.phase is Phase.INJECTED and fault.kind in PROXY_POD_FAULTS and not fault.has_restarts:
+        fault.delayed = event.at  # later than the intent, because the proxy pods had to start
+    elif event.phase is Phase.DELAYED:
+        fault.delayed = event.at
+        fault.delay_until = DelayData.of(event).until
+    elif event.phase is Phase.RESTORED:
+        fault.restored = event
 
 
 def held_text(fault: FaultRecord) -> str:

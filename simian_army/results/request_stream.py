@@ -21,7 +21,7 @@ from simian_army.core.reasons import Reason
 from simian_army.core.threads import start_thread
 from simian_army.core.values import Value, replace
 from simian_army.results.measurements import Answer, Measure, Sample
-from simian_army.results.requests import Percentiles, RequestSecond, RequestTotals, Unit, percentiles
+from simian_army.results.requests import Percentiles, RequestSecond, RequestTotals, SentRequest, Unit, percentiles
 
 RATE = 10
 """The default number of requests per second that an HTTP probe sends just after an injection or revert.
@@ -99,6 +99,8 @@ class RequestStream(Struct):
 
     - ``slowed``: why the request rate was lowered; empty if it was not.
     - ``is_throttled``: true if the latest response was HTTP 429.
+    - ``decides``: given the Unix time at which a failed request was sent, returns whether the failure counts.
+    - ``history``: the requests so far, including those of the baseline.
     """
 
     source: RequestSource
@@ -107,6 +109,8 @@ class RequestStream(Struct):
     slowed: str = ""
     is_throttled: bool = False
     last_failure: str = ""
+    decides: Callable[[float], bool] = lambda _at: True
+    history: list[SentRequest] = field(default_factory=list)
     _unread: list[_Request] = field(default_factory=list)
     _fast_until: float = 0.0
     _is_sending: bool = False
@@ -122,6 +126,12 @@ class RequestStream(Struct):
     def is_busy(self) -> bool:
         """True if the stream is sending a burst of requests, or has requests that ``sample`` has not collected yet."""
         return self._is_sending or bool(self._unread)
+
+    @property
+    def is_configured_evidence(self) -> bool:
+        """True for a probe with a configured URL whose failure would fail the run."""
+        source = self.source
+        return source.unit == "requests" and not (source.group or source.template.tolerated)
 
     def measure_baseline(self, seconds: float) -> Answer | None:
         """Measure baseline response times and failures before a fault is injected.
@@ -139,9 +149,9 @@ class RequestStream(Struct):
         return answer
 
     def speed_up(self, seconds: float) -> None:
-        """Switch to the higher request rate for the given number of seconds. This method does not block."""
+        """Switch to the higher request rate for at least this many seconds. This method does not block."""
         with self._lock:
-            self._fast_until = self.clock.monotonic() + seconds
+            self._fast_until = max(self._fast_until, self.clock.monotonic() + seconds)
             if self._is_sending:
                 return
             self._is_sending = True
@@ -165,6 +175,10 @@ class RequestStream(Struct):
         self._times += [request.response.took for request in requests]
         self._failures += [request.at for request in requests if request.response.fine is False]
         return self._answer(requests)
+
+    def sent_since(self, at: float) -> list[SentRequest]:
+        """Return the ended requests that were sent at this Unix time or later."""
+        return [request for request in list(self.history) if request.at >= at]
 
     def totals(self) -> RequestTotals:
         """Return the request counts and response times over all samples so far."""
@@ -237,6 +251,7 @@ class RequestStream(Struct):
             if not response.is_throttled:
                 self.last_failure = self.last_failure if response.fine else response.detail
                 taken.append(_Request(request.sent, request.at, request.is_fast, response))
+                self.history.append(SentRequest(request.at, response.took, has_failed=response.fine is False))
         return taken
 
     def _answer(self, requests: Sequence[_Request]) -> Answer | None:
@@ -248,7 +263,8 @@ class RequestStream(Struct):
         if unknown := [request for request in requests if request.response.fine is None]:
             fine, detail = None, unknown[0].response.detail
         for request in requests:
-            if request.response.fine is False and (began := self._outage_start(request)) is not None:
+            counts_as_failure = request.response.fine is False and self.decides(request.at)
+            if counts_as_failure and (began := self._outage_start(request)) is not None:
                 rule = f" ({FAILURES} failures within {WINDOW:g} s)" if request.is_fast else ""
                 fine, detail, since, last = False, request.response.detail + rule, began, request
         return replace(

@@ -27,6 +27,14 @@ class RequestSecond(Value, array_like=True):
     slowest: float | None = None
 
 
+class SentRequest(Value):
+    """One request: when it was sent, as a Unix timestamp, and its response time in milliseconds, if it has one."""
+
+    at: float
+    took: float | None
+    has_failed: bool
+
+
 class Percentiles(Value):
     """The median and 99th percentile of response times, in milliseconds."""
 

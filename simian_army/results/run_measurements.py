@@ -9,27 +9,30 @@ therefore not written to the ledger until all measurements are complete.
 from __future__ import annotations
 
 import dataclasses
+import math
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import cache
-from typing import TypeAlias
+from typing import TypeAlias, cast
 
 from msgspec import Struct, field
 
 from simian_army.core.backends import Ledger
 from simian_army.core.clock import Clock
-from simian_army.core.errors import LedgerError
-from simian_army.core.events import BAD, CLEAN, INCONCLUSIVE, AuditEvent, EventFactory, Phase, Run
+from simian_army.core.errors import LedgerError, PlatformError
+from simian_army.core.events import BAD, CLEAN, INCONCLUSIVE, AuditEvent, EventFactory, HeldFault, Phase, Run
 from simian_army.core.fault_options import FaultKinds
 from simian_army.core.model import Fault, Target
 from simian_army.core.payloads import OutcomeData, SteadyStateData
+from simian_army.core.proxy_faults import PROXY_POD_FAULTS, ProxyPodFault
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.values import replace
 from simian_army.results import measuring
 from simian_army.results.caller_outcomes import with_measured_callers
+from simian_army.results.exposure import DelayWindow
 from simian_army.results.measurements import (
     JUDGE,
     Answer,
@@ -42,7 +45,8 @@ from simian_army.results.measurements import (
     measurements_in,
 )
 from simian_army.results.measuring import SteadyStateRecord, unknown_steady_state
-from simian_army.results.request_stream import RequestSource
+from simian_army.results.request_stream import RequestSource, RequestStream
+from simian_army.results.requests import SentRequest
 
 UNCOMPARED = Reason(Code.TAKEN_OVER, "the process comparing the metrics exited, and the comparison cannot be resumed")
 """The reason given for ending a fault early when this process takes it over from another.
@@ -52,6 +56,12 @@ The other process was comparing the fault's metrics when it exited, and a compar
 
 OPT_IN_EVERY = 10.0
 """Seconds between checks that a measured caller is still opted in. Each check lists pods, so not every sample does."""
+
+AFTER_PROXY_PODS = 5.0
+"""Seconds to keep measuring callers once the proxy pods are gone. A pool finds a closed connection when it uses it."""
+
+LONGEST_DRAIN = 150.0
+"""The most seconds to wait for deleted proxy pods. Their longest grace period is 105 s."""
 
 FindCallerTraffic: TypeAlias = Callable[[Run, Fault], Iterable[RequestSource | Reason]]
 
@@ -66,6 +76,8 @@ class MeasuredRun(Struct):
       evictions. The post-fault measurement is then timed from ``struck`` instead of ``ended``.
     - ``taken_over``: true if an earlier process measured the first part of the run.
     - ``blamed``: the callers' probes whose failure has been attributed to this run, each with its caller.
+    - ``draining``: the ended faults whose proxy pods may still exist, by target ID. ``drained``: when the last of those
+      pods was seen.
     """
 
     record: SteadyStateRecord
@@ -79,6 +91,8 @@ class MeasuredRun(Struct):
     is_injecting: bool = False
     next_opt_in_check: float = 0.0
     blamed: dict[str, str] = field(default_factory=dict)
+    draining: dict[str, Fault] = field(default_factory=dict)
+    drained: float = -math.inf
 
 
 @dataclass(frozen=True, init=False, eq=False, repr=False, kw_only=True)
@@ -153,6 +167,8 @@ class RunMeasurements(Struct):
         try:
             if compare and not begun:
                 record.comparison = compare()
+            if fault.kind in PROXY_POD_FAULTS:
+                record.delays[target.id] = self._delay_window(fault)
             if record.comparison:
                 record.comparison.add_fault(target, fault.others, group)
             if not begun:  # for a run's later faults, the `probes` guard runs the probes
@@ -169,7 +185,17 @@ class RunMeasurements(Struct):
             self._end_injection(measured, target)
 
     def _sends_traffic(self, run: Run) -> bool:
-        return run.traffic or run.entry in self.context.measuring_callers
+        return run.traffic or self._measures_callers(run)
+
+    def _measures_callers(self, run: Run) -> bool:
+        return run.restart_callers or run.entry in self.context.measuring_callers
+
+    def _delay_window(self, fault: Fault) -> DelayWindow:
+        window = DelayWindow.of(fault.params)
+        effect_delay = self.context.kinds.options[fault.kind].effect_delay
+        if effect_delay and not fault.restart_limit:  # restarted callers are already connected to the proxy
+            window.lead_in = effect_delay(fault)
+        return window
 
     def _add_traffic(self, record: SteadyStateRecord, fault: Fault) -> Reason:
         """Start sending requests to the workloads that a fault affects, to their callers, or to both.
@@ -180,7 +206,7 @@ class RunMeasurements(Struct):
         run = record.run
         target = fault.target
         found = list(self.context.find_traffic([target, *fault.others])) if run.traffic else []
-        if run.entry in self.context.measuring_callers:
+        if self._measures_callers(run):
             found += self.caller_traffic(run, fault)
         gaps = [each for each in found if isinstance(each, Reason)]
         gaps += record.add_traffic(target, [each for each in found if isinstance(each, RequestSource)])
@@ -201,6 +227,42 @@ class RunMeasurements(Struct):
         """Raise the request rate of a run's HTTP probes. Call this after an injection or revert. It does not block."""
         if run := self._runs.get(run_id):
             run.record.speed_up()
+
+    def begin_baseline(self, held: HeldFault) -> bool:
+        """Start a new baseline, after a fault's callers were restarted. Return False if the run measures nothing."""
+        window = self._window(held)
+        if window:
+            window.baseline = self.context.clock.now().timestamp()
+            self.speed_up(held.run.id)
+        return window is not None
+
+    def baseline(self, held: HeldFault) -> list[tuple[RequestStream, list[SentRequest]]]:
+        """Return each route of the fault's callers, with the requests that have ended since ``begin_baseline``."""
+        run = self._runs.get(held.run.id)
+        window = self._window(held)
+        if run is None or window is None:
+            return []
+        streams = run.record.callers_of(held.fault.target.id)
+        return [(stream, stream.sent_since(window.baseline)) for stream in streams]
+
+    def note_delay(self, held: HeldFault) -> None:
+        """Record that the delay of a fault with proxy pods is being added."""
+        if window := self._window(held):
+            window.added = self.context.clock.now().timestamp()
+            self.speed_up(held.run.id)
+
+    def note_end(self, held: HeldFault) -> None:
+        """Record that the delay of a fault with proxy pods is being removed. This does not block."""
+        run = self._runs.get(held.run.id)
+        window = self._window(held)
+        if run and window and window.removed is None:
+            window.removed = self.context.clock.now().timestamp()
+            if run.record.callers_of(held.fault.target.id):
+                run.draining[held.fault.target.id] = held.fault
+
+    def _window(self, held: HeldFault) -> DelayWindow | None:
+        run = self._runs.get(held.run.id)
+        return run.record.delays.get(held.fault.target.id) if run else None
 
     def resume(self, run: Run) -> Reason:
         """Resume measuring a run that an earlier process started. Call this before taking over the run's faults.
@@ -304,7 +366,9 @@ class RunMeasurements(Struct):
             endings = {} if problem else run.record.broken_traffic()
             for target, reason in endings.items() if is_open else ():
                 self.revert_faults(run_id, reason, target)
-            is_measured = run.ended is not None and now - run.ended >= measuring.AFTER and run.record.is_settled(passed)
+            is_drained = self._is_drained(run, now)
+            is_long_over = run.ended is not None and now - run.ended >= measuring.AFTER
+            is_measured = is_drained and is_long_over and run.record.is_settled(passed)
             if is_measured and self.is_judged(run_id) and not run.is_injecting:
                 self._conclude(run)
             else:
@@ -312,6 +376,23 @@ class RunMeasurements(Struct):
                 self.write(*run.record.events(now=is_reverting))  # the cause must survive a crash
         finally:
             run.measuring = False
+
+    def _is_drained(self, run: MeasuredRun, now: float) -> bool:
+        """Return True once the run's proxy pods are gone, and their callers have had time to notice.
+
+        The pods close their last connections when they exit, which is long after the revert.
+        """
+        if run.ended is None:
+            return False
+        for target, fault in list(run.draining.items()):
+            run.drained = now
+            for stream in run.record.callers_of(target):
+                stream.speed_up(AFTER_PROXY_PODS)
+            kind = cast("ProxyPodFault", self.context.kinds[fault.kind])
+            with suppress(PlatformError):
+                if now - run.ended >= LONGEST_DRAIN or not kind.has_proxy_pods(fault):
+                    del run.draining[target]
+        return now - run.drained >= AFTER_PROXY_PODS
 
     def _review_callers(self, run: MeasuredRun, now: float) -> None:
         """Stop measuring each caller that has opted out, or whose first failure may be due to another fault."""
@@ -415,6 +496,9 @@ def _outcome(run: MeasuredRun, judged: AuditEvent, conclusion: Conclusion) -> Au
     record = run.record
     callers = {name: stream.source.group for name, stream in record.streams.items() if stream.source.objection}
     tolerated = {name for name, probe in record.probes.items() if probe.latest.tolerated}
+    if window := record.delays.get(judged.target):
+        exposures = OutcomeData(exposures=tuple(record.exposures(judged.target, window)))
+        judged = replace(judged, data=(OutcomeData.of(judged) | exposures).data)
     return _with_conclusion(with_measured_callers(judged, conclusion, callers | run.blamed, tolerated), conclusion)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime, timedelta, tzinfo
 
 from simian_army.core.text import join_first
@@ -56,11 +57,8 @@ def running_text(run: RunRecord, now: datetime, zone: tzinfo) -> str:
 def current_wait(run: RunRecord, now: datetime) -> Wait | None:
     """Return what a run is waiting for after injecting its faults; None if the run has finished or is overdue."""
     open_faults = [fault for fault in run.injected if not fault.over]
-    held = [fault.deadline for fault in open_faults if fault.is_held and not fault.end]
-    if held and max(held) > now:
-        if all(fault.is_test for fault in open_faults):
-            return Wait(TESTING, max(held), at_most=True)
-        return Wait(HELD, max(held))
+    if wait := _wait_for_end(open_faults, now):
+        return wait
     recovering = [fault for fault in open_faults if _recovers_until(fault) > now]
     if any(fault.is_held and not fault.end for fault in recovering):
         return Wait("reverting")
@@ -70,6 +68,23 @@ def current_wait(run: RunRecord, now: datetime) -> Wait | None:
     if run.measured and not run.conclusions and any(_recovers_until(fault) > now for fault in run.injected):
         return Wait("measuring the steady state after the fault")
     return None
+
+
+def _wait_for_end(open_faults: Sequence[FaultRecord], now: datetime) -> Wait | None:
+    """Return what the faults that are still active are waiting for; None if there are none, or they are overdue."""
+    restarting = [fault for fault in open_faults if _is_restarting(fault) and fault.deadline > now]
+    if restarting:
+        return Wait("restarting the callers again" if restarting[0].restored else "restarting the callers")
+    held = [fault.delay_until or fault.deadline for fault in open_faults if fault.is_held and not fault.end]
+    if not held or max(held) <= now:
+        return None
+    if all(fault.is_test for fault in open_faults):
+        return Wait(TESTING, max(held), at_most=True)
+    return Wait(HELD, max(held))
+
+
+def _is_restarting(fault: FaultRecord) -> bool:
+    return fault.has_restarts and not fault.end and (fault.delayed is None or fault.restored is not None)
 
 
 def _recovers_until(fault: FaultRecord) -> datetime:

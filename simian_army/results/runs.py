@@ -40,7 +40,8 @@ def _monkey_result(run: RunRecord) -> Result:
         return _tests_result(run)
     if run.injected:
         reports = [report for fault in run.injected if (report := fault.judgement.pods)]
-        return replace(_faults_result(run, measured), pods=(*caller_notes(run), *pod_notes(reports)))
+        exposures = tuple(caller for fault in run.injected for caller in fault.judgement.exposures)
+        return replace(_faults_result(run, measured), pods=(*caller_notes(run), *pod_notes(reports)), callers=exposures)
     if measured:
         return measured[0]
     if run.error:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import multiprocessing
 import os
 import signal
 import sys
@@ -24,6 +25,9 @@ from tests.cheap import take_shortcuts
 from tests.crash.fleet import FIRE_TIME, MONKEY
 from tests.crash.points import REPLACING
 
+PROCESSES = multiprocessing.get_context("forkserver")
+PROCESSES.set_forkserver_preload(["tests.crash.preload"])
+KEPT = ("KUBECONFIG", "COLUMNS")
 TIME_LIMIT = 120
 STEPS = {Phase.INJECTED: "injected", Phase.OBSERVED: "observed", Phase.NO_EFFECT: "observed"}
 STEPS |= dict.fromkeys(ENDS - {Phase.DENIED}, "told")  # other targets may have been denied before

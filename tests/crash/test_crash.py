@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import multiprocessing
 import os
 import signal
 from collections.abc import Iterator
@@ -17,16 +16,13 @@ from simian_army.core.events import ENDS, Phase
 from simian_army.core.fault_options import FaultOptions
 from simian_army.core.resilience import TEST_POD
 from simian_army.engine import hold
-from tests.crash.dying_agent import run_agent
+from tests.crash.dying_agent import KEPT, PROCESSES, run_agent
 from tests.crash.fleet import FIRE_TIME, MONKEY, Fleet, records
 from tests.crash.points import ALL, Case, Point, planned
 from tests.crash.sites import open_site
 from tools.cluster.waiting import NeverError, until
 
 pytestmark = [pytest.mark.crash, pytest.mark.slow, pytest.mark.real]
-PROCESSES = multiprocessing.get_context("forkserver")
-PROCESSES.set_forkserver_preload(["tests.crash.preload"])
-KEPT = ("KUBECONFIG", "COLUMNS")
 
 
 @pytest.fixture

@@ -378,8 +378,16 @@ def test_the_sidecar_is_told_everything_literally(cluster: Cluster) -> None:
     assert spec.request.path == "/$(HOME)$$"
 
 
-@pytest.mark.parametrize(("connections", "code"), [(0, Code.NO_TRAFFIC), (3, Code.OTHER)])
-def test_revert_reports_idle_proxy_pods(cluster: Cluster, connections: int, code: Code) -> None:
+@pytest.mark.parametrize(
+    ("connections", "has_clients", "code"),
+    [
+        pytest.param(0, None, Code.NO_TRAFFIC, id="idle"),
+        pytest.param(40, False, Code.NO_TRAFFIC, id="only their own probes"),
+        pytest.param(40, None, Code.TRAFFIC_UNKNOWN, id="older sidecar"),
+        pytest.param(3, True, Code.OTHER, id="clients"),
+    ],
+)
+def test_revert_reports_idle_proxy_pods(cluster, connections, has_clients, code):
     fault, mark = cluster.inject()
-    cluster.status = SidecarStatus("ended", total=connections)
+    cluster.status = SidecarStatus("ended", total=connections, has_clients=has_clients)
     assert cluster.kind.revert(fault, mark).code is code

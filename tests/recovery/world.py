@@ -15,7 +15,7 @@ from simian_army.core.events import EventFactory, HeldFault, Phase, Run, fault_j
 from simian_army.core.model import Evidence, Fault, Mark, Target
 from simian_army.core.protocols import Platform
 from simian_army.core.values import replace
-from simian_army.engine.engine import InFlight
+from simian_army.engine.in_flight import InFlight
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.recovery.ledger_warnings import WarningWriter
 from simian_army.recovery.mark_scan import MarkScan

@@ -1,5 +1,7 @@
 """A latency run on the Service ``web`` is judged by its caller ``front``, whose Service is a loopback server."""
 
+import threading
+
 import pytest
 
 from simian_army.actions.analyse import blocking_faults
@@ -10,10 +12,11 @@ from simian_army.core.reasons import Code
 from simian_army.core.resilience import ResilienceReport, ResilienceTest
 from simian_army.report.advice import to_unblock
 from simian_army.report.coverage import cell_text, rows
-from simian_army.results import measuring, run_measurements
+from simian_army.results import run_measurements
 from simian_army.results.record import read_record
 from simian_army.results.runs import run_result
 from tests.stories.namespace_summaries import entry, publish
+from tests.stories.pooled_caller import DELAY, shorten_waits, wait_for
 from tests.stories.shop import NOON, OPT_IN, denials, events, monkey, result, run_monkey, skip_time, workload
 from tests.stub_server import Reply, serving
 from tools.cluster.waiting import until
@@ -23,11 +26,19 @@ pytestmark = pytest.mark.slow
 
 FRONT = "shop/Deployment/front"
 LATENCY = "simian-army/latency"
+DELAYED = "test/delayed"
 
 
 def configure(shop, callers="true"):
     shop.configure(
-        monkey("slow", "service-latency", use="latency", select="{names: [web]}", hold="1m", callers=callers),
+        monkey(
+            "slow",
+            f"service-latency, latency: {DELAY}s",
+            use="latency",
+            select="{names: [web]}",
+            hold="1m",
+            callers=callers,
+        ),
         monkey("evict", "pod-evict", select="{labels: app=front}"),
         cluster="proxy_pods: {sidecar: 'simian-army:1'}",
         budget="cooldown: 0s, max_percent: 100, concurrent: 5",
@@ -41,8 +52,7 @@ def statuses():
 
 @pytest.fixture(autouse=True)
 def front(shop, statuses, monkeypatch):
-    monkeypatch.setattr(measuring, "EVERY", 0.1)
-    monkeypatch.setattr(measuring, "AFTER", 0.2)
+    shorten_waits(monkeypatch)
     deployment = workload("Deployment", "front", {}, replicas=4)
     deployment["metadata"]["labels"] = {LATENCY: "enabled", OPT_IN: "enabled"}
     deployment["metadata"]["annotations"] = {"simian-army/requests": "/products, /cart"}
@@ -50,12 +60,23 @@ def front(shop, statuses, monkeypatch):
     shop.label("Service", "web", LATENCY, "enabled")
     shop.label("Deployment", "web", LATENCY, "enabled")
     configure(shop)
-    with serving(lambda request: Reply(statuses[request.url])) as server:
+
+    def respond(request):
+        """Like a client that opens a connection for each request, feel the delay while the fault is held."""
+        if is_delayed(shop):
+            threading.Event().wait(DELAY)
+        return Reply(statuses[request.url])
+
+    with serving(respond) as server:
         ports = [{"port": int(server.url.rpartition(":")[2])}]
         spec = {"clusterIP": "127.0.0.1", "selector": {"app": "front"}, "ports": ports}
         metadata = {"name": "front", "namespace": "shop"}
         shop.create(deployment, {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec})
         yield server
+
+
+def is_delayed(shop):
+    return shop.get("Service", "web")["metadata"].get("annotations", {}).get(DELAYED) == "true"
 
 
 def inject(app, name="slow", hour=0):
@@ -69,9 +90,17 @@ def record(app, run):
 
 
 def hold_to_the_end(shop, app, run):
+    shop.annotate("Service", "web", DELAYED, "true")
+    end = shop.clock.monotonic() + 4
+    wait_for(app, "some requests", lambda: app.fault_holder.measurements.speed_up(run) or shop.clock.monotonic() > end)
     skip_time(shop, app, 56)
+    shop.annotate("Service", "web", DELAYED, None)
     result(app, run)
     return run_result(record(app, run))
+
+
+def measured(verdict):
+    return {caller.name: caller.measured for caller in verdict.callers}
 
 
 def wait_until_unmeasured(app, run):
@@ -97,7 +126,7 @@ def test_healthy_caller_is_measured_on_every_route(shop, front):
     with shop.app() as app:
         verdict = hold_to_the_end(shop, app, inject(app))
         assert "no requests" not in coverage_cell(app).detail
-    assert (verdict.word, verdict.pods[0]) == ("passed", f"Callers measured: {FRONT}.")
+    assert (verdict.word, measured(verdict)) == ("passed", {FRONT: True})
     assert {request.url for request in front.requests} == {"/products", "/cart"}
 
 
@@ -115,7 +144,7 @@ def test_unmeasured_pass_names_its_callers_including_tested_ones(shop, front):
     assert verdict.reason.lower().startswith(caveat)
     assert (cell_text(cell), cell.detail) == ("passed (unmeasured)", caveat)
     assert overall["shop/web"] == "passed (unmeasured)"
-    assert verdict.pods[0] == f"Callers not measured: shop/Deployment/checkout, {FRONT}."
+    assert measured(verdict) == {"shop/Deployment/checkout": False, FRONT: False}
     assert front.requests == []
 
 
@@ -148,7 +177,7 @@ def test_caller_can_opt_out_during_the_run(shop, monkeypatch):
         shop.label("Deployment", "front", LATENCY, None)
         assert wait_until_unmeasured(app, run).code is Code.CALLER_NOT_OPTED_IN
         verdict = hold_to_the_end(shop, app, run)
-    assert (verdict.word, verdict.pods[0]) == ("passed", f"Callers not measured: {FRONT}.")
+    assert (verdict.word, measured(verdict)) == ("passed", {FRONT: False})
 
 
 def test_caller_under_another_fault_does_not_fail_the_run(shop, statuses):

@@ -41,6 +41,7 @@ compares with the program's own). Each is a key "scope|group|resource|name|verb"
       {{- range $with.faults -}}{{- $faults = append $faults .fault -}}{{- end -}}
     {{- end -}}
     {{- range $faults -}}{{- $_ := set $found . true -}}{{- end -}}
+    {{- if $monkey.restart_callers -}}{{- $_ := set $found "pod-evict" true -}}{{- end -}}
     {{- if eq $monkey.use "conformity" -}}
       {{- if $with.rules -}}{{- $rules = concat $rules $with.rules -}}
       {{- else -}}{{- range $table.rules -}}{{- $rules = concat $rules . -}}{{- end -}}{{- end -}}

@@ -34,13 +34,16 @@ class ReachedWorkload(NamedTuple):
 
 
 def reached_workloads(run: RunRecord, events: Sequence[AuditEvent], *, is_running: bool) -> Iterator[ReachedWorkload]:
-    """Yield an entry for each workload that each fault reached. Resilience tests are not faults."""
+    """Yield an entry for each workload that each fault reached.
+
+    Resilience tests are not faults, and a caller's restarts are part of the latency fault.
+    """
     events_by_target = defaultdict[str, list[AuditEvent]](list)
     for event in events:
         events_by_target[event.target].append(event)
     for event in events:
         fault = run.faults.get(event.target)
-        if event.phase is Phase.INTENDED and fault and not fault.is_test:
+        if event.phase is Phase.INTENDED and fault and not (fault.is_test or fault.is_restart):
             callers = affected_callers(events_by_target[fault.target])
             yield from _entries(run, fault, IntentData.of(event), callers, is_running=is_running)
 
@@ -61,7 +64,7 @@ def _entries(
         if is_running and not fault.over:
             result, code = "running", codes.IN_PROGRESS
         elif role == "caller":
-            result, code = _caller_result(fault, group)
+            result, code = _caller_result(fault, group, overall)
         elif _final_outcome(fault).only_callers_failed and overall.state != STUCK:
             result, code = "inconclusive", codes.ONLY_CALLERS_FAILED  # as in `simian coverage`
         else:
@@ -72,11 +75,19 @@ def _entries(
         yield ReachedWorkload(workload, entry, was_injected=fault.end_phase != Phase.DENIED)
 
 
-def _caller_result(fault: FaultRecord, caller: str) -> tuple[FaultResult, str]:
+def _caller_result(fault: FaultRecord, caller: str, overall: Result) -> tuple[FaultResult, str]:
     """Return a caller's own result. It does not inherit a pass, because it may not have felt the fault."""
-    if caller in _final_outcome(fault).failed_callers:
+    outcome = _final_outcome(fault)
+    if caller in outcome.failed_callers:
         return "failed", codes.CALLER_FAILED
-    return "not tested", codes.NOT_MEASURED
+    exposure = next((exposure for exposure in outcome.exposures if exposure.name == caller), None)
+    if exposure is None or not exposure.measured:
+        return "not tested", codes.NOT_MEASURED
+    if not exposure.exposed:
+        return "not tested", codes.NOT_EXPOSED
+    if overall.word == "passed" and caller in outcome.passed_callers:
+        return "passed", codes.CALLER_PASSED
+    return "inconclusive", codes.NO_EVIDENCE
 
 
 def _result_code(fault: FaultRecord, group: str, overall: Result) -> str:

@@ -118,6 +118,8 @@ def event_row(event: AuditEvent) -> tuple[str, str]:
         word = "recovered" if result == "passed" else result
         if OutcomeData.of(event).coded_detail.code is Code.NO_EFFECT:
             text = WITHOUT_EFFECT  # NO_EFFECT has the details
+    elif event.phase is Phase.RESTARTED:
+        return "restart", text
     elif event.phase is Phase.SKIPPED and event.dry_run:
         word, text = WOULD_BE, data.fault
     elif event.phase is Phase.FOUND and (finding := FindingData.of(event)).state:

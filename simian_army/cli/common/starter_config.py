@@ -67,7 +67,7 @@ KUBERNETES_MONKEYS = Template("""\
   #   on: kubernetes
   #   schedule: {every: 1d, between: "10:00-15:00"}
   #   hold: 5m
-  #   callers: true            # from inside the cluster, send requests to the callers that have opted in
+  #   restart_callers: true    # restart callers with the chaos label, so that their pools feel it, and measure them
   #   with: {latency: 300ms}
   # Repeat `simian test` on each opted-in workload, on an extra pod that gets no traffic.
   # A test pod can lose real jobs, so switch off queue consumers when SIMIAN_TEST=1 is set. To opt in:

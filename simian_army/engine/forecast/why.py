@@ -27,6 +27,7 @@ from simian_army.engine.forecast.selection_checks import DryRunCheck, mode_check
 from simian_army.engine.forecast.simulation import FireList, HeldTargetGuard, Simulation
 from simian_army.engine.history import add_history
 from simian_army.engine.outcome import Candidates, Neighbours, denial
+from simian_army.engine.restarts.plan import plan_restarts
 from simian_army.engine.screen import affects, screen_targets
 from simian_army.engine.select import new_run
 from simian_army.scheduler.monkeys import Monkeys
@@ -227,7 +228,8 @@ class WhyReport:
         # List the fault's own refusals first: a label that a guard asks for would not help with those.
         with_others = replace(fault, others=scene.blast_radius or ())
         unfit, warnings = ([], ()) if simulated_ledger.holder(target.id) else _prepare(context, with_others)
-        warnings = (*warnings, *scene.callers.warnings)
+        restarts = plan_restarts(context, entry, scene)
+        warnings = (*warnings, *scene.callers.warnings, *(restarts.warnings if restarts else ()))
         dry_run = denials([DryRunCheck("" if context.dry_run else entry.name, self._needed_when_live(scene))(scene)])
         current = CurrentAnswer(entry, scene, guards, verdicts)
         later = [

@@ -69,7 +69,8 @@ class _News(Value):
     @property
     def is_large(self) -> bool:
         """True if the run has, or will have, more than ``MOST_TARGETS`` targets."""
-        return max(len(self.intents), self.record.fired.wanted) > MOST_TARGETS
+        targets = sum(not IntentData.of(intent).is_restart for intent in self.intents.values())
+        return max(targets, self.record.fired.wanted) > MOST_TARGETS
 
     def about_target(self, event: AuditEvent) -> Iterator[ObjectEvent]:
         """Create an Event for the fault's target, and one for each workload that the fault affects."""

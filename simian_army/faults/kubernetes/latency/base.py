@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from datetime import datetime
 from typing import Any
 
 from simian_army.core.errors import NOTHING_CHANGED, Conflict, SimianError
@@ -33,6 +34,7 @@ from simian_army.faults.kubernetes.latency.proxy_pods import (
     new_selector,
 )
 from simian_army.faults.kubernetes.latency.proxy_report import describe_effect, describe_end, traffic_code
+from simian_army.sidecar.messages import DeferredToxics
 
 HELPER_KIND = "service"
 """The kind of helper object that the fault creates to own its proxy pods."""
@@ -42,7 +44,7 @@ class ProxyFault(KubernetesFault):
     """A fault that changes one field of a Service to route its clients through proxy pods.
 
     The pods are owned by a helper Service, which is created first and deleted last. A subclass implements ``prepare``
-    and the methods below that raise ``NotImplementedError``.
+    and the methods below that raise ``NotImplementedError``. The engine also uses it as a ``ProxyPodFault``.
     """
 
     port: KubernetesProxyPodPort
@@ -104,6 +106,9 @@ class ProxyFault(KubernetesFault):
         """Return the proxy pods' configuration."""
         raise NotImplementedError
 
+    def wait_for_switch(self, fault: Fault, stop: Callable[[], bool]) -> None:
+        raise NotImplementedError
+
     def wait_for_clients(self, helper: Json) -> None:
         """Wait until clients can reach the proxy pods. By default, return immediately."""
         del helper
@@ -127,7 +132,7 @@ class ProxyFault(KubernetesFault):
         }
         created = helper.create(manifest)
         try:
-            proxies.start(created, mark, self.plan(fault, mark, service, created))
+            proxies.start(created, mark, _defer_toxics(fault, self.plan(fault, mark, service, created)))
             self.wait_for_clients(created)
             change_field(self.port, fault, mark, change)
         except NOTHING_CHANGED as error:  # these errors leave the target unchanged, so the created objects are unused
@@ -145,6 +150,26 @@ class ProxyFault(KubernetesFault):
         if not changed.holds:
             return changed
         return describe_effect(self._proxies(fault, fault.undo or {}).read(), self.port.clock.now())
+
+    def start_delay(self, fault: Fault, until: datetime) -> None:
+        self._proxies(fault, fault.undo or {}).start_delay(until)
+
+    def is_delaying(self, fault: Fault) -> bool:
+        return not self._proxies(fault, fault.undo or {}).read().is_waiting
+
+    def source_addresses(self, fault: Fault) -> frozenset[str]:
+        statuses = self._proxies(fault, fault.undo or {}).read().statuses
+        return frozenset().union(*(status.sources for status in statuses))
+
+    def has_proxy_pods(self, fault: Fault) -> bool:
+        return bool(self._proxies(fault, fault.undo or {}).names())
+
+    def restore(self, fault: Fault, mark: Mark) -> Evidence:
+        undo = fault.undo or mark.undo
+        restored = restore_field(self.port, fault, mark, self.change(undo))
+        if restored.holds:
+            self._proxies(fault, undo).end(mark)
+        return restored
 
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         undo, helper = fault.undo or mark.undo, CreatedObject(self.port, HELPER_KIND, fault)
@@ -178,6 +203,14 @@ class ProxyFault(KubernetesFault):
 
     def _proxies(self, fault: Fault, undo: Json) -> ProxyPods:
         return ProxyPods(self.port, fault, undo.get("proxies") or {})
+
+
+def _defer_toxics(fault: Fault, plan: ProxyPodPlan) -> ProxyPodPlan:
+    """If the fault's callers are restarted first, make the proxy pods wait for ``start_delay``."""
+    if not fault.restart_limit:
+        return plan
+    deferred = DeferredToxics(plan.spec.toxics, fault.hold.total_seconds())
+    return replace(plan, spec=replace(plan.spec, toxics=(), deferred=deferred, seconds=fault.lifetime.total_seconds()))
 
 
 def toxic_params(fault: Fault) -> Fault:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
+from simian_army.core.clock import wait_until
 from simian_army.core.errors import Refused
 from simian_army.core.model import Fault, Json, Mark, Selector
 from simian_army.core.params import Param, read_params
@@ -26,6 +27,9 @@ DNS_SECONDS = 60.0
 
 DNS servers cache the record for 30 s, and Java clients cache it for another 30 s.
 """
+
+DNS_SERVER_SECONDS = 35.0
+"""How long a new pod, which has no cache of its own, may get the old DNS record: the servers' 30 s, and a margin."""
 
 DRAIN_SECONDS = 90.0
 """The proxy pods close any remaining connections this many seconds after the fault ends."""
@@ -147,6 +151,10 @@ class DependencyLatency(ProxyFault):
                     f"service {scope}/{name} did not start routing to its proxy pods within {PUBLISHED_WITHIN:g} s"
                 )
             clock.wait(threading.Event(), 0.05)
+
+    def wait_for_switch(self, fault: Fault, stop: Callable[[], bool]) -> None:
+        del fault
+        wait_until(self.port.clock, stop, DNS_SERVER_SECONDS)
 
     def _published(self, scope: str, name: str) -> set[str]:
         slices = self.port.list_namespace(SLICE, scope, f"kubernetes.io/service-name={name}")

@@ -35,7 +35,8 @@ from simian_army.faults.kubernetes.latency.proxy_manifests import (
     spec_of,
 )
 from simian_army.platforms.kubernetes.pod_states import waiting_reason
-from simian_army.sidecar.messages import CONFIRMED, ENDING, ProxiedPort, SidecarSpec, SidecarStatus
+from simian_army.sidecar.ending import parse_time
+from simian_army.sidecar.messages import CONFIRMED, DELAY_UNTIL, ENDING, ProxiedPort, SidecarSpec, SidecarStatus
 
 LABEL = "simian-army/proxies"
 """The fallback label key for selecting proxy pods.
@@ -80,7 +81,7 @@ class Reports(Value):
     """The combined status of a fault's proxy pods.
 
     ``problem`` is the error message if a pod's status could not be read. ``awaited`` is True while we are waiting for
-    the final latency measurement.
+    the final latency measurement. ``delay_until`` is when deferred toxics end, once they have been requested.
     """
 
     ready: int = 0
@@ -88,6 +89,14 @@ class Reports(Value):
     statuses: tuple[SidecarStatus, ...] = ()
     problem: str = ""
     awaited: bool = False
+    delay_until: datetime | None = None
+
+    @property
+    def is_waiting(self) -> bool:
+        """True if the fault's toxics are deferred, and a proxy pod has not applied them yet."""
+        if self.spec is None or self.spec.deferred is None:
+            return False
+        return self.delay_until is None or any(status.state == "waiting" for status in self.statuses)
 
 
 def new_selector(fault: Fault, now: datetime, keys: Iterable[str] = ()) -> dict[str, str]:
@@ -149,8 +158,25 @@ class ProxyPods(Value):
         Raises:
             SimianError: a pod could not be annotated.
         """
-        if errors := self._annotate(CONFIRMED, self._pods()):
+        pods = self._pods()
+        errors = self._annotate(CONFIRMED, pods)
+        if until := _delay_until(pods):  # a replacement for a lost proxy pod does not know of the delay yet
+            errors += self._annotate(DELAY_UNTIL, [pod for pod in pods if not _annotation(pod, DELAY_UNTIL)], until)
+        if errors:
             raise errors[0]
+
+    def start_delay(self, until: datetime) -> None:
+        """Make the pods apply their deferred toxics until this time.
+
+        Raises:
+            SimianError: a pod could not be annotated.
+        """
+        if errors := self._annotate(DELAY_UNTIL, self._pods(), until):
+            raise errors[0]
+
+    def names(self) -> set[str]:
+        """Return the names of the pods that still exist, including terminating ones."""
+        return {pod["metadata"]["name"] for pod in self._all_pods()}
 
     def read(self) -> Reports:
         """Return the pods' current status reports."""
@@ -238,11 +264,12 @@ class ProxyPods(Value):
             with suppress(msgspec.DecodeError):  # nothing is logged yet
                 statuses.append(_statuses.decode(line))
         specs = filter(None, map(spec_of, pods))
-        return Reports(sum(map(is_ready, pods)), next(specs, None), tuple(statuses), problem)
+        ready = sum(map(is_ready, pods))
+        return Reports(ready, next(specs, None), tuple(statuses), problem, delay_until=_delay_until(pods))
 
-    def _annotate(self, annotation: str, pods: Sequence[Json]) -> list[SimianError]:
-        """Annotate each pod with the current time, and return any errors."""
-        value = self.port.clock.now().isoformat(timespec="seconds")
+    def _annotate(self, annotation: str, pods: Sequence[Json], time: datetime | None = None) -> list[SimianError]:
+        """Annotate each pod with a time, by default the current one, and return any errors."""
+        value = time.isoformat() if time else self.port.clock.now().isoformat(timespec="seconds")
         path = f"/metadata/annotations/{annotation.replace('/', '~1')}"
         operation = {"op": "add", "path": path, "value": value}
         results = self.port.patch_all([(_target(pod), [operation]) for pod in pods]) if pods else ()
@@ -262,6 +289,11 @@ class ProxyPods(Value):
 
 def _annotation(pod: Json, name: str) -> str:
     return str(value_at(pod, ("metadata", "annotations", name)) or "")
+
+
+def _delay_until(pods: Sequence[Json]) -> datetime | None:
+    times = [parse_time(_annotation(pod, DELAY_UNTIL)) for pod in pods]
+    return min(filter(None, times), default=None)
 
 
 def _target(pod: Json) -> Target:

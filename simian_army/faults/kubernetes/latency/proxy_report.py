@@ -41,12 +41,14 @@ def describe_effect(reports: Reports, now: datetime) -> Evidence:
     """Check whether the proxy pods are slowing or disrupting traffic as requested, and describe the result."""
     if not reports.ready:
         return Evidence(holds=False, detail="none of the proxy pods is ready")
-    ended = [status.why for status in reports.statuses if status.state not in ("starting", "slow")]
+    ended = [status.why for status in reports.statuses if status.state not in ("starting", "waiting", "slow")]
     if ended:
-        is_due = reports.spec is not None and now >= reports.spec.until - _SAME_TIME
+        is_due = reports.spec is not None and now >= (reports.delay_until or reports.spec.until) - _SAME_TIME
         return Evidence(
             holds=False, detail=f"the proxy pods have stopped applying the fault: {ended[0]}", under_way=is_due
         )
+    if reports.is_waiting:
+        return Evidence(holds=False, detail="the proxy pods have not added the delay yet", under_way=True)
     evidence = _describe_measured(reports)
     if reports.spec and reports.spec.outside and reports.statuses and not _total(reports):
         return Evidence(holds=False, detail=f"{evidence.detail}; {NO_CLIENT}", under_way=True)
@@ -55,6 +57,8 @@ def describe_effect(reports: Reports, now: datetime) -> Evidence:
 
 def describe_end(reports: Reports) -> str:
     """Summarise a finished fault: its intended effect, and the response times before, during and after it."""
+    if reports.is_waiting:
+        return "no delay was added"
     during, why = _most(reports, "during"), _why_unmeasured(reports)
     if reports.spec and during and not why:
         why = why_hidden(reports.spec, _most(reports, "before") or Measurement(), during)
@@ -64,10 +68,11 @@ def describe_end(reports: Reports) -> str:
 
 
 def traffic_code(reports: Reports) -> Code:
-    """Return ``NO_TRAFFIC`` or ``TRAFFIC_UNKNOWN``, or ``OTHER`` if a proxy pod counted a connection."""
-    if _total(reports):
+    """Return ``NO_TRAFFIC`` or ``TRAFFIC_UNKNOWN``, or ``OTHER`` if a proxy pod saw a client's connection."""
+    if any(status.has_clients for status in reports.statuses):
         return Code.OTHER
-    return Code.NO_TRAFFIC if len(reports.statuses) >= COUNT else Code.TRAFFIC_UNKNOWN
+    idle = [status for status in reports.statuses if status.has_clients is False or not status.total]
+    return Code.NO_TRAFFIC if len(idle) >= COUNT else Code.TRAFFIC_UNKNOWN
 
 
 def _describe_measured(reports: Reports) -> Evidence:
@@ -110,7 +115,7 @@ def _why_unmeasured(reports: Reports) -> str:
 
 def _asked(reports: Reports) -> Iterator[str]:
     """Describe the requested effect, such as ``requested 300 ms ± 50 for half of the connections``."""
-    toxics = reports.spec.toxics if reports.spec else ()
+    toxics = reports.spec.all_toxics if reports.spec else ()
     words = dict.fromkeys(_WORDS[toxic["type"]](toxic["attributes"]) for toxic in toxics if toxic["type"] in _WORDS)
     if not words:
         return
@@ -157,6 +162,8 @@ def _connections(reports: Reports) -> str:
         answered = sum(measurement.requests - measurement.failed for measurement in during)
         proxied = sum(measurement.proxied or 0 for measurement in during)
         connections = f"{connections} (including {proxied} of {answered} probe requests)"
+    if reports.spec and reports.spec.deferred:
+        return f"{connections} went through the proxy pods"
     return f"{connections} went through the proxy pods; connections opened before the fault were not affected"
 
 
@@ -199,7 +206,7 @@ jitter.
 
 def has_effect(spec: SidecarSpec, before: Measurement, during: Measurement) -> bool | None:
     """Return whether the fault is causing the intended errors or delays, or None if it is too early to tell."""
-    toxics = spec.toxics
+    toxics = spec.all_toxics
     share: float = min((toxic["toxicity"] for toxic in toxics), default=1)
     may_fail = any(toxic["type"] in _MAY_FAIL for toxic in toxics)
     if may_fail and _failed(during) - _failed(before) >= share / 2:
@@ -215,7 +222,7 @@ def why_hidden(spec: SidecarSpec, before: Measurement, during: Measurement) -> s
 
     For example, the probe transfers too little data to reveal a bandwidth limit.
     """
-    types = [toxic["type"] for toxic in spec.toxics]
+    types = [toxic["type"] for toxic in spec.all_toxics]
     if during.failed == during.requests or "latency" in types or _must_fail(spec) or has_effect(spec, before, during):
         return ""
     return next((_HIDDEN[name] for name in types if name in _HIDDEN), "")
@@ -228,7 +235,7 @@ def _must_fail(spec: SidecarSpec) -> bool:
         toxic["attributes"]["bytes"] < smallest
         if toxic["type"] == "limit_data"
         else toxic["type"] in ("timeout", "reset_peer")
-        for toxic in spec.toxics
+        for toxic in spec.all_toxics
     )
 
 

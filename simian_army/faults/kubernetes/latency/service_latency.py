@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from typing import Any
 
-from simian_army.core.errors import Refused
+from simian_army.core.clock import wait_until
+from simian_army.core.errors import PlatformError, Refused
 from simian_army.core.label_selectors import selector_to_query
 from simian_army.core.model import Fault, Json, Mark, Selector
 from simian_army.core.params import Param, read_params
 from simian_army.core.ports.toxiproxy import PARAMS, check_toxics, toxics_from_params
+from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.common.field_change import FieldChange, owners_from_undo, owners_to_undo
 from simian_army.faults.kubernetes.common.objects import items_at, read_unmarked, value_at
 from simian_army.faults.kubernetes.common.pods import is_ready
@@ -26,6 +29,13 @@ from simian_army.faults.kubernetes.latency.service_refusals import PERMISSIONS a
 from simian_army.faults.kubernetes.latency.service_refusals import expect_suitable
 from simian_army.sidecar.messages import SidecarSpec
 
+PUBLISHED_WITHIN = 30.0
+"""Seconds to wait for a new selector to show in the Service's EndpointSlices, or in full if they cannot be read."""
+
+KUBE_PROXY_SECONDS = 5.0
+"""Seconds for kube-proxy to apply changed EndpointSlices on every node. By default, it syncs at most once a second."""
+
+_SLICES = allow("list", "endpointslices.discovery.k8s.io")
 _SELECTOR = ("spec", "selector")
 _COPIED = ("name", "port", "protocol", "targetPort", "appProtocol")
 """The port fields to copy to the helper Service. ``nodePort`` is omitted because it must be unique in the cluster."""
@@ -36,7 +46,8 @@ class ServiceLatency(ProxyFault):
 
     - Routes the Service's traffic through two unprivileged [proxy pods](../guides/latency.md#how-it-works), which are
       deleted afterwards.
-    - Affects only new connections, and not the TCP handshake.
+    - Affects only new connections, and not the TCP handshake. To reach connection pools, set
+      [`restart_callers`](../guides/latency.md#restart-the-callers).
     """
 
     name = "service-latency"
@@ -50,7 +61,8 @@ class ServiceLatency(ProxyFault):
         ),
     }
     undo = {"selector": "the original selector", **ProxyFault.undo}
-    permissions = tuple(dict.fromkeys((*ProxyFault.permissions, *PERMISSIONS_TO_CHECK, *MONITOR_PERMISSIONS)))
+    permissions = tuple(dict.fromkeys((*ProxyFault.permissions, *PERMISSIONS_TO_CHECK, *MONITOR_PERMISSIONS, *_SLICES)))
+    optional_permissions = _SLICES
     cluster_permissions = MONITOR_PERMISSIONS
 
     def blast_radius(self, fault: Fault) -> Selector | None:
@@ -115,6 +127,28 @@ class ServiceLatency(ProxyFault):
             request=find_request(service, pods, probe_path(fault)),
         )
         return ProxyPodPlan(spec, named)
+
+    def wait_for_switch(self, fault: Fault, stop: Callable[[], bool]) -> None:
+        clock = self.port.clock
+        wait_until(clock, lambda: stop() or self._is_published(fault), PUBLISHED_WITHIN)
+        wait_until(clock, stop, KUBE_PROXY_SECONDS)
+
+    def _is_published(self, fault: Fault) -> bool:
+        """Return True if the Service's EndpointSlices list the proxy pods exactly while its selector matches them."""
+        undo = fault.undo or {}
+        target = fault.target
+        with suppress(PlatformError):
+            is_redirected = value_at(self.port.get(target) or {}, _SELECTOR) == undo["proxies"]
+            proxy_pods = self._proxies(fault, undo).names()
+            published = set[str]()
+            query = f"kubernetes.io/service-name={target.name}"
+            for endpoint_slice in self.port.list_namespace("endpointslice", target.scope, query):
+                endpoints = items_at(endpoint_slice, ("endpoints",))
+                published.update(value_at(endpoint, ("targetRef", "name")) for endpoint in endpoints)
+            if is_redirected:
+                return bool(published) and published <= proxy_pods
+            return published.isdisjoint(proxy_pods)
+        return False
 
     def _ready_pods(self, fault: Fault, service: Json) -> list[Json]:
         query = selector_to_query({"matchLabels": service["spec"]["selector"]})

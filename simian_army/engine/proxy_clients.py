@@ -1,0 +1,157 @@
+"""Learn which workloads use a fault's proxy pods, and add each caller's exposure to the fault's outcome."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import datetime
+from functools import partial
+from typing import cast
+
+from msgspec import Struct, field
+
+from simian_army.core.errors import SimianError
+from simian_army.core.events import CLEAN, INCONCLUSIVE, AuditEvent, HeldFault, Phase
+from simian_army.core.model import Selector, Target
+from simian_army.core.payloads import OutcomeData
+from simian_army.core.pods import PodReport, pod_group
+from simian_army.core.proxy_faults import CallerExposure, ProxyPodFault
+from simian_army.core.values import replace
+from simian_army.engine.pod_watch import MAX_NAMES
+from simian_army.results.exposure import not_exposed
+from simian_army.results.run_measurements import MeasureContext
+
+SAMPLE_EVERY = 4.0
+"""Seconds between reads of the source addresses. The proxy pods remember them, so this only limits the API load."""
+
+MAX_LOOKUPS = 20
+"""The most new addresses to look up in one sample, since each takes a request to the API server."""
+
+_OUR_LABEL = ("app.kubernetes.io/name", "simian-army")
+
+
+class ProxyUsage(Struct):
+    """The clients of one fault's proxy pods.
+
+    - ``redirected``: when the Service was redirected.
+    - ``pods``: the pod behind each source address; None if it is not a pod in a managed namespace.
+    - ``is_moved``: for each workload that used the proxy, whether all its pods started after the redirection and
+      connected. Such a workload can have no connection that bypasses the proxy.
+    """
+
+    held: HeldFault
+    redirected: datetime
+    pods: dict[str, Target | None] = field(default_factory=dict)
+    is_moved: dict[str, bool] = field(default_factory=dict)
+    next_sample: float = float("inf")
+    is_sampling: bool = False
+    is_last_sample: bool = False
+
+
+class ProxyClients(Struct):
+    """Samples the source addresses at the proxy pods of each active latency fault, in the background."""
+
+    context: MeasureContext
+    _faults: dict[tuple[str, str], ProxyUsage] = field(default_factory=dict)
+
+    def note_redirection(self, held: HeldFault) -> None:
+        """Register a fault whose Service has just been redirected."""
+        self._faults[held.key] = ProxyUsage(held, self.context.clock.now())
+
+    def note_delay(self, held: HeldFault) -> None:
+        """Start sampling, because the fault's delay has been added."""
+        if usage := self._faults.get(held.key):
+            usage.next_sample = self.context.clock.monotonic()
+
+    def note_end(self, held: HeldFault) -> None:
+        """Take one last sample, because the fault's delay is being removed."""
+        usage = self._faults.get(held.key)
+        if usage and not usage.is_last_sample:
+            usage.is_last_sample = True
+            usage.next_sample = min(usage.next_sample, self.context.clock.monotonic())
+
+    def forget(self, held: HeldFault) -> None:
+        """Stop following a fault that will get no outcome from this process."""
+        self._faults.pop(held.key, None)
+
+    def due_samples(self, now: float) -> list[Callable[[], None]]:
+        """Return a callback for each sample that is due. The caller must run all of them. This never blocks."""
+        due = [usage for usage in list(self._faults.values()) if now >= usage.next_sample and not usage.is_sampling]
+        for usage in due:
+            usage.is_sampling = True
+            usage.next_sample = float("inf") if usage.is_last_sample else now + SAMPLE_EVERY
+        return [partial(self._sample, usage) for usage in due]
+
+    def with_report(self, event: AuditEvent) -> AuditEvent:
+        """Return a latency fault's JUDGED event with one entry for each caller. Other events are unchanged.
+
+        A pass becomes inconclusive if callers or probes were measured, and none of them was exposed.
+        """
+        usage = self._faults.pop((event.run, event.target), None) if event.phase is Phase.JUDGED else None
+        if usage is None:
+            return event
+        data = OutcomeData.of(event)
+        is_moved = dict(usage.is_moved)
+        pods = _with_clients(data.pods or PodReport(), list(is_moved), usage.held.run.only_in)
+        exposures = _exposures(data, pods, is_moved)
+        exposed = {caller.name for caller in exposures if caller.exposed}
+        passed_callers = [caller for caller in data.passed_callers if caller in exposed]
+        data |= OutcomeData(pods=pods, exposures=exposures, passed_callers=passed_callers)
+
+        measured = [caller.name for caller in exposures if caller.measured]
+        if data.outcome == CLEAN and measured and exposed.isdisjoint(measured):
+            why = not_exposed(has_restarts=bool(usage.held.fault.restart_limit))
+            data |= OutcomeData(outcome=INCONCLUSIVE, coded_detail=why)
+        return replace(event, data=data.data)
+
+    def _sample(self, usage: ProxyUsage) -> None:
+        fault = usage.held.fault
+        kind = cast("ProxyPodFault", self.context.kinds[fault.kind])
+        try:
+            with suppress(SimianError):  # the next sample tries again, and an unseen caller is never called exposed
+                new_addresses = sorted(kind.source_addresses(fault) - usage.pods.keys())
+                for address in new_addresses[:MAX_LOOKUPS]:
+                    self._look_up(usage, address)
+        finally:
+            usage.is_sampling = False
+
+    def _look_up(self, usage: ProxyUsage, address: str) -> None:
+        """Find the pod with this address, and check whether its workload now uses only the proxy."""
+        platform = self.context.kinds.platforms[usage.held.fault.target.platform]
+        # A pod on the host network has its node's address, which is also the source of all masqueraded connections.
+        fields = (("status.podIP", address), ("spec.hostNetwork", "false"))
+        pod = next(filter(_is_client, platform.find(Selector("pod", fields=fields))), None)
+        if pod is not None:
+            group = pod_group(pod)
+            connected = {pod.id, *(other.id for other in usage.pods.values() if other)}
+            members = [other for other in platform.find(Selector("pod", (pod.scope,))) if pod_group(other) == group]
+            are_new = all(member.created and member.created >= usage.redirected for member in members)
+            have_connected = all(member.id in connected for member in members)
+            usage.is_moved[group] = bool(members) and are_new and have_connected
+        usage.pods[address] = pod
+
+
+def _is_client(pod: Target) -> bool:
+    """Return False for a proxy pod, a test pod and Simian Army's own pods."""
+    label, value = _OUR_LABEL
+    return not pod.facts.get("made") and pod.labels.get(label) != value
+
+
+def _with_clients(report: PodReport, clients: list[str], only_in: str) -> PodReport:
+    """Add the workloads that used the proxy to a report's callers. A GameDay object names only its own namespace's."""
+    listed = list(report.callers)
+    unlisted = list(report.unlisted_callers)
+    for group in sorted(set(clients).difference(listed, unlisted)):
+        may_be_named = only_in in ("", group.partition("/")[0])
+        (listed if may_be_named and len(listed) < MAX_NAMES else unlisted).append(group)
+    return replace(report, callers=tuple(sorted(listed)), unlisted_callers=tuple(unlisted))
+
+
+def _exposures(data: OutcomeData, pods: PodReport, is_moved: dict[str, bool]) -> tuple[CallerExposure, ...]:
+    """Combine what the requests showed with what the proxy pods saw, for every caller that the result names."""
+    by_name = {group: CallerExposure(group) for group in pods.callers}
+    by_name |= {measured.name: measured for measured in data.exposures}
+    return tuple(
+        replace(caller, used_proxy=name in is_moved, exposed=caller.exposed or is_moved.get(name, False))
+        for name, caller in by_name.items()
+    )

@@ -1,0 +1,165 @@
+"""The caller ``front`` of the Service ``web``, whose pods each keep the connection that they opened at startup.
+
+The embedded cluster runs no containers. So a loopback server responds for ``front``, and the proxy pods' logs are
+derived from their annotations. `make latency` runs the same steps with real clients.
+"""
+
+import threading
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+
+import msgspec
+
+from simian_army.core.events import Phase
+from simian_army.engine import proxy_clients
+from simian_army.engine.restarts import steps
+from simian_army.engine.restarts import workload as workload_restart
+from simian_army.faults.kubernetes.latency import service_latency
+from simian_army.platforms.kubernetes.platform import Kubernetes
+from simian_army.results import measuring, run_measurements
+from simian_army.results.record import read_record
+from simian_army.results.runs import run_result
+from simian_army.safety.probes import traffic
+from simian_army.sidecar.messages import DELAY_UNTIL, ENDING, SidecarStatus
+from tests.stories.shop import OPT_IN, Shop, denials, events, monkey, result, run_monkey, skip_time, workload
+from tests.stub_server import Reply, serving
+from tools.cluster.waiting import until
+
+FRONT = "shop/Deployment/front"
+LATENCY = "simian-army/latency"
+DELAY = 0.6
+"""The fault's delay in seconds. Half of it is more than a loopback request takes on a busy machine."""
+
+PROXY_PODS = "proxy_pods: {sidecar: 'simian-army:1'}"
+
+
+def configure(shop, *others, budget="", safety="", **settings):
+    """Configure the monkey ``slow``. The guards have their defaults."""
+    settings = {"use": "latency", "select": "{names: [web]}", "hold": "1m"} | (settings or {"restart_callers": "true"})
+    slow = monkey("slow", f"service-latency, latency: {DELAY}s", **settings)
+    shop.configure(slow, *others, cluster=PROXY_PODS, budget=budget, safety=safety)
+
+
+def shorten_waits(monkeypatch):
+    monkeypatch.setattr(traffic, "TIMEOUT", 100)  # requests are in flight when a test skips the rest of the hold
+    monkeypatch.setattr(measuring, "EVERY", 0.1)
+    monkeypatch.setattr(measuring, "AFTER", 0.2)
+    monkeypatch.setattr(run_measurements, "AFTER_PROXY_PODS", 0.2)
+    monkeypatch.setattr(proxy_clients, "SAMPLE_EVERY", 0.2)
+    monkeypatch.setattr(service_latency, "KUBE_PROXY_SECONDS", 1.0)  # creation times are in whole seconds
+    monkeypatch.setattr(steps, "BASELINE", 0.3)
+    monkeypatch.setattr(workload_restart, "POLL_INTERVAL", 0.05)
+    monkeypatch.setattr(workload_restart, "PATIENCE", 2.0)
+
+
+@dataclass
+class PooledCaller:
+    """``status`` is what ``front`` returns normally. ``delayed_status`` and ``delayed_seconds`` apply under the delay."""
+
+    shop: Shop
+    status: int = 200
+    delayed_status: int = 200
+    delayed_seconds: float = DELAY
+    has_other_clients: bool = True
+    delayed_requests: int = 0
+    uses_proxy: dict[str, bool] = field(default_factory=dict)
+    addresses: dict[str, str] = field(default_factory=dict)
+
+    def is_redirected(self):
+        return self.shop.get("Service", "web")["spec"]["selector"] != {"app": "web"}
+
+    def proxy_pods(self):
+        pods = self.shop.server.objects("Pod")
+        return [pod for pod in pods if pod["metadata"]["labels"].get("app.kubernetes.io/managed-by") == "simian-army"]
+
+    def connected(self):
+        """Return the pods of ``front`` whose connection goes through the proxy."""
+        is_redirected = self.is_redirected()
+        return [pod for pod in self.shop.pods("front") if self.uses_proxy.setdefault(pod, is_redirected)]
+
+    def state(self):
+        pods = self.proxy_pods()
+        if not pods or ENDING in pods[0]["metadata"]["annotations"]:
+            return "ended"
+        is_deferred = '"deferred":{' in pods[0]["spec"]["containers"][0]["env"][0]["value"]
+        return "waiting" if is_deferred and DELAY_UNTIL not in pods[0]["metadata"]["annotations"] else "slow"
+
+    def respond(self, _request):
+        if self.state() != "slow":
+            return Reply(self.status)
+        status = 200
+        if self.connected():
+            threading.Event().wait(self.delayed_seconds)
+            status = self.delayed_status
+        self.delayed_requests += 1
+        return Reply(status)
+
+    def log_line(self, _pod, _container):
+        state = self.state()
+        for pod in self.connected() if state == "slow" else ():
+            if pod not in self.addresses:
+                address = f"10.244.0.{len(self.addresses) + 1}"
+                self.shop.change("Pod", pod, {"status": {"podIP": address}}, "/status")
+                self.addresses[pod] = address
+        has_clients = self.has_other_clients or any(self.uses_proxy.values())
+        status = SidecarStatus(state, total=9, has_clients=has_clients, sources=tuple(self.addresses.values()))
+        return msgspec.json.encode(status).decode()
+
+
+@contextmanager
+def pooled_caller(shop, monkeypatch):
+    shorten_waits(monkeypatch)
+    deployment = workload("Deployment", "front", {}, replicas=3)
+    deployment["metadata"]["labels"] = {LATENCY: "enabled", OPT_IN: "enabled"}
+    deployment["metadata"]["annotations"] = {"simian-army/request": "/products"}
+    deployment["spec"]["template"]["spec"]["containers"][0]["args"] = ["--backend=http://web:80"]
+    shop.label("Service", "web", LATENCY, "enabled")
+    shop.label("Deployment", "web", LATENCY, "enabled")
+    configure(shop)
+    caller = PooledCaller(shop)
+    with serving(caller.respond) as server:
+        ports = [{"port": int(server.url.rpartition(":")[2])}]
+        spec = {"clusterIP": "127.0.0.1", "selector": {"app": "front"}, "ports": ports}
+        metadata = {"name": "front", "namespace": "shop"}
+        shop.create(deployment, {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec})
+        answer = shop.server.answer
+
+        def note_new_pods_and_answer(request):
+            caller.connected()
+            return answer(request)
+
+        monkeypatch.setattr(shop.server, "answer", note_new_pods_and_answer)
+        monkeypatch.setattr(Kubernetes, "last_log_line", caller.log_line)
+        yield caller
+
+
+def inject(app, hour=0):
+    fired = run_monkey(app, "slow", hour)
+    assert fired.taken, denials(fired)
+    return fired.run.id
+
+
+def wait_for(app, what, condition):
+    return until(what, lambda: app.fault_holder.tick() or condition(), 120, 0.02)
+
+
+def wait_for_delay(app, run, caller):
+    """Wait until the delay has been added, and a few requests have met it."""
+    wait_for(app, "the delay", lambda: events(app, Phase.OBSERVED, run=run))
+    requests = caller.delayed_requests
+    wait_for(
+        app,
+        "requests during the delay",
+        lambda: app.fault_holder.measurements.speed_up(run) or caller.delayed_requests >= requests + 12,
+    )
+
+
+def hold_to_the_end(app, run, caller):
+    wait_for_delay(app, run, caller)
+    skip_time(caller.shop, app, 60)
+    return verdict_of(app, run)
+
+
+def verdict_of(app, run):
+    result(app, run)
+    return run_result(read_record(events(app, run=run), all_injected=True))

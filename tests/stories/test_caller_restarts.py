@@ -1,0 +1,290 @@
+"""With ``restart_callers: true``, a latency fault moves its callers' connections to the proxy pods, and back."""
+
+import json
+
+import pytest
+
+from simian_army.actions.revert import revert_faults
+from simian_army.app.context import read_config
+from simian_army.app.coverage import read_coverage
+from simian_army.cli.why import why
+from simian_army.core.errors import ConfigError
+from simian_army.core.events import Phase
+from simian_army.core.payloads import HaltData, IntentData
+from simian_army.core.proxy_faults import Errors
+from simian_army.core.values import replace
+from simian_army.gameday.step_monkeys import entry_for_request
+from simian_army.gameday.steps import Step
+from simian_army.results.record import read_record
+from tests.stories.pooled_caller import (
+    FRONT,
+    LATENCY,
+    configure,
+    hold_to_the_end,
+    inject,
+    pooled_caller,
+    verdict_of,
+    wait_for,
+    wait_for_delay,
+)
+from tests.stories.shop import (
+    NOON,
+    OPT_IN,
+    denials,
+    disruption_budget,
+    events,
+    monkey,
+    run_monkey,
+    running_agent,
+    skip_time,
+    workload,
+)
+from tools.cluster.waiting import until
+
+pytestmark = pytest.mark.slow
+
+EVICT_FRONT = monkey("evict", "pod-evict", select="{labels: app=front}")
+
+
+@pytest.fixture(autouse=True)
+def front(shop, monkeypatch):
+    with pooled_caller(shop, monkeypatch) as caller:
+        yield caller
+
+
+def steps_of(app, run):
+    """Return the run's steps in order. Each eviction appears as ``evict``."""
+    steps = []
+    for event in events(app, Phase.INTENDED, Phase.INJECTED, Phase.DELAYED, Phase.RESTORED, Phase.REVERTED, run=run):
+        if IntentData.of(event).is_restart:
+            steps.append("evict")
+        elif IntentData.of(event).fault != "pod-evict":
+            steps.append(str(event.phase))
+    return steps
+
+
+def stranded(verdict):
+    return [note for note in verdict.pods if "lose their connections" in note]
+
+
+def coverage_of_front(app):
+    cell = next(row for row in read_coverage(app).workloads if row.name == "shop/front").cells["service-latency"]
+    return cell.state
+
+
+def halt(app):
+    app.context.ledger.append(app.context.event_factory.create(Phase.HALTED, payload=HaltData(reason="incident")))
+
+
+def test_callers_are_moved_to_the_proxy_and_back(shop, front):
+    with shop.app() as app:
+        run = inject(app)
+        verdict = hold_to_the_end(app, run, front)
+        assert steps_of(app, run) == [
+            "intended",
+            "injected",
+            *["evict"] * 3,
+            "delayed",
+            "restored",
+            *["evict"] * 3,
+            "reverted",
+        ]
+        (fault,) = read_record(events(app, run=run)).injected
+        assert coverage_of_front(app) == "passed"
+        assert app.context.ledger.verify() == []
+    (caller,) = verdict.callers
+    assert (verdict.word, caller.name, caller.exposed, caller.errors) == ("passed", FRONT, True, Errors())
+    assert caller.during_ms - caller.before_ms > 300
+    assert fault.hold == 60
+    assert (front.connected(), front.proxy_pods(), stranded(verdict)) == ([], [], [])
+
+
+def test_pooled_caller_is_not_exposed_without_the_setting(shop, front):
+    configure(shop, budget="cooldown: 0s", callers="true")
+    with shop.app() as app:
+        verdict = hold_to_the_end(app, inject(app), front)
+        assert coverage_of_front(app) != "passed"
+        inject(app, hour=2)  # the result blocks no later fault
+    assert (verdict.word, verdict.callers[0].exposed, shop.evictions()) == ("inconclusive", False, 0)
+    assert "restart_callers: true" in verdict.reason
+
+
+def test_run_without_any_client_is_inconclusive(shop, front):
+    front.has_other_clients = False
+    configure(shop, callers="false")
+    with shop.app() as app:
+        run = inject(app)
+        skip_time(shop, app, 60)
+        assert verdict_of(app, run).word == "inconclusive"
+
+
+def test_caller_with_a_quick_fallback_is_exposed_by_its_connections(shop, front):
+    front.delayed_seconds = 0
+    with shop.app() as app:
+        verdict = hold_to_the_end(app, inject(app), front)
+    assert (verdict.word, verdict.callers[0].exposed, verdict.callers[0].used_proxy) == ("passed", True, True)
+
+
+def test_one_connected_pod_is_not_exposure_but_reveals_an_unknown_caller(shop, front):
+    shop.change("Deployment", "front", {"spec": {"template": workload("Deployment", "front", {})["spec"]["template"]}})
+    assert shop.server.settle(60)
+    configure(shop, callers="false")
+    with shop.app() as app:
+        run = inject(app)
+        shop.change("Deployment", "front", {"spec": {"replicas": 4}})
+        wait_for(app, "the new pod to connect", lambda: front.addresses)
+        skip_time(shop, app, 60)
+        (caller,) = verdict_of(app, run).callers
+    assert (caller.name, caller.used_proxy, caller.exposed) == (FRONT, True, False)
+
+
+def test_failing_caller_fails_the_run_and_is_still_moved_back(shop, front):
+    front.delayed_status = 503
+    with shop.app() as app:
+        verdict = verdict_of(app, inject(app))
+    assert (verdict.word, verdict.callers[0].exposed) == ("failed", True)
+    assert (shop.evictions(), front.connected()) == (6, [])
+
+
+def test_errors_after_the_delay_are_counted_but_do_not_decide(shop, front):
+    with shop.app() as app:
+        run = inject(app)
+        wait_for_delay(app, run, front)
+        skip_time(shop, app, 60)
+        wait_for(app, "the Service to be restored", lambda: events(app, Phase.RESTORED, run=run))
+        front.status = 503
+        verdict = verdict_of(app, run)
+    errors = verdict.callers[0].errors
+    assert (verdict.word, errors.during, errors.after > 0) == ("passed", 0, True)
+
+
+def test_no_delay_is_added_to_a_caller_that_fails_through_the_proxy(shop, front):
+    with shop.app() as app:
+        run = inject(app)
+        front.status = 503
+        verdict = verdict_of(app, run)
+        assert "delayed" not in steps_of(app, run)
+    assert (verdict.word, front.connected()) == ("inconclusive", [])
+
+
+@pytest.mark.parametrize(
+    ("protect", "guard"),
+    [
+        pytest.param(lambda shop: shop.label("Deployment", "front", OPT_IN, None), "opt-in", id="latency label only"),
+        pytest.param(lambda shop: shop.create(disruption_budget("front", 3)), "quorum", id="disruption budget"),
+        pytest.param(lambda shop: shop.label("Pod", shop.pods("front")[-1], OPT_IN, "no"), "opt-in", id="one pod"),
+    ],
+)
+def test_protected_caller_is_left_alone_and_named(shop, front, protect, guard):
+    protect(shop)
+    with shop.app() as app:
+        verdict = hold_to_the_end(app, inject(app), front)
+    assert (verdict.word, shop.evictions()) == ("inconclusive", 0)
+    assert any(FRONT in note and f"{guard}:" in note for note in verdict.pods)
+
+
+def test_run_counts_once_and_does_not_block_itself(shop, front):
+    evict_web = monkey("web", "pod-evict", select="{labels: app=web}")
+    configure(shop, EVICT_FRONT, evict_web, budget="per_day: 2, concurrent: 1", safety="min_age: 1h")
+    shop.clock.passed += 3601
+    with shop.app() as app:
+        assert hold_to_the_end(app, inject(app), front).word == "passed"
+        assert shop.evictions() == 6
+        skip_time(shop, app, 3601)
+        assert run_monkey(app, "evict").taken, "the second of two faults today"
+        wait_for(app, "the eviction to end", lambda: not app.fault_holder.open())
+        assert "per_day" in denials(run_monkey(app, "web"))["budget"]
+
+
+def test_restarted_caller_has_a_cooldown(shop, front):
+    configure(shop, EVICT_FRONT)
+    with shop.app() as app:
+        hold_to_the_end(app, inject(app), front)
+        assert "cooldown" in denials(run_monkey(app, "evict"))["budget"]
+
+
+@pytest.mark.parametrize(
+    "stop",
+    [
+        pytest.param(lambda _shop, app: halt(app), id="halt"),
+        pytest.param(lambda shop, _app: shop.label("Service", "web", LATENCY, None), id="lost consent"),
+    ],
+)
+def test_nothing_is_restarted_after(shop, front, stop):
+    with shop.app() as app:
+        run = inject(app)
+        wait_for_delay(app, run, front)
+        stop(shop, app)
+        verdict = verdict_of(app, run)
+    assert (verdict.word, shop.evictions(), front.is_redirected()) == ("inconclusive", 3, False)
+    assert FRONT in stranded(verdict)[0]
+
+
+@pytest.mark.parametrize(
+    "stop",
+    [
+        pytest.param(lambda _shop, app: halt(app), id="halt"),
+        pytest.param(lambda shop, _app: shop.label("Service", "web", LATENCY, None), id="lost consent"),
+    ],
+)
+def test_second_restart_is_cancelled_by(shop, front, stop):
+    with shop.app() as app:
+        run = inject(app)
+        wait_for_delay(app, run, front)
+        shop.create(disruption_budget("front", 3))  # holds back the evictions until the stop is in place
+        skip_time(shop, app, 60)
+        wait_for(app, "the Service to be restored", lambda: events(app, Phase.RESTORED, run=run))
+        stop(shop, app)
+        shop.change("PodDisruptionBudget", "front", {"spec": {"minAvailable": 1}})
+        verdict = verdict_of(app, run)
+    assert (verdict.word, shop.evictions()) == ("passed", 3)
+    assert FRONT in stranded(verdict)[0]
+
+
+def test_revert_does_not_wait_for_the_second_restart(shop, front):
+    with shop.app() as app, running_agent(app):
+        run = inject(app)
+        until("the delay", lambda: events(app, Phase.OBSERVED, run=run), 120)
+        reverted = revert_faults(app.context, run, "enough", by_agent=True)
+        assert (reverted.held, front.is_redirected()) == (0, False)
+        until("the proxy pods to be deleted", lambda: events(app, Phase.REVERTED, run=run), 120)
+    assert (shop.evictions(), front.connected()) == (6, [])
+
+
+def test_why_and_a_dry_run_show_who_would_be_restarted(shop, capsys):
+    why(["service", "shop/web"], config=shop.config, as_json=True)
+    warnings = json.loads(capsys.readouterr().out)["warnings"]
+    with shop.app(dry_run=True) as app:
+        (checked,) = run_monkey(app, "slow").taken
+    assert checked.restarts.pod_counts == {FRONT: 3}
+    assert set(checked.restarts.warnings) <= set(warnings) & set(checked.warnings)
+    assert shop.evictions() == 0
+
+
+def test_game_day_step_can_restart_callers(shop, front):
+    shop.configure(cluster="proxy_pods: {sidecar: 'simian-army:1'}")
+    step = Step("", fault="service-latency", use="latency", params={"latency": 600}, restart_callers=True)
+    with shop.app() as app:
+        entry = entry_for_request(app.monkeys, step.json() | {"hold": 60})
+        run = app.engine.fire_at("service shop/web", entry, NOON).run.id
+        verdict = hold_to_the_end(app, run, front)
+    assert (verdict.word, verdict.callers[0].measured, shop.evictions()) == ("passed", True, 6)
+
+
+def test_game_day_object_keeps_to_its_namespace(shop, front):
+    other = workload("Deployment", "billing", {OPT_IN: "enabled"}, replicas=3)
+    other["metadata"]["namespace"] = "bank"
+    other["spec"]["template"]["spec"]["containers"][0]["args"] = ["--backend=http://web.shop:80"]
+    shop.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "bank"}}, other)
+    with shop.app(dry_run=True) as app:
+        (unrestricted,) = run_monkey(app, "slow").taken
+        (restricted,) = app.engine.fire(replace(app.entries["slow"], only_in="shop"), shop.clock.now()).taken
+    assert set(unrestricted.restarts.pod_counts) == {FRONT, "bank/Deployment/billing"}
+    assert set(restricted.restarts.pod_counts) == {FRONT}
+    assert "billing" not in str(restricted.warnings)
+
+
+def test_setting_needs_a_fault_with_proxy_pods(shop):
+    shop.configure(monkey("pods", "pod-evict", restart_callers="true"))
+    with pytest.raises(ConfigError, match=r"monkeys\[0\].restart_callers"):
+        read_config(shop.config)
