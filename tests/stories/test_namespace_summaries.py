@@ -57,6 +57,7 @@ def test_only_managed_namespaces_get_a_summary_even_in_a_dry_run(shop: Shop) -> 
     assert {metadata["namespace"] for metadata in written} == {"shop", "default"}
     assert summary(shop, "default").workloads == ()
     assert entry(shop, "web").screenings == (Screening("pods", "eligible", dry_run=True),)
+    assert entry(shop, "cart").screenings == (Screening("pods", "opted-out", dry_run=True),)
 
 
 def test_monkey_with_several_faults_still_names_the_opt_in_label(shop: Shop) -> None:

@@ -59,7 +59,9 @@ def screen_workloads(context: CheckContext, entry: ConfiguredMonkey) -> MonkeySc
         if workload := workload_of(target.group, str(target)):
             members[workload].append(target)
     screen = target_screener(context, entry, targets)
-    verdicts = {workload: _screen(context, entry, screen, pods) for workload, pods in members.items()}
+    verdicts: dict[Workload, Screening] = {}
+    for workload, pods in members.items():
+        verdicts[workload] = replace(_screen(context, entry, screen, pods), dry_run=context.is_dry_run(entry))
     return MonkeyScreening(verdicts, began, has_gaps=bool(gaps))
 
 
@@ -78,7 +80,7 @@ def _screen(
         return Screening(entry.name, codes.READ_ONLY)
     if isinstance(pace_of(entry, members), str):
         return Screening(entry.name, PACE)
-    return Screening(entry.name, codes.ELIGIBLE, dry_run=context.is_dry_run(entry))
+    return Screening(entry.name, codes.ELIGIBLE)
 
 
 def _first_denial(context: CheckContext, entry: ConfiguredMonkey, target: Target) -> Verdict | None:
