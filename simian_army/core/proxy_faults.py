@@ -56,7 +56,7 @@ class Errors(Value):
 
 
 class CallerExposure(Value):
-    """Whether a caller, or an HTTP probe with a configured URL, felt a fault's delay.
+    """The effect of a fault's delay on one caller, or on an HTTP probe with a configured URL.
 
     - ``name``: the workload, such as ``shop/Deployment/cart``, or the probe's name.
     - ``measured``: it received test requests. ``requests``: the number of those during the delay.

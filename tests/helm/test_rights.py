@@ -59,6 +59,7 @@ CONFIGS: dict[str, dict[str, Any]] = {
     "tests of Argo Rollouts": values({"use": "resilience", "select": {"kinds": ["rollout"]}}, namespaces=["shop"]),
     "resilience tests": values({"use": "resilience"}, namespaces=["shop"]),
     "slow connections": values({"use": "latency"}, namespaces=["shop"]),
+    "restarted callers": values({"use": "latency", "restart_callers": True}, namespaces=["shop"]),
     "elsewhere": values(
         strikes("config-fault", params={"key": "a"}),
         namespaces=["shop"],

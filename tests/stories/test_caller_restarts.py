@@ -16,6 +16,9 @@ from simian_army.core.values import replace
 from simian_army.gameday.step_monkeys import entry_for_request
 from simian_army.gameday.steps import Step
 from simian_army.results.record import read_record
+from simian_army.results.summary_codes import CALLER_PASSED, NOT_EXPOSED
+from tests.stories.game_days import GameDays, states
+from tests.stories.namespace_summaries import SUMMARIES, entry, publish
 from tests.stories.pooled_caller import (
     FRONT,
     LATENCY,
@@ -28,6 +31,7 @@ from tests.stories.pooled_caller import (
     wait_for_delay,
 )
 from tests.stories.shop import (
+    INCONCLUSIVE,
     NOON,
     OPT_IN,
     denials,
@@ -265,10 +269,30 @@ def test_game_day_step_can_restart_callers(shop, front):
     shop.configure(cluster="proxy_pods: {sidecar: 'simian-army:1'}")
     step = Step("", fault="service-latency", use="latency", params={"latency": 600}, restart_callers=True)
     with shop.app() as app:
-        entry = entry_for_request(app.monkeys, step.json() | {"hold": 60})
-        run = app.engine.fire_at("service shop/web", entry, NOON).run.id
+        step_monkey = entry_for_request(app.monkeys, step.json() | {"hold": 60})
+        run = app.engine.fire_at("service shop/web", step_monkey, NOON).run.id
         verdict = hold_to_the_end(app, run, front)
     assert (verdict.word, verdict.callers[0].measured, shop.evictions()) == ("passed", True, 6)
+
+
+def test_game_day_whose_probe_feels_no_delay_is_inconclusive(shop, page):
+    step = "{fault: service-latency, use: latency, target: service shop/web, params: {latency: 600}, hold: 12s}"
+    code, report = GameDays(shop).run(step, steady_state=f"[{{http: '{page.url}'}}]")
+    assert (code, states(report)) == (INCONCLUSIVE, ["inconclusive"])
+    assert "restart_callers: true" in report["steps"][0]["why"]
+
+
+@pytest.mark.parametrize(
+    ("setting", "outcome"),
+    [("restart_callers", ("passed", CALLER_PASSED)), ("callers", ("not tested", NOT_EXPOSED))],
+)
+def test_summary_shows_the_callers_own_result_and_no_restarts(shop, front, setting, outcome):
+    configure(shop, **{setting: "true"})
+    shop.config.write_text(f"{shop.config.read_text()}{SUMMARIES}\n")
+    with shop.app() as app:
+        hold_to_the_end(app, inject(app), front)
+    publish(shop)
+    assert [(fault.result, fault.code) for fault in entry(shop, "front").faults] == [outcome]
 
 
 def test_game_day_object_keeps_to_its_namespace(shop, front):
@@ -282,6 +306,11 @@ def test_game_day_object_keeps_to_its_namespace(shop, front):
     assert set(unrestricted.restarts.pod_counts) == {FRONT, "bank/Deployment/billing"}
     assert set(restricted.restarts.pod_counts) == {FRONT}
     assert "billing" not in str(restricted.warnings)
+
+
+def test_step_needs_a_fault_with_proxy_pods(shop):
+    with pytest.raises(ConfigError, match=r"steps\[0\].restart_callers"):
+        GameDays(shop).run("{fault: pod-evict, target: shop/web, restart_callers: true}")
 
 
 def test_setting_needs_a_fault_with_proxy_pods(shop):

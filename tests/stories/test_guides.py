@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import threading
 from collections import Counter
+from collections.abc import Iterator
 from datetime import date
 from pathlib import Path
 from typing import Any
@@ -14,8 +16,9 @@ import yaml
 from simian_army.config.yaml_text import parse
 from tests.docs.guides import UID, blocks, commands, go_live, label, name_contexts, simian
 from tests.notifications.receiver import receiver
-from tests.stories.rollouts import HealthPage
+from tests.stories.pooled_caller import DELAY, PooledCaller, shorten_waits
 from tests.stories.shop import EVICT_PODS, KEY, Shop, open_shop, workload
+from tests.stub_server import Reply, serving
 from tools.command import run_simian
 
 pytestmark = pytest.mark.slow
@@ -61,7 +64,20 @@ def test_daily_evictions(cluster: Shop, monkeypatch: pytest.MonkeyPatch) -> None
         assert ["shop/web-" in message["title"] for message in slack.got[1:]] == [True]
 
 
-def test_latency_game_day(cluster: Shop, page: HealthPage) -> None:
+@pytest.fixture
+def slowed_page(cluster: Shop, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
+    """The URL of a page that is slow while the proxy pods add their delay."""
+    shorten_waits(monkeypatch)
+
+    def respond(_request: object) -> Reply:
+        threading.Event().wait(DELAY if PooledCaller(cluster).state() == "slow" else 0)
+        return Reply(200)
+
+    with serving(respond) as server:
+        yield server.url
+
+
+def test_latency_game_day(cluster: Shop, slowed_page: str) -> None:
     guide = "guides/latency-game-day.md"
     opt_in, rehearse, run = commands(guide)
     values, day = blocks(guide, "yaml")
@@ -69,7 +85,7 @@ def test_latency_game_day(cluster: Shop, page: HealthPage) -> None:
     installed = {"fleet": "shop", "key": KEY, "platforms": {"kubernetes": kubernetes}}  # as the chart does
     go_live(cluster, installed | parse(cluster.config, values)[0]["config"], cluster.config)
     label(cluster, opt_in)
-    day = day.replace("https://shop.example/health", page.url)
+    day = day.replace("https://shop.example/health", slowed_page)
     (cluster.folder / "day.yaml").write_text(day)
     simian(rehearse, cluster.folder)
     assert cluster.evictions() == 0
