@@ -142,6 +142,18 @@ class Weakness(Value, omit_defaults=True):
     experiments: tuple[Experiment, ...] = ()
 
 
+class ResilienceWarning(Value):
+    """Something that a dependency test saw on a ``route``. The owner may have intended it, so it fails no test."""
+
+    id: str
+    route: str
+    evidence: str
+    advice: str
+
+    def __str__(self) -> str:
+        return f"{self.evidence} ({self.id}). {self.advice}"
+
+
 class CheckResult(Value, array_like=True):
     """One test's result for one weakness: ``passed``, ``failed`` or ``not tested``, and the evidence for it.
 
@@ -297,6 +309,7 @@ class ResilienceTest(Value, omit_defaults=True):
     experiments: tuple[ExperimentResult, ...] = ()
     label: str = ""
     omitted: tuple[str, ...] = ()
+    warnings: tuple[ResilienceWarning, ...] = ()
 
     @property
     def title(self) -> str:
@@ -377,6 +390,11 @@ class ResilienceReport(Value, omit_defaults=True):
     writes: WriteCount | None = None
     nouns: Nouns = POD
     position: Position | None = None
+
+    @property
+    def warnings(self) -> list[ResilienceWarning]:
+        """The warnings of all tests."""
+        return [warning for test in self.tests for warning in test.warnings]
 
     @property
     def name(self) -> str:

@@ -25,6 +25,7 @@ from simian_army.resilience.plan import Plan
 from simian_army.resilience.registry import all_checks, all_failures, checks_of
 from simian_army.resilience.selection import omitted_failures
 from simian_army.resilience.software import Software
+from simian_army.resilience.warnings import find_warnings
 from simian_army.resilience.workers.events import WORKER_EVENTS
 from simian_army.resilience.workers.observations import WorkerOutage, WorkerShutdown, worker_facts
 
@@ -126,6 +127,7 @@ def result_of(planned: ResilienceTest, plan: Plan, outcomes: Sequence[Outcome], 
         evidence="; ".join(dict.fromkeys(each.evidence for each in shown)),
         weaknesses=tuple(_weakness(name, each, plan, outcomes) for name, each in found.items()),
         omitted=omitted,
+        warnings=find_warnings(outages),
         # A weakness from an earlier version has no experiment of its own, so only a whole test can close it.
         ruled_out=() if omitted else _ruled_out(verdicts),
         is_complete=not missing and bool(found or passes),

@@ -81,6 +81,7 @@ class Outage(Value):
     - ``traits``, ``verb``: those of the failure.
     - ``lifecycle``: the timing of the replica's probes.
     - ``cells``, ``measurements``: what each route did, for the dependency table and the lines below it.
+    - ``repeated_posts``: for each route that retried POSTs without an idempotency key, how many it sent per request.
     - ``pool``: the connections that a burst had opened before the failure.
     - ``is_probe_removed``: True if the replica ran without its liveness probes, which would hide other weaknesses.
     - ``probe_restart``: the restart that ended a first attempt with those probes.
@@ -98,6 +99,7 @@ class Outage(Value):
     lifecycle: Lifecycle = Lifecycle()
     cells: Mapping[Route, Cell | None] = {}
     measurements: tuple[Measurement, ...] = ()
+    repeated_posts: Mapping[Route, float] = {}
     pool: Pool | None = None
     start: ColdStart | None = None
     is_probe_removed: bool = False

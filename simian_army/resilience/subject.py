@@ -12,6 +12,7 @@ from msgspec import Struct, field
 from simian_army.core.clock import Clock
 from simian_army.core.resilience import Progress, ResilienceReport
 from simian_army.core.values import Value
+from simian_army.resilience.discovery import Discovery
 from simian_army.resilience.lanes import Lanes
 from simian_army.resilience.parallel import ParallelRun
 from simian_army.resilience.plan import Plan
@@ -26,6 +27,7 @@ class Subject(Value):
     - ``parallel_problem``: why only one replica can run at a time; empty if several can.
     - ``replicas``: how many may run at a time.
     - ``project``, ``directory``: the project's name and location, if not those of the working directory.
+    - ``discovery``: identifies the servers to which a replica connects, if those can become dependencies.
     """
 
     plan: Plan
@@ -35,6 +37,7 @@ class Subject(Value):
     project: str = ""
     directory: Path | None = None
     replicas: int = 1
+    discovery: Discovery | None = None
 
 
 def run_tests(
@@ -44,10 +47,10 @@ def run_tests(
 
     ``show`` receives the results so far, and the current activity.
     """
-    progress = _Progress(clock, show, stop, clock.monotonic() + subject.plan.time_limit)
+    progress = _Progress(clock, show, stop, clock.monotonic(), subject.plan.time_limit)
     report = subject.report
     head_start = None
-    if subject.replicas > 1:
+    if subject.replicas > 1 and report.tests:
         parallel = ParallelRun(subject.plan, report, Lanes(subject.open_replicas, progress), clock, subject.replicas)
         try:
             head_start = parallel.run()
@@ -55,7 +58,7 @@ def run_tests(
             return parallel.report
         report = parallel.report
     with subject.open_replicas(progress) as replicas:
-        runner = Runner(subject.plan, replicas, progress, clock, report, head_start=head_start)
+        runner = Runner(subject.plan, replicas, progress, clock, report, subject.discovery, head_start=head_start)
         runner.run()
     return runner.report
 
@@ -64,10 +67,12 @@ class _Progress(Struct):
     clock: Clock
     show: Callable[[ResilienceReport, str], None]
     stop: threading.Event
-    deadline: float
+    began: float
+    time_limit: float
     _pool_locks: dict[str, threading.Lock] = field(default_factory=dict)
 
     def update(self, report: ResilienceReport, activity: str = "") -> None:
+        self.time_limit = max(self.time_limit, report.time_limit)  # it grows with each dependency that is found
         self.show(report, activity)
 
     def last_tested(self, title: str) -> float:
@@ -78,4 +83,4 @@ class _Progress(Struct):
         return self._pool_locks.setdefault(server, threading.Lock())
 
     def wait(self, seconds: float) -> bool:
-        return self.clock.wait(self.stop, seconds) or self.clock.monotonic() > self.deadline
+        return self.clock.wait(self.stop, seconds) or self.clock.monotonic() > self.began + self.time_limit

@@ -92,9 +92,12 @@ class Usage(Value):
     def is_need_unknown(self) -> bool:
         """True if neither a declaration nor the routes show whether the service needs the dependency.
 
-        If a path that no user has chosen works without it, the service's other routes may still need it.
+        If a path that no user has chosen works without it, the service's other routes may still need it. A write that
+        reports success may have been lost.
         """
-        is_unclear = self._works_without and any(route.found_in for route in self.routes)
+        is_guessed = any(route.found_in for route in self.routes)
+        has_writes = any(route.is_write for route in self.used_routes)
+        is_unclear = self._works_without and (is_guessed or has_writes)
         return not self.dependency.need and (bool(self.no_route) or is_unclear)
 
     @property

@@ -49,6 +49,7 @@ class App:
     liveness_uses_store: bool = False
 
     store_speaks_http: bool = False
+    http_call: bytes = b"GET / HTTP/1.1\r\n\r\n"
     retries: tuple = ()  # the pause before each one
     on_503: str = ""  # or "exits" or "gives up"
 
@@ -217,7 +218,7 @@ class Process:
     async def _query(self, connection, limit):
         reader, writer = connection
         self.writers.add(writer)
-        writer.write(b"GET / HTTP/1.1\r\n\r\n" if self.app.store_speaks_http else b"ping")
+        writer.write(self.app.http_call if self.app.store_speaks_http else b"ping")
         is_usable = False
         try:
             async with asyncio.timeout(limit):

@@ -35,6 +35,7 @@ def prepare_compose(options: TestOptions, host: Host) -> Iterator[Subject]:
         planned.parallel_problem,
         project=planned.service.project.name,
         directory=project_directory(os.environ, Path.cwd()),
+        discovery=planned.discovery,
     )
 
 

@@ -55,7 +55,8 @@ def as_worker(subject: Subject, jobs: JobCommand) -> Subject:
     plan, report = plan_for_worker(subject.plan, subject.report, jobs)
     if is_docker(jobs.command.words):
         report = with_notes(report, _OUTLIVES_CLIENT)
-    return replace(subject, plan=plan, report=report, parallel_problem="workers would take each other's jobs")
+    parallel_problem = "workers would take each other's jobs; omit --parallel, and use --experiment for a shorter run"
+    return replace(subject, plan=plan, report=report, parallel_problem=parallel_problem)
 
 
 def _split(text: str) -> Sequence[str]:

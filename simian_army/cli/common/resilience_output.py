@@ -24,6 +24,7 @@ from simian_army.core.resilience import (
     DependencyFacts,
     ResilienceReport,
     ResilienceTest,
+    ResilienceWarning,
     Weakness,
 )
 from simian_army.core.text import counted
@@ -88,7 +89,7 @@ class ProgressPrinter(Struct):
         print_result(without_reasons(found, record))
 
     def finish_report(self, report: ResilienceReport, *, is_dry_run: bool) -> None:
-        """Print one report's remaining results, its dependency table and its fixes."""
+        """Print one report's remaining results, its dependency table, its fixes and its warnings."""
         self._print_tests(report, len(report.tests), is_dry_run=is_dry_run)
         _print_inapplicable(report)
         print_table(report)
@@ -96,6 +97,8 @@ class ProgressPrinter(Struct):
         if command := annotate_command(report.workload, report.annotations):
             output.say(SCHEDULED, hang=0)
             output.command(command, indent=2)
+        for warning in report.warnings:
+            output.say(f"Warning: {warning}", "yellow", hang=0)
 
     def _print_tests(self, report: ResilienceReport, count: int, *, is_dry_run: bool = False) -> None:
         if self.printed is None:
@@ -149,6 +152,7 @@ def as_document(name: str, record: RunRecord, found: Result, today: date) -> dic
         "expected_seconds": report.expected,
         "tests": list(map(_test_json, report.tests)),
         "weaknesses": [_weakness_json(report, test, each, today) for test in report.tests for each in test.weaknesses],
+        "warnings": [_warning_json(test, warning) for test in report.tests for warning in test.warnings],
         "dependencies": [_dependency_json(report, test) for test in report.tests if test.dependency],
         "discovery": discovery_json(report),
         "writes": structs.asdict(report.writes) if report.writes else None,
@@ -207,6 +211,10 @@ def _test_json(test: ResilienceTest) -> dict[str, Any]:
             for each in test.experiments
         ],
     }
+
+
+def _warning_json(test: ResilienceTest, warning: ResilienceWarning) -> dict[str, Any]:
+    return structs.asdict(warning) | {"dependency": test.dependency}
 
 
 def _dependency_json(report: ResilienceReport, test: ResilienceTest) -> dict[str, Any]:

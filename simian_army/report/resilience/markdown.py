@@ -33,6 +33,7 @@ def write_report(report: Report, to_yaml: ToYaml) -> str:
     for workload in workloads:
         if not only:
             parts += [f"## {_name(workload)}", f"**{workload.result.label.capitalize()}.** {text(workload.result)}"]
+        parts.append(bullets(*(text(f"Warning: {warning}") for warning in workload.report.warnings)))
         parts += _results(results_of(workload.report, today, to_yaml), level)
         if workload.report.notes:
             parts += [f"{level} About this test", bullets(*map(text, workload.report.notes))]

@@ -75,7 +75,7 @@ def plan_dependencies(
         if name not in neighbours and _shares_host(service, dependency, named):
             redirects[name] = _redirect_address(service, dependency, taken)
         else:
-            redirects[name] = _redirect_name(service, dependency, neighbours.get(name), taken)
+            redirects[name] = redirect_name(service, dependency, neighbours.get(name), taken)
     return Dependencies(redirects, notes)
 
 
@@ -168,7 +168,7 @@ def _redirect_address(service: Service, outside: Dependency, taken: set[int]) ->
     return Redirect(outside, forwards=[Forward(*proxy, *address)], command=found.command)
 
 
-def _redirect_name(service: Service, dependency: Dependency, neighbour: Neighbour | None, taken: set[int]) -> Redirect:
+def redirect_name(service: Service, dependency: Dependency, neighbour: Neighbour | None, taken: set[int]) -> Redirect:
     """Proxy every known port, since the name is redirected as a whole. ``taken`` has the service's own ports."""
     host = dependency.name.partition(":")[0]
     names = neighbour.names if neighbour else [host]

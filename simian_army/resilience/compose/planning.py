@@ -10,6 +10,7 @@ from simian_army.core.resilience import DEPENDENCY, ResilienceReport, Resilience
 from simian_army.core.text import join_first, printable
 from simian_army.core.values import Value, replace
 from simian_army.resilience.compose.dependencies import Redirect, plan_dependencies
+from simian_army.resilience.compose.discovery import ComposeDiscovery
 from simian_army.resilience.compose.docker import Docker
 from simian_army.resilience.compose.service import Service
 from simian_army.resilience.harness.attached import Probing
@@ -41,14 +42,22 @@ class ComposePlan(Value):
     service: Service
     plan: Plan
     probing: Probing
-    redirects: Mapping[str, Redirect]
+    discovery: ComposeDiscovery
     report: ResilienceReport
+
+    @property
+    def redirects(self) -> Mapping[str, Redirect]:
+        """The redirections by the dependency's name, including those that the run has discovered."""
+        return self.discovery.redirects
 
     @property
     def parallel_problem(self) -> str:
         """Why only one replica can run at a time; empty if several can."""
         if mounts := _describe_mounts(self.service):
-            return f"the replicas of {self.service.name} would all write to {mounts}"
+            return (
+                f"the replicas of {self.service.name} would all write to {mounts}; omit --parallel, or make those "
+                "mounts read-only or anonymous volumes in an override file"
+            )
         return ""
 
 
@@ -81,11 +90,15 @@ def plan_tests(service: Service, choices: Choices, docker: Docker) -> ComposePla
         language=infer_language(service.command.words, service.command.environment),
         options=options,
     )
-    if not plan.tests:
+    discovery = ComposeDiscovery(service, choices.endpoint.port, dict(found.redirects))
+    can_connect = not (is_worker and plan.is_empty)  # a worker is started only for a planned test
+    if is_tested and can_connect and discovery.candidates:
+        plan = replace(plan, watches_connections=True)
+    if not (plan.tests or plan.watches_connections):
         raise Refused(f"{service.name} has no dependency to test; add --dependency SERVICE or HOST:PORT")
     notes = (*_warnings(service, is_worker=is_worker), *(found.notes if is_tested else ()))
     probing = Probing(options.header, options.liveness, options.readiness)
-    return ComposePlan(service, plan, probing, found.redirects, empty_report(COMPOSE_KIND, service.name, plan, notes))
+    return ComposePlan(service, plan, probing, discovery, empty_report(COMPOSE_KIND, service.name, plan, notes))
 
 
 def _check_no_conflict(service: Service, docker: Docker, *, is_worker: bool) -> None:

@@ -98,7 +98,10 @@ class RunningContainer(Replica):
 
     def waiting_reason(self) -> str:
         if (port := self._plan.endpoint.port) and not self._health.is_listening:
-            return f"nothing listens on port {port} of the container's address (a server must bind to 0.0.0.0)"
+            return (
+                f"nothing listens on port {port} of the container's address (a server must bind to 0.0.0.0, not to "
+                "localhost or a Unix socket)"
+            )
         if self._probing.readiness:
             return "the readiness probe is failing"
         return "the Compose health check is failing (--readiness PATH would replace it)"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator, Sequence
 from statistics import fmean
+from typing import NamedTuple
 
 from simian_army.core.resilience import Column, Measurement
 from simian_army.resilience.harness.messages import FORWARD, HTTP, REJECT, Request
@@ -17,6 +18,16 @@ from simian_army.resilience.traffic import ENOUGH, Route, finished
 _LONGEST_SAMPLE = 15.0
 """The seconds to spend on counting one route's calls. Three retries with the usual back-off take half of that."""
 
+_RETRIES = 0.5
+"""How many more POSTs per request count as retries. A background task can add a few."""
+
+
+class _Calls(NamedTuple):
+    """A route's mean calls per request, and the POSTs without an idempotency key among them."""
+
+    total: float
+    unkeyed_posts: float
+
 
 def observe(trial: Trial) -> Outage:
     """Return 503 for the length of the outage, and count each route's calls before and during it."""
@@ -28,14 +39,21 @@ def observe(trial: Trial) -> Outage:
     if replica.timeline.exits and not period.restart:  # while the calls were being counted
         period = replica.period_since(period.began)
     nearly_all = math.inf if period.restart else 0.9 * period.seconds
+    repeated_posts = {}
+    for route in used:
+        before = healthy[route]
+        during = failing[route]
+        if before and during and during.unkeyed_posts >= max(before.unkeyed_posts, 1) + _RETRIES:
+            repeated_posts[route] = during.unkeyed_posts
     return trial.observed(
         period,
         cells={route: period.cell(route, max(nearly_all, route.latency + SLOW)) for route in trial.routes},
         measurements=tuple(filter(None, (_compare(trial, route, healthy[route], failing[route]) for route in used))),
+        repeated_posts=repeated_posts,
     )
 
 
-def _count_calls(trial: Trial, route: Route, mode: str, since: float) -> float | None:
+def _count_calls(trial: Trial, route: Route, mode: str, since: float) -> _Calls | None:
     """Return a route's mean calls per request since a time, or None if none of its requests ran alone.
 
     If too few of its requests ran alone, request only this route for a while, with the proxy in ``mode``.
@@ -55,7 +73,10 @@ def _count_calls(trial: Trial, route: Route, mode: str, since: float) -> float |
     requests = finished(sample()) or sample()  # a request that retries without a limit never finishes
     if replica.timeline.exits or not requests:
         return None
-    return round(fmean(each.http_calls for each in requests), 1)
+    return _Calls(
+        total=round(fmean(request.http_calls for request in requests), 1),
+        unkeyed_posts=round(fmean(request.unkeyed_posts for request in requests), 1),
+    )
 
 
 def _without_overlaps(requests: Sequence[Request]) -> Iterator[Request]:
@@ -68,12 +89,14 @@ def _without_overlaps(requests: Sequence[Request]) -> Iterator[Request]:
         busy_until = max(busy_until, request.end)
 
 
-def _compare(trial: Trial, route: Route, healthy: float | None, failing: float | None) -> Measurement | None:
+def _compare(trial: Trial, route: Route, healthy: _Calls | None, failing: _Calls | None) -> Measurement | None:
     if healthy is None or failing is None:
         return None
-    calls = "1 call" if failing == 1 else f"{failing:g} calls"
-    text = f"While {trial.usage.label} returned 503, {route.path} made {calls} per request (normally {healthy:g})."
-    return Measurement("calls_per_request", route.path, healthy, failing, text)
+    calls = "1 call" if failing.total == 1 else f"{failing.total:g} calls"
+    text = (
+        f"While {trial.usage.label} returned 503, {route.path} made {calls} per request (normally {healthy.total:g})."
+    )
+    return Measurement("calls_per_request", route.path, healthy.total, failing.total, text)
 
 
 FAILURE = Failure(

@@ -40,6 +40,7 @@ class Attempt:
         self._calls_before = proxy.calls
         self._http_calls_before = proxy.traffic.http_calls
         self._opened_before = proxy.opened
+        self._posts_before = proxy.traffic.unkeyed_posts
 
     def result(self, error: str) -> Request:
         """Return the measurements up to now."""
@@ -50,6 +51,7 @@ class Attempt:
             status=self.response.status,
             error=error,
             calls=self._proxy.calls - self._calls_before,
+            unkeyed_posts=self._proxy.traffic.unkeyed_posts - self._posts_before,
             connections=self._proxy.opened - self._opened_before,
             position=self._position,
             closes=self.response.closes,

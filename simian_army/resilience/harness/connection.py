@@ -26,6 +26,9 @@ _HANG_UP = getattr(select, "POLLRDHUP", select.POLLHUP)  # only Linux has the fo
 _REQUEST_LINE = re.compile(rb"(?!CONNECT )([A-Z]+) \S+ HTTP/1\.[01]\r?\n")
 _STATUS_LINE = re.compile(rb"HTTP/1\.[01] (?!101)")
 
+_IDEMPOTENCY_KEY = re.compile(rb"^[\w-]{0,40}idempoten[\w-]{0,40}:", re.IGNORECASE | re.MULTILINE)
+"""Besides Idempotency-Key, APIs use names such as X-Idempotency-Token."""
+
 _ERROR_PAGE = b"<html><body><h1>503 Service Unavailable</h1></body></html>\n"
 """Load balancers send HTML even to a client that expects JSON."""
 
@@ -43,6 +46,7 @@ class Traffic:
     def __init__(self) -> None:
         self.writes = 0
         self.http_calls = 0
+        self.unkeyed_posts = 0
         self.protocols: set[str] = set()
 
     @property
@@ -132,6 +136,8 @@ class Connection:
         if request_line := _REQUEST_LINE.match(data):
             self._http_method = request_line[1]
             self._traffic.http_calls += 1
+            if self._http_method == b"POST" and not _IDEMPOTENCY_KEY.search(data):
+                self._traffic.unkeyed_posts += 1
 
     def _note_reply(self, data: bytes) -> None:
         if not self._has_replied:

@@ -131,6 +131,7 @@ class Request(NamedTuple):
       -1. Such a body looks complete even if it was cut.
     - ``location``: a redirect's target, without the query, fragment and user information, which may hold secrets.
     - ``http_calls``: how many HTTP requests the application sent to its dependency while this one was in flight.
+    - ``unkeyed_posts``: how many of those were POSTs without an idempotency key.
     """
 
     start: float
@@ -145,6 +146,7 @@ class Request(NamedTuple):
     unframed: int = -1
     location: str = ""
     http_calls: int = 0
+    unkeyed_posts: int = 0
 
     @property
     def seconds(self) -> float:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from itertools import pairwise
 from pathlib import Path, PurePath
@@ -58,6 +58,29 @@ def server_behind(name: str, pid: int, holders: Sequence[psutil.Process]) -> Ser
         server = holders[0]
         return Server(server.pid, Launcher(name, server.name(), direct_test(server.cmdline(), server.cwd())))
     return None
+
+
+def describe_override(members: Sequence[psutil.Process], variables: Collection[str], proxy_port: int) -> str:
+    """Return which launcher has removed the proxy's port from one of these variables; empty if none has.
+
+    ``members`` are the command's processes, parents first. A process shows only the variables that it was started with.
+    """
+    for member in members:
+        with suppress(psutil.Error, OSError):
+            environment = member.environ()
+            overridden = [
+                name for name in variables if name in environment and str(proxy_port) not in environment[name]
+            ]
+            if not overridden:
+                continue
+            parent = member.parent()
+            launcher = parent.name() if parent and parent in members else "the launcher"
+            return (
+                f"{launcher} overrides {overridden[0]}, in which the test passes the proxy's address; export your "
+                "variables and keep the launcher from loading them (for honcho or foreman, add `-e /dev/null`), or put "
+                "the server's own command after `--`"
+            )
+    return ""
 
 
 def direct_test(words: Sequence[str], folder: str) -> str:

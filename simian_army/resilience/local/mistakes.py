@@ -8,7 +8,7 @@ from concurrent.futures import wait
 from contextlib import suppress
 from ipaddress import ip_address
 
-from simian_army.core.text import join_first
+from simian_army.core.text import join_first, printable
 from simian_army.core.threads import in_background
 from simian_army.resilience.discovery import Peer
 from simian_army.resilience.local.addresses import Address
@@ -18,6 +18,9 @@ from simian_army.resilience.replica import NotTested
 
 PATIENCE = 8.0
 """How long a symptom must last. A service may need a moment to warm up, and the user should know within 15 s."""
+
+UNIX_PATIENCE = 45.0
+"""How long to wait for a TCP port next to a Unix socket. Some servers open a control socket before they load."""
 
 _CONNECT_LIMIT = 5.0
 """This allows for two lost SYN packets."""
@@ -71,6 +74,11 @@ def why_not_listening(port: int, sockets: Sockets) -> str:
         return f"the process listens only on {sockets.on_port(port)[0].address}; make it listen on localhost"
     if others := [each for each in sockets.ports if each != port]:
         return f"the process listens on {_describe_ports(others)}, but not on {port}; try --port {others[0]}"
+    if sockets.unix_paths:
+        return (
+            f"the process listens only on the Unix socket {printable(sockets.unix_paths[0])}, but the test needs a TCP "
+            "port; make it listen on localhost, as with Gunicorn's --bind '127.0.0.1:{port}'"
+        )
     return "the process has not opened a TCP port" if port == UNKNOWN_PORT else f"nothing listens on port {port}"
 
 

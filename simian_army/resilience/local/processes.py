@@ -139,4 +139,11 @@ class Processes(Struct):
             if is_proxied and setup.is_disposable:  # a shutdown can be judged despite a bypass
                 watcher.proxied = dependency.label
                 watcher.direct_peers = peers_of(address)
+        if redirect := self.planned.redirects.get(setup.dependency):
+            watcher.proxy_port = redirect.proxy.port
+            original = self.planned.service.command.environment
+            changed = {
+                name: value for name, value in redirect.command.environment.items() if value != original.get(name)
+            }
+            watcher.proxy_variables = [name for name, value in changed.items() if str(redirect.proxy.port) in value]
         return watcher

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from ipaddress import ip_address
@@ -26,10 +27,14 @@ class Socket(NamedTuple):
 
 
 class Sockets(Value):
-    """A snapshot of the ``listening`` sockets, and of the ``outgoing`` connections that leave the group."""
+    """A snapshot of the ``listening`` sockets, and of the ``outgoing`` connections that leave the group.
+
+    ``unix_paths`` are the paths of the group's Unix sockets. They matter only if it has no TCP port.
+    """
 
     listening: Sequence[Socket] = ()
     outgoing: Sequence[Socket] = ()
+    unix_paths: Sequence[str] = ()
 
     @property
     def ports(self) -> list[int]:
@@ -71,6 +76,17 @@ def sockets_of(processes: Iterable[psutil.Process]) -> Sockets:
         if local.port not in own_ports and not is_internal:
             outgoing.append(Socket(process, Peer(IPV4, remote.port) if is_here else remote))
     return Sockets(listening, outgoing)
+
+
+def unix_paths_of(processes: Iterable[psutil.Process]) -> list[str]:
+    """Return the paths to which the processes have bound a stream socket, which only a server does."""
+    paths = set()
+    for process in processes:
+        with suppress(psutil.Error, OSError):
+            for connection in process.net_connections("unix"):
+                if connection.laddr and connection.type == socket.SOCK_STREAM:
+                    paths.add(str(connection.laddr))
+    return sorted(paths)
 
 
 def _unmapped(address: str, port: int) -> Peer:

@@ -10,14 +10,15 @@ import psutil
 from msgspec import Struct
 
 from simian_army.core.errors import UsageError
+from simian_army.core.values import replace
 from simian_army.resilience.discovery import Peer
 from simian_army.resilience.harness.messages import CONNECT, Request
 from simian_army.resilience.harness.prober import Prober
-from simian_army.resilience.local.launchers import DOCKER_WARNING, is_docker
-from simian_army.resilience.local.mistakes import PATIENCE, describe_bypass, why_not_listening
+from simian_army.resilience.local.launchers import DOCKER_WARNING, describe_override, is_docker
+from simian_army.resilience.local.mistakes import PATIENCE, UNIX_PATIENCE, describe_bypass, why_not_listening
 from simian_army.resilience.local.ports import Listeners, describe_conflict
 from simian_army.resilience.local.process import Process
-from simian_army.resilience.local.sockets import Sockets, sockets_of
+from simian_army.resilience.local.sockets import Sockets, sockets_of, unix_paths_of
 from simian_army.resilience.plan import UNKNOWN_PORT
 from simian_army.resilience.replica import NotTested
 from simian_army.resilience.traffic import finished, usual_error
@@ -32,6 +33,7 @@ class Watcher(Struct):
     - ``warn``: shows a hint, unless the run has already shown it.
     - ``stopped``: the problem with a named dependency that was not reachable at the start, if any.
     - ``proxied``, ``direct_peers``: the label of the dependency under test, and its addresses without the proxy.
+    - ``proxy_port``, ``proxy_variables``: the proxy's port, and the names of the variables that pass it to the command.
     - ``foreign``: what was listening before the process started, if its port has to be detected.
     - ``is_first``: True for a run's first replica.
     - ``sockets``: the latest snapshot. ``contacted``: the servers in all snapshots.
@@ -41,10 +43,13 @@ class Watcher(Struct):
     stopped: str = ""
     proxied: str = ""
     direct_peers: Collection[Peer] = ()
+    proxy_port: int = 0
+    proxy_variables: Collection[str] = ()
     foreign: Listeners = {}
     is_first: bool = False
     sockets: Sockets = Sockets()
     contacted: set[Peer] = set()
+    _override: str = ""
     _listening_since: float = math.inf
     _has_shown_output: bool = False
     _was_ready: bool = False
@@ -62,7 +67,11 @@ class Watcher(Struct):
         self._gap = min(2 * self._gap, _LONGEST_GAP)
         members = process.tree.members()
         self.sockets = sockets_of(members)
+        if prober.port and not self.sockets.listening:
+            self.sockets = replace(self.sockets, unix_paths=unix_paths_of(members))
         self.contacted |= self.sockets.peers
+        if self.proxy_variables:
+            self._override = describe_override(members, self.proxy_variables, self.proxy_port)
         for member in members:
             with suppress(psutil.Error):
                 if is_docker(member.cmdline()):  # perhaps behind make or a script
@@ -81,11 +90,22 @@ class Watcher(Struct):
 
     def check_proxy(self) -> None:
         """Raise ``NotTested`` if the process is connected to the dependency under test directly."""
-        if self.sockets.peers.intersection(self.direct_peers):
+        is_bypassed = self.sockets.peers.intersection(self.direct_peers)
+        if is_bypassed and self._override:
+            raise NotTested(f"the process connects to {self.proxied} directly, because {self._override}")
+        if is_bypassed:
             raise NotTested(describe_bypass(self.proxied))
+        if self._override:  # its connections may be too short to be seen, or it may use another setting
+            self.warn(self._override)
 
     def check_start(self, prober: Prober, started: float, now: float) -> None:
-        """Explain why the process is not ready. These are only hints, since it may just be slow to start."""
+        """Explain why the process is not ready. Most causes get only a hint, since it may just be slow to start.
+
+        Raises:
+            NotTested: no port was named, and the process has long been listening only on a Unix socket.
+        """
+        if prober.port == UNKNOWN_PORT and self.sockets.unix_paths and now > started + UNIX_PATIENCE:
+            raise NotTested(f"{self.waiting_reason(prober)}. If its port opens later, name that with --port")
         if prober.is_listening:
             self._listening_since = min(self._listening_since, now)
         if now > self._listening_since + PATIENCE:

@@ -14,7 +14,7 @@ from simian_army.core.values import replace
 from simian_army.resilience.discovery import Peer
 from simian_army.resilience.fixes import Fix
 from simian_army.resilience.harness.messages import CONNECT, FORWARD, UNFINISHED, Request, Step
-from simian_army.resilience.jobs import JobTiming
+from simian_army.resilience.jobs import Job, JobTiming
 from simian_army.resilience.languages import infer_language
 from simian_army.resilience.plan import Dependency, Plan
 from simian_army.resilience.rejections import rejection_remedy
@@ -83,6 +83,7 @@ class Bench(Struct):
     - ``breakdown``: how the service stopped working without a simulated failure, if it did.
     - ``has_searched``: True once a replica without a path has been examined for one.
     - ``has_tried_jobs``: True once a worker's job command has been tried. If it works, ``job_timing`` is set.
+    - ``interrupted_job``: a job that was running when its worker was disrupted, until another job is completed.
     - ``writes``: counts the writes to all replicas.
     """
 
@@ -97,6 +98,7 @@ class Bench(Struct):
     has_searched: bool = False
     has_tried_jobs: bool = False
     job_timing: JobTiming | None = None
+    interrupted_job: Job | None = None
     writes: WriteBudget = field(default_factory=WriteBudget)
     _latest: Replica | None = None
     _setup: Setup = Setup(Step())
@@ -167,6 +169,7 @@ class Bench(Struct):
         self.breakdown = snapshot.breakdown
         self.has_searched = snapshot.has_searched
         self._served = snapshot._served
+        self._peers = self._peers | snapshot.peers
         self.discard()
 
     @contextmanager

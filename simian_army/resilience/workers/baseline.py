@@ -19,6 +19,8 @@ _SLOW_JOB = 30.0
 """When to suggest that the first job will never be done. This covers a slow start and a job of the advised length."""
 
 _SAME_QUEUE = "check that the worker and --job use the same broker and queue"
+_BLOCKED = "no job was completed after a job was interrupted, even by a fresh worker, so that job may block its queue"
+_RELEASE_JOB = "check whether the interrupted job still counts as running, or holds a lock"
 
 
 class Workers(Value):
@@ -67,6 +69,7 @@ class Workers(Value):
     def healthy(self, dependency: str = "", backlog: Sequence[Job] = ()) -> Replica:
         """Return a worker that has seen no failure, and has just completed a job. ``backlog`` jobs may precede that."""
         if worker := self.bench.take(dependency):
+            self.bench.interrupted_job = None
             return worker
         worker = self.bench.start(Step(), dependency, will_stop=not dependency)
         self.work_off(worker, backlog)
@@ -91,9 +94,16 @@ class Workers(Value):
             NotTested: the job stays undone, which makes the whole run inconclusive.
         """
         limit = self.jobs.timeout + (backlog + 1) * self.timing.usual  # an earlier experiment may have left a job
+        interrupted = self.bench.interrupted_job
+        self.bench.interrupted_job = None
+        may_be_blocked = interrupted is not None and not is_done(interrupted)
+        remedy = _RELEASE_JOB if may_be_blocked else "check the real dependencies, and run the test again"
         try:
-            _wait_for_job(worker, self.jobs.submit(), limit, "check the real dependencies, and run the test again")
+            _wait_for_job(worker, self.jobs.submit(), limit, remedy)
         except NotTested as error:
+            if may_be_blocked:
+                self.bench.breakdown = f"{_BLOCKED}: {error}"
+                raise NotTested(self.bench.breakdown) from error
             self.bench.breakdown = f"jobs were completed at first, but then not even by a fresh worker: {error}"
             raise
 
@@ -110,6 +120,7 @@ class Workers(Value):
                 f"the job command ended after {job.age:.0f} s instead of {self.timing.usual:.0f} s, so no job was "
                 "running; make --job submit a job of constant length"
             )
+        self.bench.interrupted_job = job
         return job
 
 

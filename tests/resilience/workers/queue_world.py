@@ -36,6 +36,7 @@ class Queue:
     on_signal: str = "finishes"  # or "exits", or "fails the job"
     launcher: Launcher | None = None
     redelivery: float = NEVER
+    interrupted_job_blocks: bool = False
     loses_first_job: bool = False
     uses_proxy: bool = True
     peers: tuple = ()
@@ -153,6 +154,8 @@ class ModelWorker(Replica):
             self.job.code = 1
         elif self.job:
             self.job.queued_at = queue.time + queue.redelivery
+            if queue.interrupted_job_blocks:
+                queue.breaks_at = queue.time
         self.job = None
         return Termination(grace, queue.time, ("app",) * is_killed, launcher=queue.launcher)
 

@@ -178,3 +178,9 @@ def test_json_marks_an_untested_dependency_as_a_workers():
 @pytest.mark.parametrize("name", ["shutdown", "stop"])
 def test_shutdown_experiment_has_its_usual_names(name):
     assert resolve(TestOptions(job="submit", experiment=[name])).experiment == ["stop_busy"]
+
+
+def test_a_job_that_blocks_its_queue_is_named_first():
+    report = Queue(on_signal="exits", interrupted_job_blocks=True).run("shutdown")
+    assert report.inconclusive.startswith("no job was completed after a job was interrupted")
+    assert report.tests[0].evidence == report.inconclusive

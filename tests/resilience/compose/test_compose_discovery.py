@@ -1,0 +1,34 @@
+"""A dependency that only the service's code names is found by its connections."""
+
+import pytest
+
+from simian_army.resilience.compose.dependencies import PROXY
+from simian_army.resilience.discovery import Peer
+from tests.resilience.compose.recorded import Shop
+
+
+@pytest.fixture
+def shop():
+    """A project whose settings name no dependency."""
+    shop = Shop()
+    for setting in ("depends_on", "environment", "command", "entrypoint"):
+        shop.web.pop(setting, None)
+    return shop
+
+
+def test_a_connection_to_another_service_reveals_it(shop):
+    planned = shop.plan()
+    assert not planned.plan.dependencies
+    assert planned.plan.watches_connections
+
+    peer = Peer(planned.service.addresses_of("cache")[0], 6379)
+    [cache] = planned.discovery.identify([peer, Peer("192.0.2.1", 443)]).dependencies
+
+    assert (cache.name, cache.ports, cache.source.kind) == ("cache", (6379,), "connection")
+    assert ("cache", PROXY) in planned.redirects["cache"].hosts
+    assert not planned.discovery.identify([peer]).dependencies
+
+
+def test_only_dependency_tests_look_for_connections(shop):
+    assert shop.plan(only=["dependency"]).plan.watches_connections
+    assert not shop.plan(only=["shutdown"]).plan.watches_connections
