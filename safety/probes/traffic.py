@@ -19,6 +19,7 @@ from simian_army.platforms.probe_server import LIMIT
 from simian_army.results.measurements import Answer, Sample
 from simian_army.results.request_stream import TOO_MANY_REQUESTS, RequestSource, Response
 from simian_army.results.requests import Unit
+from simian_army.sidecar.messages import OWN_PROBE
 
 TIMEOUT = 2.0
 """The timeout of each request, in seconds."""
@@ -71,6 +72,8 @@ class ServiceClient(Value):
             return None
         with closing(HttpClient(self.address.url)) as client:
             headers = {"Connection": "close"}
+            if not self.caller:  # a latency fault must not count these requests as a client's
+                headers[OWN_PROBE] = "1"
             return client.request("GET", self.address.path, None, headers, timeout=TIMEOUT, limit=LIMIT).status
 
 

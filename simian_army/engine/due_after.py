@@ -105,6 +105,7 @@ class DueAfter(Value):
         opted_in = self.opted.all()
         longest = max(limit for limit, _ in configured)
         attempts = [attempt for attempt in self.ledger.attempts(now - longest) if attempt.phase is not Phase.DENIED]
+        attempts = [attempt for attempt in attempts if not attempt.is_restart]  # a restart tests nothing
         attempts = seen_from(self.cluster_uid, attempts)
         due: dict[str, str] = {}
         for limit, monkey in configured:

@@ -350,7 +350,7 @@ class FaultHolder:
         """Stop tracking a fault that an operator has force-closed, so that its revert is not retried."""
         with self._lock:
             if open_fault := self._open.pop(held.key, None):
-                open_fault.keeps_proxies = False
+                open_fault.cancel_restarts()
         self.release(held)
         self.proxy_clients.forget(held)
         self.pods.forget(held)
@@ -379,7 +379,7 @@ class FaultHolder:
         self._stop.set()
         with self._lock:
             for open_fault in self._open.values():
-                open_fault.keeps_proxies = False
+                open_fault.cancel_restarts()
         if self._thread:
             self._thread.join()
         if self._pools:
@@ -462,8 +462,8 @@ class FaultHolder:
             open_fault.end(
                 Reason(Code.WATCHDOG_LOST, self._watchdog_problem) or halted or open_fault.unchecked_too_long(now)
             )
-        if open_fault.end_reason and open_fault.keeps_proxies:
-            open_fault.keeps_proxies = self._may_restart_again(open_fault, now)
+        if open_fault.end_reason and open_fault.keeps_proxies and not self._may_restart_again(open_fault, now):
+            open_fault.cancel_restarts()
         return bool(open_fault.end_reason)
 
     def _may_restart_again(self, open_fault: OpenFault, now: float) -> bool:
@@ -529,7 +529,7 @@ class FaultHolder:
             pass  # the ordinary revert retries, and reports the error if it persists
         finally:
             if not open_fault.is_restored:
-                open_fault.keeps_proxies = False
+                open_fault.cancel_restarts()
             open_fault.reverting = False
 
     def _revert(self, batch: Sequence[OpenFault]) -> None:

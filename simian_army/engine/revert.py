@@ -116,6 +116,10 @@ class OpenFault(Struct):
         """True while nothing is left to revert but the proxy pods, and callers still use them."""
         return self.is_restored and self.keeps_proxies
 
+    def cancel_restarts(self) -> None:
+        """Restart no more callers, and let the revert delete the proxy pods. This cannot be undone."""
+        self.keeps_proxies = False
+
     def end(self, reason: Reason) -> None:
         """End the fault for the given reason, unless the reason is empty or ``end_reason`` is already set."""
         if reason and not self.end_reason:

@@ -208,6 +208,9 @@ class RunningSteps(Struct):
         found, skipped_by = step_result(record, self.plan.steps[number - 1].expect), self.day.skipped_by(number)
         state = self._excuse(found, record, skipped_by, halt)
         unexposed = self._why_unexposed(record) if found.state == DONE else NO_REASON
+        if unexposed:  # the probes' conclusions must not cover this run
+            for monitor in self.monitors.values():
+                monitor.earlier_runs |= {record.run}
         if (found.state == DONE or state) and number in self.monitors:
             conclusion = self.conclude(number)
             if found.state == DONE or conclusion.result == "broken":
@@ -393,10 +396,7 @@ class RunningSteps(Struct):
         return problem if self.broken else None
 
     def _why_unexposed(self, record: RunRecord) -> Reason:
-        """Return why a latency step proves nothing, if only the game day's probes measured it and none felt the delay.
-
-        The probes' conclusions then do not cover the step's run.
-        """
+        """Return why a latency step proves nothing, if only the day's probes measured it and none felt the delay."""
         monitors = list(self.monitors.values())
         for fault in record.injected:
             window = fault.delay_window
@@ -404,8 +404,6 @@ class RunningSteps(Struct):
                 continue
             probes = [probe for monitor in monitors for probe in monitor.record.exposures(fault.target, window)]
             if probes and not any(probe.exposed for probe in probes):
-                for monitor in monitors:
-                    monitor.earlier_runs |= {record.run}
                 return not_exposed(has_restarts=fault.has_restarts)
         return NO_REASON
 

@@ -130,6 +130,7 @@ class SteadyStateRecord(Struct):
     - ``comparison``: compares the metrics of affected and unaffected pods or instances.
     - ``streams``: the objects that send each HTTP probe's requests, by probe name. They start sending when the baseline
       is measured, before the first fault. A run that only monitors a rollout has no streams.
+    - ``discarded``: by target ID, the callers' streams that were stopped after its delay. They still show exposure.
     - ``causes``: for each probe of a Service, the faults that could make it fail, identified by target ID. If the probe
       fails, only those faults are reverted and marked as failed.
     - ``delays``: when each fault with proxy pods added its delay, by target ID.
@@ -142,6 +143,7 @@ class SteadyStateRecord(Struct):
     comparison: GroupComparison | None = None
     probes: dict[str, ProbeRecord] = field(default_factory=dict)
     streams: dict[str, RequestStream] = field(default_factory=dict)
+    discarded: dict[str, list[RequestStream]] = field(default_factory=dict)
     causes: dict[str, frozenset[str]] = field(default_factory=dict)
     delays: dict[str, DelayWindow] = field(default_factory=dict)
     _last_save: float | None = None
@@ -210,7 +212,7 @@ class SteadyStateRecord(Struct):
         Requests to the slowed Service itself (``traffic: true``) are left out, since they say nothing about a caller.
         """
         routes = defaultdict[str, list[CallerExposure]](list)
-        for stream in self.callers_of(target):
+        for stream in (*self.callers_of(target), *self.discarded.get(target, ())):
             routes[stream.source.group].append(self._exposure(stream, stream.source.group, window))
         callers = [combine_routes(caller_routes) for caller_routes in routes.values()]
 
@@ -237,8 +239,13 @@ class SteadyStateRecord(Struct):
 
     def discard(self, probe: str) -> None:
         """Stop sending a Service probe's requests, and leave its results out of the conclusion."""
+        stream = self.streams.pop(probe)
+        stream.close()
+        for target in self.causes[probe]:
+            has_seen_whole_delay = target in self.delays and self.delays[target].removed is not None
+            if has_seen_whole_delay and not self.probes[probe].broken:
+                self.discarded.setdefault(target, []).append(stream)
         self.causes[probe] = frozenset()
-        self.streams.pop(probe).close()
 
     def broken_traffic(self) -> dict[str, Reason]:
         """Find the faults that must end because requests to an affected Service are failing.

@@ -60,7 +60,7 @@ MEASURING = b"\r\nUser-Agent: simian-army\r\n"
 """The HTTP header of Simian Army's test requests, to which the forwarder responds with ``PROXIED``."""
 
 OWN_PROBE = "simian-proxy-probe"
-"""The token that distinguishes a proxy pod's own test requests from client traffic.
+"""The token that distinguishes Simian Army's own test requests from client traffic.
 
 It is sent as a header name, and with TLS also as an ALPN protocol, which is not encrypted.
 """

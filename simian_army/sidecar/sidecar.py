@@ -153,12 +153,12 @@ class Sidecar:
         self._sources.update(sorted(new_sources)[: MAX_SOURCES - len(self._sources)])
 
     def _has_clients(self) -> bool | None:
-        """Return whether anything but the proxy pods' own probes has connected, or None if that is unknown."""
-        if self._spec.request is None:  # other probes never leave this pod, and are not included in the total
+        """Return whether anything but Simian Army's own probes has connected, or None if that is unknown."""
+        if self._spec.outside:  # the only probes never leave this pod, and are not included in the total
             return self._total > 0
         # The forwarder recognises a probe by its first data, which these toxics may split or withhold.
         if any(toxic["stream"] == "upstream" and toxic["type"] != "latency" for toxic in self._spec.all_toxics):
-            return None
+            return None if self._spec.request else self._total > 0
         return self._locations.client_seen.exists()
 
     def _count_connections(self) -> None:

@@ -9,6 +9,8 @@ import pytest
 
 from simian_army.core.clock import SystemClock
 from simian_army.core.values import replace
+from simian_army.platforms.kubernetes.service_address import ServiceAddress
+from simian_army.safety.probes.traffic import ServiceClient
 from simian_army.sidecar.connections import source_addresses
 from simian_army.sidecar.measuring_requests import send_request
 from simian_army.sidecar.messages import DeferredToxics, ProxiedPort, ServiceRequest
@@ -76,6 +78,8 @@ def test_own_probes_are_not_clients(pod):
     send_request(through_proxy, 30)
     with suppress(ssl.SSLError, OSError):  # the backend speaks no TLS, but the ClientHello is relayed
         send_request(replace(through_proxy, tls=True), 1)
+    test_traffic = ServiceClient(ServiceAddress("shop/web", "127.0.0.1", pod.port, "/"), SystemClock())
+    assert test_traffic.send().fine
     assert pod.run(sidecar).has_clients is False
 
     pod.is_slow()

@@ -245,6 +245,17 @@ def test_second_restart_is_cancelled_by(shop, front, stop):
     assert FRONT in stranded(verdict)[0]
 
 
+def test_proxy_pods_are_deleted_if_they_cannot_be_told_to_remove_the_delay(shop, front):
+    with shop.app() as app:
+        run = inject(app)
+        wait_for_delay(app, run, front)
+        with shop.refusing("PATCH", "/pods/"):
+            skip_time(shop, app, 60)
+            verdict_of(app, run)
+        assert not events(app, Phase.RESTORED, run=run)
+    assert (shop.evictions(), front.is_redirected(), front.proxy_pods()) == (3, False, [])
+
+
 def test_revert_does_not_wait_for_the_second_restart(shop, front):
     with shop.app() as app, running_agent(app):
         run = inject(app)

@@ -87,6 +87,11 @@ def describe_denials(entry: ConfiguredMonkey, denied: Iterable[Verdict]) -> str:
     return "; ".join(f"{verdict.guard}: {explain(verdict)}" for verdict in denied)
 
 
+def describe_error(entry: ConfiguredMonkey, error: Exception) -> str:
+    """Explain an error during a restart. Its text can name other namespaces, so tenants do not get it."""
+    return "an error occurred; see the agent's log" if entry.only_in else str(error)
+
+
 def _denials(context: CheckContext, entry: ConfiguredMonkey, pods: Sequence[Target]) -> Collection[Verdict]:
     """Return the denials for the first of a workload's pods that must not be evicted."""
     context = guards_for_restarts(context)

@@ -33,7 +33,7 @@ from simian_army.engine.hold import FaultHolder
 from simian_army.engine.in_flight import InFlight
 from simian_army.engine.observe import EFFECT_TIMEOUT, observe_effect
 from simian_army.engine.outcome import RestartPlan
-from simian_army.engine.restarts.plan import guards_for_restarts
+from simian_army.engine.restarts.plan import describe_error, guards_for_restarts
 from simian_army.engine.restarts.workload import WorkloadRestart
 from simian_army.engine.revert import OpenFault
 
@@ -88,9 +88,9 @@ class CallerRestarts(Struct):
                 self._move_back()
             except Exception as error:  # whatever fails, the fault must end
                 logging.getLogger(__name__).exception("the callers could not be restarted")
-                self._end(f"the callers could not be restarted: {error}")
+                self._end(f"the callers could not be restarted: {describe_error(self.plan.entry, error)}")
             finally:
-                self.fault.keeps_proxies = False
+                self.fault.cancel_restarts()
 
     def _move_to_proxy(self) -> None:
         """Step 2. A caller whose new pods do not become ready ends the fault, because the proxy may be the cause."""
@@ -99,7 +99,8 @@ class CallerRestarts(Struct):
         for group, reason in self.plan.left_alone.items():
             self._record(group, 0, Reason(Code.DENIED, reason), is_return=False)
 
-        deadline = held.until - (held.fault.hold + self.plan.limit).total_seconds() - RESERVE
+        time_for_later_steps = held.fault.hold + self.plan.limit
+        deadline = held.until - time_for_later_steps.total_seconds() - RESERVE
         for group in self.plan.pod_counts:
             if self._is_ending():
                 return
@@ -173,7 +174,7 @@ class CallerRestarts(Struct):
             PlatformError: the consent could not be checked.
         """
         if self.holder.objection(self._held):
-            self.fault.keeps_proxies = False
+            self.fault.cancel_restarts()
         return NO_LONGER_ALLOWED if self._is_cancelled() else NO_REASON
 
     def _restart(self, deadline: float, objection: Callable[[], Reason], *, are_replacements: bool) -> WorkloadRestart:

@@ -5,6 +5,7 @@ A rollout would be simpler, but it would push real releases out of the workload'
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Collection, Sequence
 from contextlib import ExitStack, suppress
 
@@ -24,7 +25,7 @@ from simian_army.engine.hold import FaultHolder
 from simian_army.engine.in_flight import InFlight
 from simian_army.engine.inject import lease_problem
 from simian_army.engine.record import record_intent, record_withdrawal
-from simian_army.engine.restarts.plan import check_eviction, describe_denials
+from simian_army.engine.restarts.plan import check_eviction, describe_denials, describe_error
 
 PATIENCE = 30.0
 """Seconds to keep retrying a denied eviction. A disruption budget, for example, learns of a ready pod with a delay."""
@@ -93,7 +94,8 @@ class WorkloadRestart(Struct):
                     return denial
                 del remaining[0]
         except PlatformError as error:
-            return Reason(Code.DENIED, str(error))
+            logging.getLogger(__name__).warning("a caller could not be restarted: %s", error)
+            return Reason(Code.DENIED, describe_error(self.entry, error))
         return NO_REASON
 
     def _reason_to_stop(self) -> Reason:

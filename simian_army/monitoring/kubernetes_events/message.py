@@ -156,7 +156,7 @@ def _describe_to_caller(event: AuditEvent, faults: Sequence[FaultRecord]) -> tup
     test = f"Simian Army test on a dependency of this workload ({what})"
     match event.phase:
         case Phase.INJECTED:
-            return "FaultInjected", f"A {test} is running until {fault.deadline:%Y-%m-%d %H:%M:%S} UTC"
+            return "FaultInjected", f"A {test} is running {_until(fault)}"
         case Phase.STUCK:
             return "FaultStuck", f"A {test} has not been reverted yet"
         case Phase.UNKNOWN:
@@ -172,7 +172,7 @@ def _describe(event: AuditEvent, faults: Sequence[FaultRecord], detail: str) -> 
     what = f"{fault.kind} on {join_first([each.name for each in faults], 3)}"
     match event.phase:
         case Phase.INJECTED:
-            until = f" until {fault.deadline:%Y-%m-%d %H:%M:%S} UTC" if fault.is_held else ""
+            until = f" {_until(fault)}" if fault.is_held else ""
             return "FaultInjected", f"Simian Army is running a test: {what}{until}"
         case Phase.STUCK:
             return (
@@ -188,6 +188,13 @@ def _describe(event: AuditEvent, faults: Sequence[FaultRecord], detail: str) -> 
     if is_stopped:
         return "FaultStopped", f"A Simian Army test ({what}) was stopped: {one_line(fault.why.text, 200)}"
     return "FaultEnded", f"A Simian Army test ({what}) has ended: {detail}"
+
+
+def _until(fault: FaultRecord) -> str:
+    until = f"until {fault.deadline:%Y-%m-%d %H:%M:%S} UTC"
+    if fault.has_restarts:
+        return f"{until} at the latest, with {fault.hold:.0f} s of delay between two restarts of the opted-in callers"
+    return until
 
 
 def _verdict(fault: FaultRecord) -> Result | None:

@@ -167,8 +167,8 @@ class ProxyFault(KubernetesFault):
     def restore(self, fault: Fault, mark: Mark) -> Evidence:
         undo = fault.undo or mark.undo
         restored = restore_field(self.port, fault, mark, self.change(undo))
-        if restored.holds:
-            self._proxies(fault, undo).end(mark)
+        if restored.holds and not self._proxies(fault, undo).end(mark).are_notified:
+            return Evidence(holds=False, detail="a proxy pod could not be told to remove the delay")
         return restored
 
     def revert(self, fault: Fault, mark: Mark) -> Evidence:

@@ -82,6 +82,7 @@ class Reports(Value):
 
     ``problem`` is the error message if a pod's status could not be read. ``awaited`` is True while we are waiting for
     the final latency measurement. ``delay_until`` is when deferred toxics end, once they have been requested.
+    ``are_notified`` is True if every pod has been told that the fault has ended.
     """
 
     ready: int = 0
@@ -90,6 +91,7 @@ class Reports(Value):
     problem: str = ""
     awaited: bool = False
     delay_until: datetime | None = None
+    are_notified: bool = False
 
     @property
     def is_waiting(self) -> bool:
@@ -195,7 +197,7 @@ class ProxyPods(Value):
         # A pod that was notified long ago and has not measured since never will.
         is_recent = len(errors) < len(to_notify) or any(self._is_recent(_annotation(pod, ENDING)) for pod in pods)
         measuring = any(status.before and not status.after for status in reports.statuses)
-        return replace(reports, awaited=is_recent and measuring)
+        return replace(reports, awaited=is_recent and measuring, are_notified=not errors)
 
     def _deployment(self, metadata: Json, plan: ProxyPodPlan) -> dict[str, Any]:
         plan = replace(plan, user=pod_user(self.port, self.fault.target.scope))
