@@ -208,9 +208,8 @@ class RunningSteps(Struct):
         found, skipped_by = step_result(record, self.plan.steps[number - 1].expect), self.day.skipped_by(number)
         state = self._excuse(found, record, skipped_by, halt)
         unexposed = self._why_unexposed(record) if found.state == DONE else NO_REASON
-        if unexposed:  # the probes' conclusions must not cover this run
-            for monitor in self.monitors.values():
-                monitor.earlier_runs |= {record.run}
+        if unexposed:
+            self._exclude_from_conclusions(record.run)
         if (found.state == DONE or state) and number in self.monitors:
             conclusion = self.conclude(number)
             if found.state == DONE or conclusion.result == "broken":
@@ -394,6 +393,10 @@ class RunningSteps(Struct):
         """
         problem = self.end_steady_state(number)
         return problem if self.broken else None
+
+    def _exclude_from_conclusions(self, run: str) -> None:
+        for monitor in self.monitors.values():
+            monitor.earlier_runs |= {run}
 
     def _why_unexposed(self, record: RunRecord) -> Reason:
         """Return why a latency step proves nothing, if only the day's probes measured it and none felt the delay."""
