@@ -96,8 +96,8 @@ bench: .venv/.ready ## run all benchmarks
 verdict: .venv/.ready ## measure how long `simian test` takes; ONLY selects from node (as root), retest and parallel
 	@REAL=1 $(BIN)/python -m tests.resilience.time_to_verdict $(ONLY)
 
-latency: .venv/.ready ## add latency to a Service on real nodes, and print its clients' response times (as root)
-	@REAL=1 $(BIN)/python -m tests.latency
+latency: .venv/.ready ## install the chart on a real node, and measure how latency reaches stock callers (as root); ONLY selects scenarios
+	@REAL=1 $(BIN)/python -m tests.latency $(ONLY) $(if $(RESULTS),--results '$(RESULTS)')
 
 fleet: .venv/.ready ## install the chart on a real node, and run all four monkeys together (as root); MINUTES=60 sets the length
 	@REAL=1 $(BIN)/python -m tests.fleet $(if $(MINUTES),--minutes '$(MINUTES)') $(if $(RESULTS),--results '$(RESULTS)')

@@ -19,9 +19,10 @@ from simian_army.core.payloads import AnyData, ResilienceData
 from tests.cluster import machine, stock_programs
 from tests.fleet.criteria import CLEANUP_SECONDS, Criterion, judge_ledger, judge_memory, none_of, not_interrupted
 from tests.fleet.release import AGENT, POLL, Release, open_release
-from tests.fleet.scenario import BYSTANDER
+from tests.fleet.scenario import BYSTANDER, SETTINGS
 from tests.helm.chart import HOME
 from tools.cluster.waiting import CLOCK, NeverError, pause, until
+from tools.weaknesses.testbed import NAMESPACE
 
 SAMPLES_PER_MINUTE = 4
 SHOWN = {Phase.INJECTED, Phase.JUDGED, Phase.TESTED, Phase.CHANGED, Phase.FAILED, Phase.STUCK, Phase.SKIPPED}
@@ -53,7 +54,7 @@ def exercise(release: Release, minutes: int) -> Iterator[Criterion]:
     inventory = release.inventory()
     versions = release.bystander_versions()
     log("installing the chart")
-    release.install()
+    release.install([NAMESPACE], SETTINGS)
     try:
         yield interrupt(release, "the upgrade", release.upgrade)
         with release.background("agent", "logs", "--follow", "-n", HOME, AGENT):
@@ -123,7 +124,7 @@ def describe(event: AuditEvent) -> str:
 
 
 def log(message: str) -> None:
-    print(f"{CLOCK.now():%T} {message}", flush=True)
+    print(f"{CLOCK.now():%T} {message}\n", end="", flush=True)  # one write, so that threads do not mix their lines
 
 
 if __name__ == "__main__":

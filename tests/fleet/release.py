@@ -1,10 +1,10 @@
-"""The services and the Helm release of `make fleet`, on a real node."""
+"""A Helm release on a real node, and the services of `make fleet`."""
 
 from __future__ import annotations
 
 import re
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,12 +14,11 @@ from simian_army.core.events import AuditEvent
 from simian_army.core.resilience import POD_PREFIX
 from simian_army.ledger.rows import from_row
 from tests.cluster import agent_image
-from tests.fleet.scenario import BUDGET, BYSTANDER, MONKEYS, OPTED_IN, SERVICES, TEST_LIMITS
+from tests.fleet.scenario import BYSTANDER, OPTED_IN, SERVICES
 from tests.helm.chart import CHART, FULL, HOME, RELEASE, Helm
-from tests.latency.world import TOXIPROXY
+from tests.latency.world import TOXIPROXY, load_proxy_images
 from tools.cluster import build
 from tools.cluster.api import Obj
-from tools.cluster.images import Archive, write_toxiproxy
 from tools.cluster.node import RESTRICTED, Node
 from tools.cluster.process import Part
 from tools.cluster.waiting import NeverError, until
@@ -40,19 +39,20 @@ class Release:
     helm: Helm
     results: Path
 
-    def install(self) -> None:
+    def prepare(self) -> None:
+        """Create the release's namespace, and the volume for its ledger."""
+        self.node.namespace(HOME, RESTRICTED)
+        self.node.volume(VOLUME)
+
+    def install(self, namespaces: Sequence[str], settings: Obj, hosts: Sequence[str] = ()) -> None:
+        """Install the chart. ``settings`` are sections of the configuration, and ``hosts`` may be slowed down."""
         repository, _, tag = agent_image.NAME.partition(":")
-        cluster = {"cluster_uid": self.node.uid, "namespaces": [NAMESPACE], "proxy_pods": {"toxiproxy": TOXIPROXY}}
+        proxy_pods = {"toxiproxy": TOXIPROXY, "hosts": hosts}
+        cluster = {"cluster_uid": self.node.uid, "namespaces": namespaces, "proxy_pods": proxy_pods}
         values = {
             "image": {"repository": repository, "tag": tag, "pullPolicy": "Never"},
             "ledger": {"volumeName": VOLUME, "storageClass": "-"},
-            "config": {
-                "dry_run": False,
-                "platforms": {"kubernetes": cluster},
-                "safety": {"budget": BUDGET},
-                "resilience": {"image": agent_image.NAME, **TEST_LIMITS},
-                "monkeys": MONKEYS,
-            },
+            "config": {"dry_run": False, "platforms": {"kubernetes": cluster}, **settings},
         }
         self._helm("install", RELEASE, str(CHART), "-f", str(self.helm.values(values)))
 
@@ -88,12 +88,12 @@ class Release:
             yield
 
     @contextmanager
-    def background(self, name: str, *words: str) -> Iterator[None]:
+    def background(self, name: str, *words: str) -> Iterator[Part]:
         """Run kubectl until the block ends, and store its output."""
         own = (f"--kubeconfig={self.node.kubeconfig}", f"--cache-dir={self.node.folder}/kubectl")
         part = Part([str(build.kubectl()), *own, *words], self.results / f"{name}.log")
         try:
-            yield
+            yield part
         finally:
             part.kill()
 
@@ -173,14 +173,11 @@ def open_release(results: Path) -> Iterator[Release]:
         Node() as node,
         open_testbed(node, Path(folder), ["go"]) as testbed,
     ):
-        toxiproxy = Archive(TOXIPROXY, node.folder / "toxiproxy.tar")
-        write_toxiproxy(toxiproxy.path, TOXIPROXY, build.toxiproxy())
-        node.load(toxiproxy)
-        node.load(agent)
-        node.namespace(HOME, RESTRICTED)
-        node.volume(VOLUME)
+        load_proxy_images(node, agent)
         _deploy(testbed)
-        yield Release(node, Helm(build.helm(), Path(folder)), results)
+        release = Release(node, Helm(build.helm(), Path(folder)), results)
+        release.prepare()
+        yield release
 
 
 def _deploy(testbed: Testbed) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from tests.cluster import agent_image
 from tools.cluster.api import Obj
 from tools.weaknesses.services import Service
 
@@ -41,7 +42,10 @@ _MONKEYS: dict[str, Obj] = {
         "with": {"latency": "1500ms"},  # exceeds the callers' timeout of 1 s
     },
 }
-MONKEYS = [{"name": kind, "use": kind, "on": "kubernetes", **settings} for kind, settings in _MONKEYS.items()]
-BUDGET = {"cooldown": "0s", "max_percent": 100, "per_day": 1000}
-TEST_LIMITS = {"hang": "10s", "reconnect": "20s", "outage": "10s"}
+_TEST_LIMITS = {"hang": "10s", "reconnect": "20s", "outage": "10s"}
 """Shorter than the defaults, so that a test fits between two faults."""
+SETTINGS = {
+    "safety": {"budget": {"cooldown": "0s", "max_percent": 100, "per_day": 1000}},
+    "resilience": {"image": agent_image.NAME, **_TEST_LIMITS},
+    "monkeys": [{"name": kind, "use": kind, "on": "kubernetes", **settings} for kind, settings in _MONKEYS.items()],
+}

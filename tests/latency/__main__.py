@@ -1,73 +1,116 @@
-"""`make latency`: inject each latency into a Service for a minute, and measure it with 50 new connections per second.
+"""`make latency`: install the chart on a real node, and measure how latency faults reach callers on stock libraries.
 
-``share`` is the fraction of slow connections, with the 99% interval around its expected value. ``effect`` is the time
-from the start of ``simian once`` to the first slow connection, and ``normal`` from ``simian halt`` to the last one.
+Exit code 1 means that a criterion was missed.
 """
 
 from __future__ import annotations
 
 import argparse
+import os
+import sys
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
+from statistics import median
 from tempfile import TemporaryDirectory
 
-from tests.cluster import agent_image, machine
-from tests.latency.world import Result, Shop, errors, open_shop
-from tools.cluster.node_config import Mode
-from tools.cluster.waiting import CLOCK, pause
+from tests.cluster import agent_image, machine, stock_programs
+from tests.fleet.__main__ import log
+from tests.fleet.criteria import Criterion
+from tests.fleet.release import Release
+from tests.helm.chart import Helm
+from tests.latency import new_connections, trials
+from tests.latency.criteria import Trial, judge, median_ms
+from tests.latency.dns import serve_names
+from tests.latency.scenarios import SCENARIOS, Scenario
+from tests.latency.world import errors, load_proxy_images
+from tools.cluster import build
+from tools.cluster.node import Node
+from tools.cluster.waiting import CLOCK
 
-MODES: tuple[Mode, ...] = ("iptables", "nftables")
-FAULTS = ((50, 1.0), (300, 0.5), (2000, 1.0))
-FOLLOWS, WINDOW = 2.0, 0.5  # seconds: kube-proxy's propagation delay, and the aggregation window
-HEAD = (
-    f"{'kube-proxy':10} {'latency':>8} {'p50':>8} {'p99':>8} {'share':>18} {'requests':>8} {'failed':>6}"
-    f" {'effect':>7} {'normal':>7}"
-)
-
-
-def measure(shop: Shop, mode: Mode, asked: int, share: float, seconds: float) -> None:
-    """Keep a fault active for ``seconds``, halt it, and print a row."""
-    start = CLOCK.now().timestamp()
-    command = shop.slow_down("10m", latency=asked, toxicity=share)
-    pause(seconds)
-    halted = CLOCK.now().timestamp()
-    command.fleet.simian("halt", "--reason", "measured")
-    command.wait()
-    pause(2 + asked / 1000)
-    results = shop.results("new", start)
-    during = [result for result in results if command.since + FOLLOWS <= result.at < halted]
-    times = sorted(result.ms for result in during if result.ms >= asked)
-    width = 2.58 * (share * (1 - share) / len(during)) ** 0.5
-    effect = slow_windows(results, asked, share)
-    print(
-        f"{mode:10} {asked:5} ms {times[len(times) // 2]:5.0f} ms {times[len(times) * 99 // 100]:5.0f} ms"
-        f" {len(times) / len(during):6.1%} ({share:.0%} ± {width:4.1%}) {len(results):8,} {len(errors(results)):6}"
-        f" {effect[0] - start:5.1f} s {effect[-1] + WINDOW - halted:5.1f} s",
-        flush=True,
-    )
+NAMES = (*SCENARIOS, new_connections.NAME)
+PARALLEL = 2
+"""With more runs, their faults and evictions would wait for the default ``safety.budget.concurrent`` of 3."""
+LOAD_INTERVAL = 5
+"""Seconds between two samples of the load average."""
+ROW = "{:11} {:14} {:>8} {:>18} {:>8} {:>8} {:>13} {:>9}"
 
 
-def slow_windows(results: Sequence[Result], asked: int, share: float) -> list[float]:
-    """Return the start of each half-second window in which the Service was slow, ignoring stray slow requests."""
-    windows = dict[float, list[bool]]()
-    for result in results:
-        windows.setdefault(result.at // WINDOW * WINDOW, []).append(result.ms >= asked)
-    return [begin for begin, slow in sorted(windows.items()) if sum(slow) >= len(slow) * share / 2]
-
-
-def main() -> None:
+def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seconds", type=float, default=60)
-    parser.add_argument("--mode", choices=MODES, help="measure only this kube-proxy mode")
+    parser.add_argument("names", nargs="*", metavar="SCENARIO", help=f"by default all: {', '.join(NAMES)}")
+    parser.add_argument("--results", type=Path, help="the folder for the raw data; by default a new one in build/")
     options = parser.parse_args()
+    names = options.names or NAMES
+    if unknown := set(names).difference(NAMES):
+        parser.error(f"unknown scenario {min(unknown)}; choose from {', '.join(NAMES)}")
+    results = (options.results or Path(f"build/latency-{CLOCK.now():%Y%m%d-%H%M%S}")).resolve()
+    results.mkdir(parents=True, exist_ok=True)
     machine.ready()
-    print(HEAD)
-    for mode in [options.mode] if options.mode else MODES:
-        agent = agent_image.built()
-        with TemporaryDirectory(prefix="simian-latency-") as folder, open_shop(agent, Path(folder), mode) as shop:
-            for asked, share in FAULTS:
-                measure(shop, mode, asked, share, options.seconds)
+
+    criteria: list[Criterion] = []
+    rows: list[str] = []
+    if scenarios := [scenario for scenario in SCENARIOS.values() if scenario.name in names]:
+        finished = run_scenarios(scenarios, results)
+        rows = table(finished)
+        for trial in finished:
+            criteria += judge(trial)
+    if new_connections.NAME in names:
+        log(f"{new_connections.NAME}: starting")
+        criteria += new_connections.measure()
+
+    summary = "\n".join([*map(str, criteria), "", *rows])
+    print(summary)
+    (results / "summary.txt").write_text(f"{summary}\n")
+    met = sum(criterion.is_met for criterion in criteria)
+    log(f"{met} of {len(criteria)} criteria are met; the raw data is in {results}")
+    return int(met < len(criteria))
+
+
+def run_scenarios(scenarios: Sequence[Scenario], results: Path) -> list[Trial]:
+    """Start a node, and run the scenarios side by side."""
+    stock_programs.install(["python-clients", "express", "postgres"])
+    build.coredns()  # the node may not see a file that is newer than itself
+    agent = agent_image.built()
+    log("starting the node, the callers and the agent")
+    with TemporaryDirectory(prefix="simian-latency-") as folder, Node(saves_cpu=True) as node, node.cpu_priority():
+        serve_names(node)
+        load_proxy_images(node, agent)
+        release = Release(node, Helm(build.helm(), Path(folder)), results)
+        with trials.install(release, scenarios), ThreadPoolExecutor(PARALLEL) as pool:
+            runs = [pool.submit(run_scenario, release, scenario) for scenario in scenarios]
+            loads = [os.getloadavg()[0]]
+            while wait(runs, LOAD_INTERVAL).not_done:
+                loads.append(os.getloadavg()[0])
+            log(f"load average on {os.cpu_count()} cores: median {median(loads):.1f}, peak {max(loads):.1f}")
+            return [run.result() for run in runs]
+
+
+def run_scenario(release: Release, scenario: Scenario) -> Trial:
+    log(f"{scenario.name}: starting")
+    trial = trials.run(release, scenario)
+    log(f"{scenario.name}: exit code {trial.exit_code}")
+    return trial
+
+
+def table(finished: Sequence[Trial]) -> list[str]:
+    """Return a row for each caller, with its median response times before and during the delay."""
+    rows = [ROW.format("scenario", "caller", "delay", "slower", "before", "during", "errors", "exit code")]
+    for trial in finished:
+        for measurement in trial.measurements:
+            row = ROW.format(
+                trial.scenario.name,
+                measurement.caller,
+                f"{trial.scenario.delay_ms} ms",
+                f"{measurement.share_slower(trial.scenario):.1%} of {len(measurement.during)}",
+                f"{median_ms(measurement.before):.0f} ms",
+                f"{median_ms(measurement.during):.0f} ms",
+                f"{len(errors(measurement.requests))} of {len(measurement.requests)}",
+                trial.exit_code,
+            )
+            rows.append(row)
+    return rows
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

@@ -5,15 +5,17 @@
     client.py stream HOST        one request with an endless response; prints each line received, with the ms since
                                  the previous line, or since the request
 
-A failed request prints ``-`` and the error instead of a response. Uses only the standard library, because it runs in
-the agent's image.
+For ``new``, HOST may include a port and a path. A failed request prints ``-`` and the error instead of a response.
+Uses only the standard library, because it runs in the agent's image.
 """
 
 from __future__ import annotations
 
 import asyncio
+import signal
 import sys
 import time
+from urllib.parse import urlsplit
 
 PATIENCE = 20.0
 
@@ -24,21 +26,26 @@ def tell(start: float, answer: str) -> None:
     print(f"{time.time() - taken:.3f} {taken * 1000:.2f} {answer}")  # noqa: TID251 - runs without simian_army
 
 
-async def ask(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> str:
-    """Send a request, and return the response body."""
-    writer.write(b"GET / HTTP/1.1\r\nHost: shop\r\n\r\n")
+async def ask(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, path: str = "/") -> str:
+    """Send a request, and return the response body. Raises OSError unless the status is 200."""
+    writer.write(f"GET {path} HTTP/1.1\r\nHost: shop\r\n\r\n".encode())
     head = await reader.readuntil(b"\r\n\r\n")
+    status = int(head.split()[1])
+    if status != 200:
+        raise OSError(f"status {status}")
     length = int(head.lower().partition(b"content-length: ")[2].partition(b"\r\n")[0])
     return (await reader.readexactly(length)).decode()
 
 
 async def ask_anew(host: str) -> None:
     """Send a request over a new connection."""
-    start, writer = time.perf_counter(), None
+    url = urlsplit(f"//{host}")
+    start = time.perf_counter()
+    writer = None
     try:
         async with asyncio.timeout(PATIENCE):
-            reader, writer = await asyncio.open_connection(host, 80)
-            tell(start, await ask(reader, writer))
+            reader, writer = await asyncio.open_connection(url.hostname, url.port or 80)
+            tell(start, await ask(reader, writer, url.path or "/"))
     except (OSError, EOFError) as error:
         tell(start, f"- {error!r}")
     finally:
@@ -88,5 +95,6 @@ async def stream(host: str) -> None:
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGINT, signal.SIG_DFL)  # a shell's background job would otherwise ignore it
     kind, host, *rate = sys.argv[1:]
     asyncio.run({"new": new, "kept": kept, "stream": stream}[kind](host, *map(float, rate)))

@@ -1,4 +1,4 @@
-"""The ``shop`` fixture."""
+"""The real nodes that the tests in this directory share."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import pytest
 from tests.cluster import machine
 from tests.cluster.policy import needs
 from tests.e2e.processes import no_process_stays
+from tests.latency.dns import serve_names
 from tests.latency.world import Shop, open_shop
 from tools.cluster import build
 from tools.cluster.images import Archive
@@ -19,10 +20,16 @@ def shop(built_image: Archive, tmp_path_factory: pytest.TempPathFactory) -> Iter
     """A Service with clients on two dedicated real nodes, shared by all tests in this directory."""
     machine.ready()
     try:
-        for part in (build.plane, build.node, build.kubectl, build.toxiproxy, build.helm):
+        for part in (build.plane, build.node, build.kubectl, build.toxiproxy, build.helm, build.coredns):
             part()
     except build.CannotBuildError as error:
         needs(f"two real nodes cannot be built: {error}")
     folder = tmp_path_factory.mktemp("fleet")
     with no_process_stays(folder), open_shop(built_image, folder) as shop:
         yield shop
+
+
+@pytest.fixture(scope="session")
+def dns(shop: Shop) -> None:
+    """Cluster DNS on the shop's nodes."""
+    serve_names(shop.node)

@@ -8,35 +8,15 @@ from statistics import median
 
 import pytest
 
-from tests.cluster.policy import needs
+from tests.latency.dns import HOST, HOST_ADDRESS, TTL
 from tests.latency.world import OPTED_IN, SPACE, TOXIPROXY, Shop, errors
-from tools.cluster import access, build
 from tools.cluster.fleet import KEY, Fleet
-from tools.cluster.node import PORT, Node, pod_spec
-from tools.cluster.node_init import ADDRESS
+from tools.cluster.node import Node, pod_spec
 from tools.cluster.plane import CORE
 from tools.cluster.waiting import until
 
 pytestmark = [pytest.mark.slow, pytest.mark.alone]
-HOST, HOST_ADDRESS = "db.example.com", "192.0.2.10"
 CLIENT = "outside"
-TTL = 10
-"""Seconds for which clients may use a cached CoreDNS response."""
-
-COREFILE = """\
-. {{
-    bind {address}
-    errors
-    hosts {folder}/hosts {{
-        fallthrough
-    }}
-    kubernetes cluster.local {{
-        kubeconfig {folder}/coredns.kubeconfig
-        ttl {ttl}
-    }}
-    cache {ttl}
-}}
-"""
 
 SIMIAN = """\
 fleet: outside
@@ -60,14 +40,9 @@ monkeys:
 
 
 @pytest.fixture
-def client(shop: Shop) -> Iterator[str]:
+def client(shop: Shop, dns: None) -> Iterator[str]:
     """A pod that opens 20 connections per second to the host, using the name of the ``database`` Service."""
-    try:
-        build.coredns()
-    except build.CannotBuildError as error:
-        needs(f"CoreDNS cannot be built: {error}")
     serve_outside(shop.node)
-    serve_names(shop.node)
     spec = {"type": "ExternalName", "externalName": HOST, "ports": [{"port": 80}]}
     services = f"{CORE}/namespaces/{SPACE}/services"
     shop.node.admin.create(services, {"metadata": {"name": "database", "labels": OPTED_IN}, "spec": spec})
@@ -83,18 +58,7 @@ def serve_outside(node: Node) -> None:
     """Serve HTTP at an address that is not a node address."""
     (node.folder / "outside").mkdir()
     (node.folder / "outside/index.html").write_text("outside")
-    node.run("ip", "address", "add", f"{HOST_ADDRESS}/32", "dev", "node0")
     node._run("outside", ["busybox", "httpd", "-f", "-p", f"{HOST_ADDRESS}:80", "-h", f"{node.folder}/outside"])
-
-
-def serve_names(node: Node) -> None:
-    """Start CoreDNS for all pods that start from now on."""
-    (node.folder / "hosts").write_text(f"{HOST_ADDRESS} {HOST}\n")
-    (node.folder / "Corefile").write_text(COREFILE.format(address=ADDRESS, folder=node.folder, ttl=TTL))
-    server, token = f"https://{ADDRESS}:{PORT}", node.tokens["admin"]
-    access.kubeconfig(node.folder / "coredns.kubeconfig", server, node.ca, token)
-    node._run("coredns", [str(build.coredns()), "-conf", f"{node.folder}/Corefile"])
-    node.run("sh", "-c", f"echo nameserver {ADDRESS} > /etc/resolv.conf")
 
 
 def test_it_is_slow_for_its_clients_and_then_as_fast_as_before(shop: Shop, client: str, tmp_path: Path) -> None:

@@ -202,13 +202,18 @@ monkeys:
 def open_shop(agent: Archive, folder: Path, mode: Mode = "iptables") -> Iterator[Shop]:
     """Start two nodes with the shop; ``folder`` holds the fleets that slow it down."""
     with Node(machines=2, mode=mode) as node:
-        toxiproxy = Archive(TOXIPROXY, node.folder / "toxiproxy.tar")
-        write_toxiproxy(toxiproxy.path, TOXIPROXY, build.toxiproxy())
-        for image in (toxiproxy, agent):
-            node.load(image)
+        load_proxy_images(node, agent)
         shop = Shop(node, agent.name, folder)
         shop.open()
         yield shop
+
+
+def load_proxy_images(node: Node, agent: Archive) -> None:
+    """Load the images of the proxy pods: toxiproxy's and the agent's."""
+    toxiproxy = Archive(TOXIPROXY, node.folder / "toxiproxy.tar")
+    write_toxiproxy(toxiproxy.path, TOXIPROXY, build.toxiproxy())
+    node.load(toxiproxy)
+    node.load(agent)
 
 
 def parse(line: str) -> Result:

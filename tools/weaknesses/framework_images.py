@@ -20,6 +20,15 @@ SPRING = (*JVM, "-XX:SharedArchiveFile=classes.jsa", "-jar", "shop.jar")
 PUMA = ("puma", "--environment=production")
 RUBY_PACKAGES = ("ruby", "puma", "ruby-rack", "ruby-activerecord", "ruby-pg")
 HAPROXY_COMMAND = ("haproxy", "-W", "-db", "-f", "/config/haproxy.cfg")
+PYTHON_CLIENTS = {
+    "async-timeout": "5.0.1",  # redis-py needs it before Python 3.11.3, but pip checks its own interpreter
+    "gunicorn": "27.0.1",
+    "psycopg[binary]": "3.3.11",
+    "psycopg-pool": "3.3.4",
+    "redis": "8.2.1",
+    "urllib3": "2.8.1",
+}
+"""The packages for the callers of `make latency`, which bring their own code."""
 
 
 def _install_python() -> Path:
@@ -35,6 +44,12 @@ def _python(module: str) -> Contents:
 
 def _python_versions(*packages: str) -> dict[str, str]:
     return pip_versions(_install_python(), *packages)
+
+
+def _python_clients() -> Contents:
+    pins = (f"{name}=={version}" for name, version in PYTHON_CLIENTS.items())
+    files = tree(pip_install("python-clients", *pins), "/packages") | images.python_runtime() | base_system()
+    return files, {"Env": [PATH, "HOME=/tmp", "PYTHONPATH=/packages", "PYTHONUNBUFFERED=1"]}
 
 
 def _install_express() -> Path:
@@ -160,6 +175,7 @@ IMAGES = (
         images.NEEDS_PYTHON,
         _local_python,
     ),
+    Image("python-clients", _python_clients, PYTHON_CLIENTS.copy, images.NEEDS_PYTHON),
     Image(
         "puma",
         _puma,

@@ -1,0 +1,45 @@
+"""Each criterion of `make latency` can be missed."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from tests.latency.criteria import Measurement, Trial, judge
+from tests.latency.scenarios import SCENARIOS
+from tests.latency.world import Result
+
+FAST = Result(0, 3, "web")
+SLOW = Result(0, 303, "web")
+FALLBACK = Result(0, 1003, "web")
+FAILED = Result(0, 1003, "", "status 503")
+
+SLOWER = Measurement("web", [FAST, SLOW], [FAST], [SLOW] * 190 + [FAST] * 10, was_restarted=True, reported_exposed=True)
+UNAFFECTED = replace(SLOWER, during=[FAST] * 200, was_restarted=False, reported_exposed=False)
+
+
+@pytest.mark.parametrize(
+    ("scenario", "exit_code", "caller", "missed"),
+    [
+        ("redis", 0, SLOWER, []),
+        ("redis", 4, SLOWER, ["exit code 0"]),
+        ("redis", 0, replace(SLOWER, during=[SLOW] * 189 + [FAST] * 11), ["web is slower"]),
+        ("redis", 0, replace(SLOWER, during=[SLOW] * 10), ["web is slower"]),
+        ("redis", 0, replace(SLOWER, during=[]), ["web is slower"]),
+        ("redis", 0, replace(SLOWER, before=[SLOW]), ["web is healthy before the run"]),
+        ("redis", 0, replace(SLOWER, requests=[FAST, FAILED]), ["web never fails"]),
+        ("redis", 0, replace(SLOWER, reported_exposed=None), ["web is reported as exposed"]),
+        ("timeout", 1, replace(SLOWER, during=[FAILED]), []),
+        ("timeout", 1, SLOWER, ["web fails during the delay"]),
+        ("fallback", 0, replace(SLOWER, during=[FALLBACK] * 150), []),
+        ("fallback", 0, SLOWER, ["web is slower"]),
+        ("no-restart", 4, UNAFFECTED, []),
+        ("no-restart", 4, replace(UNAFFECTED, reported_exposed=None), ["web is reported as not exposed"]),
+        ("no-restart", 4, replace(UNAFFECTED, during=[SLOW]), ["web is not slower"]),
+        ("no-restart", 4, replace(UNAFFECTED, was_restarted=True), ["web keeps its pods"]),
+    ],
+)
+def test_missed_criteria(scenario: str, exit_code: int, caller: Measurement, missed: list[str]) -> None:
+    criteria = judge(Trial(SCENARIOS[scenario], exit_code, [caller]))
+    assert [criterion.name.removeprefix(f"{scenario}: ") for criterion in criteria if not criterion.is_met] == missed
