@@ -38,7 +38,7 @@ class Routes(Value):
 
 
 class TestOptions(Value, kw_only=True):
-    """What a test was asked to do. Each field is named after its option, which `simian test --help` explains.
+    """The options of one test. Each field is named after its option, which `simian test --help` explains.
 
     These fields are derived instead:
 

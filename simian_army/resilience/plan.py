@@ -167,7 +167,7 @@ class Plan(Value):
     - ``failures``: the names of the only failures to try; empty for all. ``fills_pool``: one of them sends a burst.
     - ``nouns``: the terms that messages use for a replica. ``language``: the service's programming language.
     - ``jobs``: submits the jobs with which a queue worker is tested; None for a service that gets requests.
-    - ``options``: what the test was asked to do. They may contain credentials.
+    - ``options``: the user's or the monkey's options, which may contain credentials.
     """
 
     endpoint: Endpoint

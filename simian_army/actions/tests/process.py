@@ -21,6 +21,7 @@ from simian_army.resilience.local.addresses import LOOPBACK, Address, Command
 from simian_army.resilience.local.env_files import read_env_files
 from simian_army.resilience.local.launchers import DOCKER_WARNING, is_docker
 from simian_army.resilience.local.planning import Choices, plan_tests
+from simian_army.resilience.local.process import raise_file_limit
 from simian_army.resilience.local.processes import ProcessFactory
 from simian_army.resilience.local.replica import Host
 from simian_army.resilience.local.service import KIND, Service
@@ -43,6 +44,7 @@ def prepare_process(options: TestOptions, host: Host) -> Iterator[Subject]:
     listeners = ports.find_listeners()
     if service.port in listeners or ports.is_in_use(service.port):  # a port that the firewall forwards has no listener
         raise UsageError(f"{ports.describe_conflict(service.port, listeners)}; stop it, or change --port")
+    raise_file_limit()
     factory = ProcessFactory(service, choices, host, SystemRandom())
     if is_docker(options.command):
         if service.port == UNKNOWN_PORT and not ports.takes_port(service.command):

@@ -58,7 +58,7 @@ def plan_dependencies(
     if stopped := [name for name, each in neighbours.items() if _has_to_start(each, is_named=name in named)]:
         raise UsageError(
             f"{service.name} needs {', '.join(stopped)}, which {'is' if len(stopped) == 1 else 'are'} not running; "
-            f"run `{docker.compose_command('up', '--detach', *stopped)}`"
+            f"run `{_start_command([neighbours[name] for name in stopped], docker)}`"
         )
     chosen = dict(named)
     notes = []
@@ -126,14 +126,22 @@ def _published_on(port: int, neighbours: Collection[Neighbour]) -> tuple[str, in
 
 def _has_to_start(neighbour: Neighbour, *, is_named: bool) -> bool:
     is_required = neighbour.requirement is not None and neighbour.requirement.required
-    return not neighbour.is_running and (is_named or (is_required and not neighbour.has_completed))
+    is_meant_to_run = not (neighbour.has_completed or neighbour.definition.has_no_replicas)
+    return not neighbour.is_running and (is_named or (is_required and is_meant_to_run))
+
+
+def _start_command(neighbours: Sequence[Neighbour], docker: Docker) -> str:
+    scales = [f"--scale={neighbour.name}=1" for neighbour in neighbours if neighbour.definition.has_no_replicas]
+    return docker.compose_command("up", "--detach", *scales, *(neighbour.name for neighbour in neighbours))
 
 
 def _why_left_out(service: Service, neighbour: Neighbour, docker: Docker) -> str:
     if neighbour.has_completed or (neighbour.requirement and neighbour.requirement.is_completion):
         return "it runs only once"
     if not neighbour.is_running:
-        return f"it is not running; to start it, run `{docker.compose_command('up', '--detach', neighbour.name)}`"
+        if neighbour.definition.has_no_replicas:
+            return "it is scaled to 0 replicas"
+        return f"it is not running; to start it, run `{_start_command([neighbour], docker)}`"
     if not service.addresses_of(neighbour.name):
         return f"it shares no network with {service.name}"
     if not (neighbour.ports or neighbour.references):

@@ -42,7 +42,7 @@ def prepare_sidecar_image(docker: Docker, name: str, host: Host) -> None:
 
 
 def _image_name(project: Project, service: str) -> str:
-    return project.services[service].image or f"{project.name}-{service}"
+    return project.services[service].image or f"{project.name}{project.separator}{service}"
 
 
 def _origin(project: Project, service: str) -> tuple[str, str]:

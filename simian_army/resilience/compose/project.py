@@ -11,7 +11,7 @@ import msgspec
 from simian_army.core.errors import UsageError
 from simian_army.core.model import Json
 from simian_army.core.text import quoted, suggest_or_list
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
 from simian_army.resilience.compose.docker import Docker, DockerError
 
 _TCP_PORTS = re.compile(r"([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/tcp)?")
@@ -86,6 +86,12 @@ class Definition(Value):
     stop_grace_period: str = "10s"
     restart: str = "no"
     deploy: Mapping[str, Any] = {}
+    scale: int | None = None
+
+    @property
+    def has_no_replicas(self) -> bool:
+        """True if `docker compose up` starts no container, as for a service that only builds a base image."""
+        return 0 in (self.scale, self.deploy.get("replicas"))
 
     @property
     def published(self) -> list[Port]:
@@ -131,12 +137,16 @@ class Resource(Value):
 
 
 class Project(Value):
-    """A project. ``document`` is its whole configuration, in which dollar signs are not escaped."""
+    """A project. ``document`` is its whole configuration, in which dollar signs are not escaped.
+
+    ``separator`` joins the project's and a service's name to name a built image.
+    """
 
     name: str
     document: Json
     services: Mapping[str, Definition] = {}
     networks: Mapping[str, Resource] = {}
+    separator: str = "-"
 
 
 def load_project(docker: Docker, service: str) -> Project:
@@ -154,7 +164,8 @@ def load_project(docker: Docker, service: str) -> Project:
             for section, entries in _resolve(docker, "--", service).items():
                 if isinstance(entries, dict):
                     document[section] = document.get(section, {}) | entries
-        return msgspec.convert({**document, "document": document}, Project)
+        project = msgspec.convert({**document, "document": document}, Project)
+        return replace(project, separator=_find_separator(docker, project))
     except msgspec.DecodeError as error:
         raise UsageError(f"the output of Compose has an unexpected format ({error}); update Compose") from None
     except DockerError:  # its message may quote a line of a .env file
@@ -170,6 +181,15 @@ def tcp_ports(entries: Iterable[str | int]) -> set[int]:
     """Return the TCP ports among entries such as ``80``, ``8000-8002/tcp`` and ``53/udp``."""
     ranges = filter(None, (_TCP_PORTS.fullmatch(str(each)) for each in entries))
     return {port for found in ranges for port in range(int(found[1]), int(found[2] or found[1]) + 1)}
+
+
+def _find_separator(docker: Docker, project: Project) -> str:
+    """Query Compose, which uses an underscore if the environment or a ``.env`` file sets ``COMPOSE_COMPATIBILITY``."""
+    unnamed = next((name for name, definition in project.services.items() if not definition.image), None)
+    if unnamed is None:
+        return "-"
+    images = docker.names(*docker.compose, "config", "--images", "--", unnamed)
+    return "-" if f"{project.name}-{unnamed}" in images else "_"
 
 
 def _resolve(docker: Docker, *words: str) -> dict[str, Any]:

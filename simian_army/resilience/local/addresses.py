@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from simian_army.core.errors import ConfigError
+from simian_army.core.errors import ConfigError, Mistake
 from simian_army.core.values import Value, replace
 from simian_army.resilience.local.env_files import FileVariables
 
@@ -49,7 +49,12 @@ _PORT_NAME = re.compile(r"(?i:(?<![a-z])(?:pg|db|mysql|redis|mongo|smtp)?port(?!
 _NAMED_ARGUMENT = re.compile(r"((?:--|-D)?\w[\w.-]{0,100})=")
 _LONG_OPTION = re.compile(r"--[\w.-]{1,100}")
 _HOST_WORDS = ("hostname", "host", "address", "addr", "server")
-_ADDRESS_WORDS = (*_HOST_WORDS, "broker", "endpoint", "url", "uri", "dsn")
+_WORD = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])")
+_ADDRESS_WORD = re.compile(
+    rf"(?:pg|db|mysql|redis|mongo|smtp)?(?:{'|'.join(_HOST_WORDS)}|broker|endpoint|url|uri|dsn)(?:e?s)?"
+)
+_CREDENTIAL_WORD = re.compile(r"(?:login|user|username|auth|pass|password|passwd|secret|token|key|cred|credential)s?")
+_URL_TAIL = re.compile(r"[/?#;&=]")
 
 
 class Address(NamedTuple):
@@ -96,7 +101,8 @@ def redirect(command: Command, dependency: Address, proxy: Address) -> Redirect:
     """Replace every mention of a dependency's address. If there is none, the result has no ``places``.
 
     Raises:
-        ConfigError: only files have the address, and the service might load another value from them.
+        ConfigError: only files have the address, and the service might load another value from them. Or the
+            address was not found, and may be in a file or a line that cannot be read.
     """
     found = _safe_mentions(command, dependency)
     words = list(command.words)
@@ -172,10 +178,21 @@ def _safe_mentions(command: Command, dependency: Address) -> list[_Mention]:
     names = (edit.setting.name for each in in_any_file for edit in each.edits)
     doubt = next((loaded.doubts[name] for name in names if name in loaded.doubts), None)
     if doubt is None:
-        return find(loaded.values)
+        mentions = find(loaded.values)
+        if not mentions and (skipped := [*loaded.unreadable, *_unparsed_with(dependency, loaded)]):
+            raise ConfigError(skipped[:1])
+        return mentions
     if exported := find({}):
         return exported
     raise ConfigError([doubt])
+
+
+def _unparsed_with(dependency: Address, loaded: FileVariables) -> Iterator[Mistake]:
+    """Yield the problem with each line that has the dependency's address, but cannot be parsed."""
+    for line in loaded.unparsed:
+        mentions = _in_value(_Setting(line.name, line.name, line.text))
+        if any(mention.address.canonical == dependency.canonical for mention in mentions):
+            yield loaded.doubts[line.name]
 
 
 def _proxy_for(mention: _Mention, proxy: Address, variables: Mapping[str, str]) -> Address:
@@ -223,18 +240,40 @@ def _arguments(words: Sequence[str]) -> Iterator[_Setting]:
 
 def _in_value(setting: _Setting) -> Iterator[_Mention]:
     """Yield each ``HOST:PORT``, and each URL that leaves out its scheme's default port."""
-    value, name = setting.value, setting.name.lower()
-    is_address = ("://" in value or any(word in name for word in _ADDRESS_WORDS)) and not name.endswith("_proxy")
+    value = setting.value
+    is_address = ("://" in value or _names_address(setting.name)) and not setting.name.lower().endswith("_proxy")
     credentials_end = value.rfind("@")
     for found in _WITH_PORT.finditer(value):
-        address, is_whole = Address(found[1], int(found[2])), found[0] == value
-        is_certain = (is_address or (is_whole and found[1] in _LOOPBACK_NAMES)) and found.start() > credentials_end
-        yield _Mention(address, [_Edit(setting, *found.span(), "{host}:{port}")], is_certain)
+        if found[1] in _LOOPBACK_NAMES:
+            is_host = is_address or found[0] == value
+        else:
+            is_host = is_address and not _is_in_url_tail(value, found.start())
+        is_certain = is_host and found.start() > credentials_end
+        yield _Mention(Address(found[1], int(found[2])), [_Edit(setting, *found.span(), "{host}:{port}")], is_certain)
     for found in _WITHOUT_PORT.finditer(value):
         if port := DEFAULT_PORTS.get(found[1]):
             # Any environment is full of links to websites.
             is_certain = not found[1].startswith("http") and found.start(2) > credentials_end
             yield _Mention(Address(found[2], port), [_Edit(setting, *found.span(2), "{host}:{port}")], is_certain)
+
+
+def _names_address(name: str) -> bool:
+    """Return True for ``AUTH_HOST`` and ``redisUrl``, but not for ``SERVER_LOGIN`` or ``CURL_USER``."""
+    for word in map(str.lower, reversed(_WORD.findall(name))):
+        if _CREDENTIAL_WORD.fullmatch(word):
+            return False
+        if _ADDRESS_WORD.fullmatch(word):
+            return True
+    return False
+
+
+def _is_in_url_tail(value: str, position: int) -> bool:
+    """Return whether a position is in a URL's path or query, where ``bob:1234`` is more likely a login than a host."""
+    scheme_end = value.rfind("://", 0, position)
+    if scheme_end < 0:
+        return value.find("?", 0, position) >= 0
+    host_start = max(scheme_end + len("://"), value.rfind("@", 0, position))
+    return bool(_URL_TAIL.search(value, host_start, position))
 
 
 def _in_keywords(setting: _Setting) -> Iterator[_Mention]:

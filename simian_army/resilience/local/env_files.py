@@ -28,6 +28,16 @@ DEFAULT_FILES = (".env", ".env.local")
 MAX_BYTES = 128 * 1024
 """The limit for a file and for an interpolated value. Linux passes no longer variable to a process."""
 
+_MAX_INTERPOLATED = 2 * MAX_BYTES
+"""The limit for all interpolated values together. Without it, a small file of references can fill the memory."""
+
+_MAX_REFERENCES = 100
+"""In one value. python-dotenv needs quadratic time for references that are not closed."""
+
+_TOO_LONG = (
+    f"its value cannot be interpolated within the limits of {_MAX_REFERENCES} references and {MAX_BYTES // 1024} KiB "
+    f"for each value, and {_MAX_INTERPOLATED // 1024} KiB in total"
+)
 _NEVER_LOADED = re.compile(
     r"(?<![a-z])(?:example|sample|template|dist|tpl|bak|backup|orig|old|swp|vault|keys|enc|encrypted|gpg)(?![a-z])|~"
 )
@@ -63,11 +73,14 @@ class FileVariables(Value):
     - ``files``: the interpolated values in each file, by its name. Later files take precedence.
     - ``doubts``: why the service might load another value, by variable.
     - ``assumed``: the definitions of each variable that is not in a file that the user has chosen.
+    - ``unreadable``, ``unparsed``: the files and the lines that would provide values, but were skipped.
     """
 
     files: Mapping[str, Mapping[str, str]] = {}
     doubts: Mapping[str, Mistake] = {}
     assumed: Mapping[str, Sequence[Definition]] = {}
+    unreadable: Sequence[Mistake] = ()
+    unparsed: Sequence[Definition] = ()
 
     @property
     def values(self) -> dict[str, str]:
@@ -96,18 +109,19 @@ def read_env_files(
         settled |= _by_name(_read(folder, str(file)))
     definitions = candidates | settled
     order = list(dict.fromkeys((*likely, *map(str, chosen))))
-    lines = [line for line in chain.from_iterable(definitions.values()) if line.file in order and line.is_parsed]
+    lines = [line for line in chain.from_iterable(definitions.values()) if line.file in order]
+    parsed = [line for line in lines if line.is_parsed]
     variables = dict(exported)
     files = defaultdict[str, dict[str, str]](dict)
     assumed = defaultdict[str, list[Definition]](list)
     doubts = _unparsed(definitions)
-    for line in sorted(lines, key=lambda line: (order.index(line.file), line.number)):
-        value = _interpolate(line, variables)
-        if other := next((other for other in definitions[line.name] if other.text != line.text), None):
-            doubts.setdefault(line.name, _disagreement(line, other))
-        elif value is None or not _is_unambiguous(line, definitions, exported, doubts):
-            problem = "its value depends on how the service interpolates variables"
-            doubts[line.name] = line.mistake(problem, f"export {line.name} with the value that the service should use")
+    room = _MAX_INTERPOLATED
+    for line in sorted(parsed, key=lambda line: (order.index(line.file), line.number)):
+        value = _interpolate(line, variables, min(room, MAX_BYTES))
+        if value and value != line.text:
+            room -= len(value)
+        if doubt := _find_doubt(line, value, definitions, exported, doubts):
+            doubts.setdefault(line.name, doubt)
         elif unreadable and line.name not in settled:
             doubts[line.name] = unreadable[0]
         if line.name in exported:
@@ -116,7 +130,13 @@ def read_env_files(
         files[line.file][line.name] = line.text if value is None else value
         if line.name not in settled:
             assumed[line.name].append(line)
-    return FileVariables(files, {name: doubt for name, doubt in doubts.items() if name not in exported}, dict(assumed))
+    return FileVariables(
+        files,
+        {name: doubt for name, doubt in doubts.items() if name not in exported},
+        dict(assumed),
+        unreadable=[mistake for mistake in unreadable if mistake.file in order],
+        unparsed=[line for line in lines if not line.is_parsed and line.name not in exported],
+    )
 
 
 def _named_in(words: Sequence[str]) -> Iterator[str]:
@@ -192,7 +212,8 @@ def _unparsed(definitions: Mapping[str, Sequence[Definition]]) -> dict[str, Mist
 
 def _read_text(folder: Path, file: str) -> str:
     def error(problem: str) -> ConfigError:
-        return ConfigError([Mistake(file, 0, "", problem, "name a text file of NAME=value lines with --env-file")])
+        suggestion = "export the dependency's address, or name a text file of NAME=value lines with --env-file"
+        return ConfigError([Mistake(file, 0, "", problem, suggestion)])
 
     try:
         if not (folder / file).is_file():  # opening a pipe could block forever
@@ -212,14 +233,33 @@ def _read_text(folder: Path, file: str) -> str:
     return text
 
 
-def _interpolate(line: Definition, variables: Mapping[str, str]) -> str | None:
-    """Return the most likely value, or None if it is too long."""
-    value = ""
-    for part in parse_variables(line.text if line.is_single_quoted else _BARE_REFERENCE.sub(r"${\1}", line.text)):
-        value += part.resolve(variables)
-        if len(value) > MAX_BYTES:
-            return None
-    return value
+def _interpolate(line: Definition, variables: Mapping[str, str], limit: int) -> str | None:
+    """Return the most likely value, or None if its references are too many, or make it longer than ``limit``."""
+    text = line.text if line.is_single_quoted else _BARE_REFERENCE.sub(r"${\1}", line.text)
+    if "${" not in text:
+        return text
+    if text.count("${") > _MAX_REFERENCES:
+        return None
+    parts = [part.resolve(variables) for part in parse_variables(text)]
+    return "".join(parts) if sum(map(len, parts)) <= limit else None
+
+
+def _find_doubt(
+    line: Definition,
+    value: str | None,
+    definitions: Mapping[str, Sequence[Definition]],
+    exported: Mapping[str, str],
+    doubts: Mapping[str, Mistake],
+) -> Mistake | None:
+    """Return why the service might not arrive at a line's interpolated ``value``, given the earlier ``doubts``."""
+    for other in definitions[line.name]:
+        if other.text != line.text:
+            return _disagreement(line, other)
+    if value is None:
+        return _needs_export(line, _TOO_LONG)
+    if not _is_unambiguous(line, definitions, exported, doubts):
+        return _needs_export(line, "its value depends on how the service interpolates variables")
+    return None
 
 
 def _is_unambiguous(
@@ -251,6 +291,10 @@ def _is_unambiguous(
         has_one_value(part) if isinstance(part, Variable) else not _SHELL_SYNTAX.search(part.resolve({}))
         for part in parse_variables(line.text)
     )
+
+
+def _needs_export(line: Definition, problem: str) -> Mistake:
+    return line.mistake(problem, f"export {line.name} with the value that the service should use")
 
 
 def _disagreement(line: Definition, other: Definition) -> Mistake:

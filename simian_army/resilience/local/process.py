@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import json
 import os
+import resource
 import secrets
 import signal
 import subprocess
@@ -25,6 +26,21 @@ LAST_LINES = 15
 _LAST_BYTES = 4096
 _START_LIMIT = 60.0
 """The seconds that the supervisor may take to start. It needs a fraction of one, unless the machine is overloaded."""
+
+_ENOUGH_FILES = 10_240
+"""A replica's waiting requests take about 100 descriptors. macOS allows 256 by default, and at most this many."""
+
+_USERS_FILE_LIMIT, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+"""Commands keep the limit that they would have in the user's shell."""
+
+
+def raise_file_limit() -> None:
+    """Let this process hold the requests and the proxied connections of several replicas."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = _ENOUGH_FILES if hard == resource.RLIM_INFINITY else min(_ENOUGH_FILES, hard)
+    if soft != resource.RLIM_INFINITY and soft < wanted:
+        with suppress(OSError, ValueError):
+            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 
 
 class Process:
@@ -55,7 +71,8 @@ class Process:
         self._reports = cast(IO[bytes], self._supervisor.stdout)
         marker = "" if adopts_orphans else secrets.token_hex(16)
         self.tree = ProcessTree(self._supervisor.pid, marker)
-        self._start = in_background(lambda: self._launch(Launch(command.words, dict(command.environment), marker)))
+        launch = Launch(command.words, dict(command.environment), marker, _USERS_FILE_LIMIT)
+        self._start = in_background(lambda: self._launch(launch))
         self._exit = in_background(self._wait_for_exit)
         try:
             self.pid = self._start.result(_START_LIMIT)

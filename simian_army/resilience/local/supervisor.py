@@ -9,6 +9,7 @@ from __future__ import annotations
 import ctypes
 import json
 import os
+import resource
 import select
 import signal
 import subprocess
@@ -26,11 +27,15 @@ _TRACK_EVERY = 0.5
 
 
 class Launch(NamedTuple):
-    """The command to start. Without a ``marker`` for its environment, the supervisor adopts orphans (Linux only)."""
+    """The command to start. Without a ``marker`` for its environment, the supervisor adopts orphans (Linux only).
+
+    ``open_files`` is the command's soft limit on file descriptors.
+    """
 
     words: Sequence[str]
     environment: Mapping[str, str]
     marker: str
+    open_files: int
 
 
 class Start(NamedTuple):
@@ -63,6 +68,8 @@ def main() -> None:
         environment[MARKER] = launch.marker
     else:
         ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (launch.open_files, hard_limit))
     tree = ProcessTree(os.getpid(), launch.marker)
     clock = SystemClock()
     wakeups = _catch_signals()

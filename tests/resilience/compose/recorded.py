@@ -28,6 +28,7 @@ class Shop(Docker):
         self.image = {"ExposedPorts": {"3000/tcp": {}}, "StopSignal": "SIGINT"}
         self.volumes = ["shop_data", "shop_uploads"]
         self.endpoint = "unix:///recorded.sock"
+        self.built = "shop-web"
         self.errors = {}
         self.commands = []
 
@@ -52,6 +53,8 @@ class Shop(Docker):
         start = " ".join(words[:2])
         if start in self.errors:
             raise DockerError(self.errors[start])
+        if "--images" in words:
+            return self.built.encode()
         outputs = {
             "context inspect": json.dumps(self.endpoint),
             "compose version": "",

@@ -134,6 +134,22 @@ def test_build_includes_an_image_that_another_service_builds(shop):
     assert ("compose", "build", "web") in shop.commands
 
 
+@pytest.mark.parametrize("image", ["shop-web", "shop_web"])
+def test_built_image_has_the_name_that_compose_gives_it(shop, image):
+    shop.built = image
+    shop.plan(dry_run=True)
+    assert ("image", "inspect", "--", image) in shop.commands
+
+
+@pytest.mark.parametrize("settings", [{"scale": 0}, {"deploy": {"replicas": 0}}])
+def test_service_without_replicas_has_to_run_only_if_it_is_named(shop, settings):
+    shop.config["services"]["base"] = {"image": "base", **settings}
+    shop.web["depends_on"]["base"] = {"condition": "service_started", "required": True}
+    assert "base" not in dependencies(shop.plan())
+    with pytest.raises(UsageError, match="up --detach --scale=base=1 base"):
+        shop.plan(dependency=["base:80"])
+
+
 def test_retest_covers_only_its_dependency(shop):
     assert set(dependencies(shop.plan(dependency=["db"], experiment=["hang"]))) == {"db"}
     assert set(dependencies(shop.plan(dependency=["db"]))) == {"cache", "db"}

@@ -85,3 +85,24 @@ def test_listed_addresses_include_no_credentials():
         ("db", 5432): "DATABASE_URL",
         ("queue", 5672): "BROKER_URL",
     }
+
+
+@pytest.mark.parametrize(
+    "environment",
+    [
+        {"SECURITY_LOGIN": "admin:48213"},
+        {"CURL_OPTIONS": "bob:48213"},
+        {"SERVER_LOGIN": "admin:48213"},
+        {"API_URL": "https://api.example/v1?auth=bob:48213"},
+        {"API_URL": "https://api.example/bot1:48213/send"},
+        {"DSN": "tcp(db)/shop?login=bob:48213"},
+    ],
+)
+def test_a_numeric_password_is_not_listed_as_an_address(environment):
+    assert addresses_in(Command(["serve"], environment)) == {}
+
+
+@pytest.mark.parametrize("name", ["AUTH_HOST", "redisUrl", "PGHOSTS", "KAFKA_BOOTSTRAP_SERVERS", "CACHE_ADDR_2"])
+@pytest.mark.parametrize("value", ["a:1,b:2", "mongodb://ann:p/w@a:1,b:2/shop?w=1", "redis://a:1/0;redis://b:2/0"])
+def test_every_server_in_an_address_setting_is_listed(name, value):
+    assert addresses_in(Command(["serve"], {name: value})).keys() == {("a", 1), ("b", 2)}

@@ -163,3 +163,28 @@ def test_a_virtual_environment_is_not_a_file(environment, tmp_path):
 def test_an_unusable_chosen_file_is_an_error(environment, files):
     with pytest.raises(ConfigError, match=r"dev\.env"):
         environment(files, chosen=["dev.env"])
+
+
+@pytest.mark.parametrize(
+    ("content", "error"),
+    [
+        pytest.param(SHOP + "#" * MAX_BYTES, r"^\.env: .*128 KiB", id="oversized"),
+        pytest.param("URL: postgres://localhost/shop", r"^\.env:1 URL: ", id="unparsed"),
+    ],
+)
+def test_what_hides_the_address_is_named(environment, content, error):
+    with pytest.raises(ConfigError, match=error):
+        environment({".env": content})
+    assert environment({".env": content}, URL="postgres://localhost/shop") == PROXIED
+
+
+def test_interpolation_is_limited_in_total(environment, tmp_path):
+    references = "".join(f"COPY_{number}=${{LARGE}}\n" for number in range(200))
+    assert environment({".env": f"LARGE={'x' * 50_000}\n{references}{SHOP}"}) == PROXIED
+    values = read_env_files(tmp_path, [], ["serve"], {}).values
+    assert sum(map(len, values.values())) < 3 * MAX_BYTES
+
+
+def test_a_value_with_too_many_references_needs_an_export(environment):
+    with pytest.raises(ConfigError, match="100 references"):
+        environment({".env": SHOP.strip() + "${" * 1000})

@@ -85,3 +85,20 @@ def test_descendants_end_if_simian_is_killed(tmp_path):
 def test_a_command_that_cannot_start_raises_its_error(tmp_path):
     with pytest.raises(FileNotFoundError):
         Process(Command([str(tmp_path / "missing")], {}), tmp_path / "log", SystemClock())
+
+
+WITH_FEW_FILES = """
+import os, pathlib, resource, sys
+resource.setrlimit(resource.RLIMIT_NOFILE, (256, 1000))
+from simian_army.core.clock import SystemClock
+from simian_army.resilience.local.process import Command, Process, raise_file_limit
+raise_file_limit()
+process = Process(Command(["sh", "-c", "ulimit -Sn"], os.environ), pathlib.Path(sys.argv[1]), SystemClock())
+process.kill(after=60)
+print(resource.getrlimit(resource.RLIMIT_NOFILE)[0], *process.last_lines())
+"""
+
+
+def test_only_our_own_limit_on_open_files_is_raised(tmp_path):
+    limits = subprocess.check_output([sys.executable, "-c", WITH_FEW_FILES, tmp_path / "log"], text=True)
+    assert limits.split() == ["1000", "256"]
