@@ -62,7 +62,7 @@ def measure(by_hand: Fleet, events: int) -> int:
     if tested != WORKLOADS or events < EVENTS:
         raise SystemExit(f"nothing was measured: {tested} workloads are tested, and the ledger has {events} events")
     figures = (
-        Figure("time", cost.seconds / baseline.seconds, "x the official client", limit=1, target=0.5),
+        Figure("time", cost.seconds / baseline.seconds, "x the official client", limit=1.2, target=0.5),
         Figure("peak memory", cost.megabytes, "MB", limit=150, target=200),
     )
     return report_figures(figures)

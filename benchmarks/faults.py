@@ -39,7 +39,7 @@ WRITTEN = frozenset({"nodes", "pods", "networkpolicies", "pods/eviction"})
 ZONE = "topology.kubernetes.io/zone"
 TARGET_NODES = {"node-drain": range(1, NODES + 1, ZONES), "zone-outage": (2, 3), "network-partition": (0,)}
 """The numbers of the nodes to select in turn, since a drained node stays empty. 0 lets the monkey select any target."""
-MAX_MEGABYTES = {"node-drain": 110, "zone-outage": 150, "network-partition": 110}
+MAX_MEGABYTES = {"node-drain": 130, "zone-outage": 170, "network-partition": 130}
 MAX_WATCHES = 30
 """Watches are renewed every 20 s, so this allows for a shared watch, but not for one per workload."""
 

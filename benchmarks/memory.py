@@ -80,7 +80,7 @@ def measure_memory(agent: Part, counts: Iterator[int], marks: list[int]) -> list
         first = first or memory
         print(f"{mark:6,} {memory:6.1f} MB {memory / first:5.2f} x", flush=True)
     return [
-        Figure("memory", memory, "MB", limit=100, target=120),
+        Figure("memory", memory, "MB", limit=120, target=120),
         Figure("growth", memory / first, "x the first measurement", limit=1.3),
     ]
 

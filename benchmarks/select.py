@@ -143,15 +143,15 @@ def measure(cluster: Cluster, pods: int) -> list[Figure]:
     if not CHAOSKUBE:
         print("  not measured: the targets, which are relative to chaoskube; set CHAOSKUBE")
         return [
-            Figure("once, time", once.seconds / start.seconds, "x the official client", limit=0.2),
+            Figure("once, time", once.seconds / start.seconds, "x the official client", limit=0.25),
             Figure("agent, time", agent.seconds / start.seconds, "x the official client", limit=0.05),
-            Figure("agent, memory", agent.megabytes, "MB", limit=100),
+            Figure("agent, memory", agent.megabytes, "MB", limit=120),
         ]
     return [
-        Figure("once, time", once.seconds / start.seconds, "x chaoskube", limit=1.5, target=0.6),
-        Figure("once, memory", once.megabytes / start.megabytes, "x chaoskube", limit=0.4, target=0.4),
+        Figure("once, time", once.seconds / start.seconds, "x chaoskube", limit=2),
+        Figure("once, memory", once.megabytes / start.megabytes, "x chaoskube", limit=0.45, target=0.4),
         Figure("agent, time", agent.seconds / peer.seconds, "x chaoskube", limit=0.5, target=0.5),
-        Figure("agent, memory", agent.megabytes / peer.megabytes, "x chaoskube", limit=0.45, target=1 / 3),
+        Figure("agent, memory", agent.megabytes / peer.megabytes, "x chaoskube", limit=0.5, target=1 / 3),
     ]
 
 

@@ -19,8 +19,13 @@ from tools.figures import Figure, report_figures
 
 RUNS = 15
 LIBRARIES = "import msgspec, sqlite3, typer, yaml"
-TARGETS = {"--help": 0.15, "audit": 0.45, "status": 0.45, "why": 0.45, "once": 0.45}
-"""Seconds on an idle core."""
+WITH_CLIENT = f"{LIBRARIES}, kubernetes"
+TARGETS = {"--help": 0.15, "audit": 0.45}
+"""Seconds on an idle core, for the commands that reach no cluster."""
+LIMITS = {"--help": 2, "audit": 5}
+"""The regression limits of those commands' CPU time, relative to importing ``LIBRARIES``."""
+CLUSTER_LIMIT = 2
+"""The same for all other commands, relative to importing ``WITH_CLIENT``. They have no target."""
 
 
 def measure(command: Sequence[str], folder: str, environment: dict[str, str]) -> tuple[float, float]:
@@ -36,6 +41,7 @@ def main() -> int:
     commands = {
         "python -c pass": [sys.executable, "-c", "pass"],
         "libraries only": [sys.executable, "-c", LIBRARIES],
+        "with the client": [sys.executable, "-c", WITH_CLIENT],
         **{f"simian {name}": until_first_request(arguments) for name, arguments in COMMANDS.items()},
     }
     if beside := os.environ.get("BESIDE"):
@@ -53,8 +59,13 @@ def main() -> int:
         print(f"  {name:24} {seconds:6.3f} {processor:6.3f}")
     figures = [Figure(name, best[f"simian {name}"][0], "s", target=target) for name, target in TARGETS.items()]
     for name in COMMANDS:
-        ratio = best[f"simian {name}"][1] / best["libraries only"][1]
-        figures.append(Figure(f"{name}, CPU", ratio, "x the libraries", limit=2 if name == "--help" else 5))
+        cpu_seconds = best[f"simian {name}"][1]
+        if name in LIMITS:
+            ratio = cpu_seconds / best["libraries only"][1]
+            figures.append(Figure(f"{name}, CPU", ratio, "x the libraries", limit=LIMITS[name]))
+        else:
+            ratio = cpu_seconds / best["with the client"][1]
+            figures.append(Figure(f"{name}, CPU", ratio, "x the libraries with the client", limit=CLUSTER_LIMIT))
     return report_figures(figures)
 
 

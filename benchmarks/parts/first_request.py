@@ -25,7 +25,7 @@ LATE: Mapping[str, str] = {
     "apprise": "once pods",
     "holidays": "health --help",
     "importlib.metadata": "--help",
-    "kubernetes": "once pods",
+    "kubernetes": "audit",
     "moto": "demo --help",
     "simian_army.agent.leader.postgres": "status",
     "simian_army.app.agent": "check",
