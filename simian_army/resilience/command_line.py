@@ -6,6 +6,7 @@ import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from os.path import isfile
 
 from msgspec import structs
 
@@ -13,6 +14,9 @@ from simian_army.core.printed_commands import simian
 from simian_army.core.routes import mask_request
 from simian_army.core.values import replace
 from simian_army.resilience.options import TestOptions
+
+LOGIN = "LOGIN_COMMAND"
+"""The placeholder for a login command, whose arguments are likely to contain a password in some form."""
 
 _NOT_OPTIONS = frozenset({"workload", "command", "routes", "schemes", "attended"})
 _OPTION_NAMES = {"kube_context": "--context", "as_json": "--json"}
@@ -39,6 +43,8 @@ def format_command(options: TestOptions, *, with_outputs: bool = False, for_flee
     shown = replace(options, request=tuple(map(mask_request, options.request)))
     with suppress(ValueError):  # an unclosed quote is reported later
         shown = replace(shown, job=shlex.join(without_passwords(shlex.split(options.job))))
+    if options.login and not _names_only_files(options.login):
+        shown = replace(shown, login=LOGIN)
     if not with_outputs:
         shown = replace(shown, report=(), as_json=False, dry_run=False, fail_on=None)
 
@@ -62,6 +68,14 @@ def without_passwords(words: Sequence[str]) -> Iterator[str]:
             yield "PASSWORD"
         else:
             yield _SECRET_VALUE.sub(r"\1PASSWORD", _URL_PASSWORD.sub(r"\1PASSWORD", word))
+
+
+def _names_only_files(command: str) -> bool:
+    """Return whether every argument of a command is a file, as in ``python login.py``."""
+    try:
+        return all(map(isfile, shlex.split(command)[1:]))
+    except ValueError:  # an unclosed quote is reported later
+        return False
 
 
 def _arguments(options: TestOptions) -> Iterator[list[str]]:

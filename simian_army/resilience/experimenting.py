@@ -11,6 +11,7 @@ from simian_army.core.nouns import Nouns
 from simian_army.core.resilience import STARTUP, ResilienceTest
 from simian_army.core.values import replace
 from simian_army.resilience.check import Verdict, not_applicable, not_tested
+from simian_army.resilience.expiry import with_valid_credentials
 from simian_army.resilience.judging import UNFINISHED, Observations, Outcome, failures_in, judge
 from simian_army.resilience.registry import all_failures
 from simian_army.resilience.replica import NotApplicable, NotTested, WritesEnded
@@ -74,7 +75,7 @@ def run_experiment(
     outcome = Outcome.unobserved(experiment, not_tested(UNFINISHED))
     try:
         bench.writes.expect_open()
-        for observed in scenario.observe(experiment, known):
+        for observed in _observe(scenario, experiment, known):
             bench.writes.expect_accepted(bench.routes)
             verdicts = judge(experiment.event, observed, bench.plan.unobservable)
             outcome = Outcome(replace(experiment, routes=experiment.routes or bench.paths), verdicts, observed)
@@ -82,7 +83,7 @@ def run_experiment(
         if confirms and any(each.needs_repeat for each in outcome.verdicts.values()):
             bench.announce(f"repeating the experiment on a fresh {bench.nouns.replica}, to confirm a finding")
             bench.discard()
-            *_, observed = scenario.observe(experiment, {*known, *failures_in(outcome.verdicts)})
+            *_, observed = _observe(scenario, experiment, {*known, *failures_in(outcome.verdicts)})
             again = judge(experiment.event, observed, bench.plan.unobservable)
             verdicts = {name: _confirmed(each, again[name], bench.nouns) for name, each in outcome.verdicts.items()}
             outcome = replace(outcome, verdicts=verdicts)
@@ -91,6 +92,10 @@ def run_experiment(
     except CANNOT_TEST as error:
         outcome = outcome.interrupted(str(error))
     yield outcome
+
+
+def _observe(scenario: Scenario, experiment: Experiment, known: Collection[str]) -> Iterator[Observations]:
+    return with_valid_credentials(scenario.bench, lambda: scenario.observe(experiment, known))
 
 
 def _confirmed(first: Verdict, again: Verdict, nouns: Nouns) -> Verdict:

@@ -59,6 +59,7 @@ class TestOptions(Value, kw_only=True):
     max_writes: int | None = None
     port: str = ""
     header: Mapping[str, str] = {}
+    login: str = ""
     dependency: Sequence[str] = ()
     optional: Sequence[str] = ()
     required: Sequence[str] = ()

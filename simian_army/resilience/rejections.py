@@ -15,7 +15,10 @@ def rejection_remedy(route: Route, requests: Sequence[Request]) -> str:
     is_get = route.path.startswith("/")
     match sorted({each.status for each in requests}):
         case [HTTPStatus.UNAUTHORIZED | HTTPStatus.FORBIDDEN]:
-            return "the route needs valid credentials, as in --header 'Authorization: Bearer TOKEN'"
+            return (
+                "the route needs valid credentials, and perhaps a CSRF token; pass them as in --header "
+                "'Authorization: Bearer TOKEN', or outside a cluster with --login COMMAND"
+            )
         case [HTTPStatus.NOT_FOUND]:
             return "the service has no such route; check --request and --port"
         case [HTTPStatus.METHOD_NOT_ALLOWED] if is_get:

@@ -19,7 +19,7 @@ from simian_army.core.nouns import POD, Nouns
 from simian_army.core.resilience import Progress, VerifiedPatch
 from simian_army.core.values import Value, replace
 from simian_army.resilience.fixes import Fix
-from simian_army.resilience.harness.messages import FORWARD, TICK, Request, Step, Tick
+from simian_army.resilience.harness.messages import FORWARD, TICK, Headers, Request, Step, Tick
 from simian_army.resilience.timeline import Period, Restart, Timeline
 
 POLL_EVERY, POLL_RARELY = 0.5, 3.0
@@ -128,7 +128,8 @@ class Replica(ABC):
     - ``timeline``: everything that it has done so far.
     - ``started``, ``ready``: when the application first started and first became ready, or 0 until then.
     - ``unready``: the containers whose readiness probe is failing now.
-    - ``mode``: the proxy's current mode.
+    - ``mode``, ``mode_began``: the proxy's current mode, and when it last changed.
+    - ``after_poll``: a callback that may end any wait by raising an error.
     - ``writes``, ``is_out_of_writes``: how many writes it has been sent, and whether an experiment needed more.
     - ``nouns``: the terms for this kind of replica.
     """
@@ -144,6 +145,8 @@ class Replica(ABC):
         self.started = self.ready = 0.0
         self.unready: Sequence[str] = ()
         self.mode = FORWARD
+        self.mode_began = 0.0
+        self.after_poll: Callable[[], None] = lambda: None
         self.writes = 0
         self.is_out_of_writes = False
         self._failed_starts = 0
@@ -203,6 +206,10 @@ class Replica(ABC):
         """Return the names of the processes that serve the requests, if they can be seen."""
         return ()
 
+    def log_in(self) -> Headers:
+        """Run the user's login command against the ready replica, and return its headers, or raise ``NotTested``."""
+        raise NotTested(f"--login cannot reach a {self.nouns.test_replica}; use --secret-header")
+
     def note_healthy_start(self) -> None:
         """Count the exits so far as attempts to start, which no later failure can have caused."""
         self._failed_starts += self.timeline.exits
@@ -241,6 +248,7 @@ class Replica(ABC):
             if self.tick.writes.is_exhausted and not self.is_out_of_writes:
                 self.is_out_of_writes = True
                 raise WritesEnded(OUT_OF_WRITES)
+            self.after_poll()
         return True
 
     def pause(self, seconds: float) -> None:
@@ -255,6 +263,8 @@ class Replica(ABC):
     def begin(self, step: Step) -> float:
         """Set the dependency's state and the test traffic. Wait until that has taken effect, and return when it did."""
         self._step += 1
+        if step.mode != self.mode:
+            self.mode_began = self.now()
         self.mode = step.mode
         self._write_step(step._replace(number=self._step))
         if not self.wait_until(lambda: self.tick.step == self._step, STEP_TIMEOUT):

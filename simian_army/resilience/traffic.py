@@ -18,6 +18,7 @@ BASELINE = 3.0
 ENOUGH = 3
 """The minimum number of observations (requests, failures or container exits) from which to draw a conclusion."""
 
+_SUCCESSES = range(200, 300)
 _ERRORS = {
     messages.REFUSED: "connection refused",
     messages.RESET: "connection reset",
@@ -32,8 +33,8 @@ class Route(Value):
     """A URL path, and how a healthy replica responds to it. Without a path, it stands for plain connections.
 
     - ``index``: its number in the sidecar's steps and reports.
-    - ``statuses``, ``latency``: the statuses that it returned, and its longest response time. Until they have been
-      measured, every status below 400 is accepted.
+    - ``statuses``: the statuses that the first healthy replica returned. Until then, any below 400 is accepted.
+    - ``latency``: its longest response time.
     - ``keeps_alive``: True if the server offers to keep the connection open after a response.
     - ``is_endless``: True if its response is a stream that does not end.
     - ``found_in``: where the tests have found the path; None if a user gave it.
@@ -76,8 +77,12 @@ class Route(Value):
         return [each for each in requests if each.route == self.index and not each.position]
 
     def works(self, request: Request) -> bool:
-        """Return whether a request got a complete response, with a status that a healthy replica returns too."""
-        return not request.has_failed and (not self.statuses or request.status in self.statuses)
+        """Return whether a request got a complete response with a status of the baseline, or any 2xx for a 2xx."""
+        if request.has_failed:
+            return False
+        if request.status in _SUCCESSES and any(status in _SUCCESSES for status in self.statuses):
+            return True
+        return not self.statuses or request.status in self.statuses
 
     def is_short(self, request: Request) -> bool:
         """Return whether a body without a length was smaller than all healthy ones, so that it may have been cut."""

@@ -15,6 +15,7 @@ class App:
     listens_after: float = 1
     warm_after: float = 0
     status: object = lambda _number: 200  # of its nth response, when nothing else is wrong
+    authorize: object = lambda _head: 0  # the status with which it rejects a request, if it does
     speaks_http: bool = True
     missing: tuple = ()  # the paths that it does not serve
     uses_store: tuple = ("/products", "/slow")
@@ -140,7 +141,8 @@ class Process:
         self.writers.add(writer)
         with closing(writer), suppress(OSError, EOFError):
             while self.app.speaks_http:
-                path = (await reader.readuntil(b"\r\n\r\n")).split()[1].decode()
+                head = (await reader.readuntil(b"\r\n\r\n")).decode()
+                path = head.split()[1]
                 self.received.append(path)
                 self.busy += 1
                 try:
@@ -149,7 +151,7 @@ class Process:
                         await self.respond(path)
                         writer.write(b"second half")
                         break
-                    status = await self.respond(path)
+                    status = self.app.authorize(head) or await self.respond(path)
                 finally:
                     self.busy -= 1
                 closes = self.app.announces_close and not self.is_listening

@@ -95,6 +95,9 @@ class SimulatedReplica(Replica):
     def waiting_reason(self):
         return "the readiness probe is failing"
 
+    def log_in(self):
+        return self.world.log_in(self)
+
     def stop(self, grace):
         loop, process, pod = self.world.loop, self.processes[-1], self.pod
         self.kubelet.cancel()

@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from simian_army.actions.tests.compose import prepare_compose
+from simian_army.actions.tests.helper_commands import check_login
 from simian_army.actions.tests.local_report import build_report
 from simian_army.actions.tests.process import prepare_process
 from simian_army.actions.tests.project import read_project
@@ -54,6 +55,7 @@ def run_locally(
     check_experiments(options)
     started = clock.now()
     jobs = read_jobs(options, clock, notify)
+    check_login(options)
     prepare = prepare_compose if options.compose else prepare_process
     with _log_file() as log, prepare(options, Host(clock, log, notify)) as whole:
         subject = apply_selection(as_worker(whole, jobs) if jobs else whole, options)

@@ -14,12 +14,12 @@ from simian_army.core.printed_commands import as_called
 from simian_army.core.resilience import SHUTDOWN, ResilienceReport, ResilienceSettings, ResilienceTest, Weakness
 from simian_army.core.routes import BODY, typed_requests
 from simian_army.core.values import Value, replace
-from simian_army.resilience.command_line import format_command
+from simian_army.resilience.command_line import LOGIN, format_command
 from simian_army.resilience.compose.docker import project_variables
 from simian_army.resilience.options import TestOptions
 from simian_army.resilience.registry import per_route_failures
 
-_PLACEHOLDERS = ("VALUE", "PASSWORD", BODY, "***")
+_PLACEHOLDERS = ("VALUE", "PASSWORD", BODY, LOGIN, "***")
 
 
 class Repeat(Value):

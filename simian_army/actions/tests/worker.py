@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import os
-import shlex
-from collections.abc import Callable, Sequence
-from shutil import which
+from collections.abc import Callable
 
+from simian_army.actions.tests.helper_commands import split_command
 from simian_army.actions.tests.options import parse_seconds
 from simian_army.core.clock import Clock
 from simian_army.core.errors import UsageError
 from simian_army.core.resilience import STARTUP
-from simian_army.core.text import quoted
 from simian_army.core.values import replace
 from simian_army.resilience.jobs import JOB_TIMEOUT
 from simian_army.resilience.local.addresses import Command
@@ -22,8 +20,7 @@ from simian_army.resilience.reporting import with_notes
 from simian_army.resilience.subject import Subject
 from simian_army.resilience.workers.planning import plan_for_worker
 
-_HTTP_OPTIONS = ("request", "port", "header", "liveness", "readiness", "optional", "max_writes")
-_SHELL_OPERATORS = frozenset({"&&", "||", "|", ";", "&", "<", ">", ">>", "2>&1"})
+_HTTP_OPTIONS = ("request", "port", "header", "login", "liveness", "readiness", "optional", "max_writes")
 _OUTLIVES_CLIENT = "A job command in a container keeps waiting if its job is lost, so give it a time limit there."
 
 _LONGEST_TIMEOUT = 7200
@@ -46,7 +43,8 @@ def read_jobs(options: TestOptions, clock: Clock, notify: Callable[[str], None])
             raise UsageError(f"{option} does not apply to a worker, which gets no requests; remove it or --job")
     if STARTUP in options.only:
         raise UsageError("a worker has no startup test; use --only shutdown or --only dependency")
-    command = Command(_split(options.job), dict(os.environ))
+    words = split_command("job", options.job, "submits one job, and waits until that is done")
+    command = Command(words, dict(os.environ))
     return JobCommand(command, _timeout(options.job_timeout), clock, notify)
 
 
@@ -57,24 +55,6 @@ def as_worker(subject: Subject, jobs: JobCommand) -> Subject:
         report = with_notes(report, _OUTLIVES_CLIENT)
     parallel_problem = "workers would take each other's jobs; omit --parallel, and use --experiment for a shorter run"
     return replace(subject, plan=plan, report=report, parallel_problem=parallel_problem)
-
-
-def _split(text: str) -> Sequence[str]:
-    """Return the command's words. Errors name only the program, since the rest may contain credentials."""
-    try:
-        words = shlex.split(text)
-    except ValueError as error:
-        raise UsageError("--job has an unclosed quote or ends with a backslash; quote it as in a shell") from error
-    if not words:
-        raise UsageError("--job is empty; name a command that submits one job, and waits until that is done")
-    if "=" in words[0] or _SHELL_OPERATORS.intersection(words):
-        raise UsageError("""--job does not run in a shell; for variables and operators, use --job "sh -c '...'\"""")
-    if not which(words[0]):
-        raise UsageError(
-            f"the job command {quoted(words[0])} was not found, or is not executable; "
-            "give its path or its interpreter, as in --job 'python submit.py'"
-        )
-    return words
 
 
 def _timeout(text: str | None) -> float:

@@ -143,6 +143,15 @@ class Local:
             "repeated.",
         ),
     ] = None
+    login: Annotated[
+        str,
+        typer.Option(
+            "--login",
+            metavar="COMMAND",
+            help="Log in to each replica with this command, which gets the address in SIMIAN_URL, and prints headers "
+            "for the requests, one per line. Quote it if it has arguments.",
+        ),
+    ] = ""
     liveness: Annotated[
         str, typer.Option("--liveness", metavar="PATH", help="Test this URL path as the liveness probe.")
     ] = ""

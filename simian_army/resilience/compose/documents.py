@@ -26,11 +26,15 @@ _PROJECT_SETTINGS = ("build", "depends_on", "develop", "profiles", "scale", "lab
 
 
 class Documents(Value):
-    """The files of a temporary ``project``. Everything that they create has the ``LABEL`` with the project's name."""
+    """The files of a temporary ``project``. Everything that they create has the ``LABEL`` with the project's name.
+
+    ``login_port`` is the container's port that a login command needs to reach, or 0.
+    """
 
     service: Service
     project: str
     is_worker: bool = False
+    login_port: int = 0
 
     @property
     def sidecar_name(self) -> str:
@@ -59,6 +63,8 @@ class Documents(Value):
             "cap_drop": ["ALL"],
             "security_opt": ["no-new-privileges"],
         }
+        if self.login_port:
+            settings["ports"] = [f"{LOOPBACK}::{self.login_port}"]  # the engine chooses a free port
         return self._encode(self.sidecar_name, settings, networks=networks)
 
     def container(self, redirect: Redirect | None) -> bytes:

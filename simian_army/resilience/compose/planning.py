@@ -12,6 +12,7 @@ from simian_army.core.values import Value, replace
 from simian_army.resilience.compose.dependencies import Redirect, plan_dependencies
 from simian_army.resilience.compose.discovery import ComposeDiscovery
 from simian_army.resilience.compose.docker import Docker
+from simian_army.resilience.compose.documents import Documents
 from simian_army.resilience.compose.service import Service
 from simian_army.resilience.harness.attached import Probing
 from simian_army.resilience.languages import infer_language
@@ -59,6 +60,11 @@ class ComposePlan(Value):
                 "mounts read-only or anonymous volumes in an override file"
             )
         return ""
+
+    def documents(self, project: str) -> Documents:
+        """Return the files of a temporary project with this name."""
+        port = self.plan.endpoint.port
+        return Documents(self.service, project, is_worker=not port, login_port=port if self.plan.options.login else 0)
 
 
 def plan_tests(service: Service, choices: Choices, docker: Docker) -> ComposePlan:

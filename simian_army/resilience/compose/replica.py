@@ -19,9 +19,10 @@ from simian_army.resilience.compose.planning import ComposePlan
 from simian_army.resilience.compose.sandbox import Sandbox, Stream
 from simian_army.resilience.fixes import Fix, NoLivenessProbes, StartupProbe
 from simian_army.resilience.harness.attached import HEALTH, STARTED, Health
-from simian_army.resilience.harness.messages import FORWARD, TICK, Step, encode
+from simian_army.resilience.harness.messages import FORWARD, TICK, Headers, Step, encode
 from simian_army.resilience.harness.prober import Probe
 from simian_army.resilience.harness_spec import harness_spec
+from simian_army.resilience.local.login_command import run_login
 from simian_army.resilience.local.replica import CLEANUP_GRACE, Host
 from simian_army.resilience.replica import POLL_EVERY, STEP_TIMEOUT, Lifecycle, NotTested, Replica, Setup, Termination
 from simian_army.resilience.timeline import Restart
@@ -48,7 +49,7 @@ class RunningContainer(Replica):
         self._setup = setup
         self._sandbox = sandbox
         self._host = host
-        self._documents = Documents(planned.service, sandbox.name, is_worker=not planned.plan.endpoint.port)
+        self._documents = planned.documents(sandbox.name)
         self._redirect = planned.redirects.get(setup.dependency)
         self._probing = planned.probing._replace(
             liveness="" if NoLivenessProbes() in setup.fixes else planned.probing.liveness,
@@ -105,6 +106,17 @@ class RunningContainer(Replica):
         if self._probing.readiness:
             return "the readiness probe is failing"
         return "the Compose health check is failing (--readiness PATH would replace it)"
+
+    def log_in(self) -> Headers:
+        try:
+            address, *_ = self._sandbox.docker.names(
+                "port", self._documents.sidecar_name, str(self._plan.endpoint.port)
+            )
+        except (DockerError, ValueError):
+            raise NotTested(
+                "Docker did not publish the port for --login; check that the service has a network that is not internal"
+            ) from None
+        return run_login(self._plan.options.login, f"http://{address}", self)
 
     def stop(self, grace: int) -> Termination:
         if not (container := self._container):

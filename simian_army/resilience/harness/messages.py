@@ -51,6 +51,8 @@ READY_SOCKET = "\0simian-test"
 HEADER_FOLDER = "/simian-test-headers"
 """Where the Secrets with header values are mounted, in this container only."""
 
+Headers = Sequence[tuple[str, str]]
+
 
 class Forward(NamedTuple):
     """A forwarding rule, from a loopback ``address`` and ``port`` to a dependency's real host and port."""
@@ -99,6 +101,7 @@ class Step(NamedTuple):
       applies only to the burst. The step's other traffic, and its ``seconds``, begin when the burst is over.
     - ``max_writes``: how many writes the sidecar may send in its lifetime. Only the first step sets this.
     - ``ends_writes``: never send another write.
+    - ``headers``: the result of a login, which all further requests get. A pod's steps are public, and never have this.
     """
 
     number: int = 0
@@ -118,6 +121,7 @@ class Step(NamedTuple):
     burst_rate: float = 0.0
     max_writes: int = 0
     ends_writes: bool = False
+    headers: Headers = ()
 
 
 class Request(NamedTuple):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import binascii
 import itertools
 
-from simian_army.resilience.harness.messages import Spec, Writes
+from simian_army.resilience.harness.messages import Headers, Spec, Writes
 
 
 class Outgoing:
@@ -19,19 +19,26 @@ class Outgoing:
         self.max_writes = 0
         self.is_exhausted = False
         self.is_closed = False
+        self._headers: Headers = ()
         self.load(spec)
 
     def load(self, spec: Spec) -> None:
         """Take the requests from this configuration. The count of writes continues."""
-        self._write_routes = spec.writes
+        self._spec = spec
         self._templates = [
-            head.encode() + binascii.a2b_base64(body)
+            _with_headers(head, self._headers).encode() + binascii.a2b_base64(body)
             for head, body in itertools.zip_longest(spec.requests, spec.bodies, fillvalue="")
         ]
 
+    def set_headers(self, headers: Headers) -> None:
+        """Add any headers to all further requests, in place of those with the same name."""
+        if headers:
+            self._headers = headers
+            self.load(self._spec)
+
     def take(self, route: int) -> bytes | None:
         """Return a route's next request, or None if it is a write that may not be sent."""
-        if route in self._write_routes:
+        if route in self._spec.writes:
             if self.is_closed:
                 return None
             if self.writes >= self.max_writes:
@@ -63,3 +70,13 @@ def with_uuid(template: bytes) -> bytes:
     import uuid
 
     return template.replace(b"{{uuid}}", str(uuid.uuid4()).encode())
+
+
+def _with_headers(head: str, headers: Headers) -> str:
+    if not headers:
+        return head
+    names = {name.lower() for name, _ in headers}
+    request_line, *lines = head.removesuffix("\r\n\r\n").split("\r\n")
+    kept = [line for line in lines if line.partition(":")[0].lower() not in names]
+    added = [f"{name}: {value}" for name, value in headers]
+    return "\r\n".join([request_line, *kept, *added]) + "\r\n\r\n"

@@ -12,7 +12,7 @@ import re
 from simian_army.resilience.harness import clock
 from simian_army.resilience.harness.messages import STREAM_SAMPLE
 
-_REDIRECTS = (301, 302, 303, 307, 308)
+REDIRECTS = (301, 302, 303, 307, 308)
 _WITHOUT_BODY = (204, 304)
 _SWITCHING_PROTOCOLS = 101
 _CHUNK = 65_536
@@ -72,7 +72,7 @@ class Response:
             headers.setdefault(name.lower(), []).append(value.strip(" \t"))
         options = _tokens(headers, "connection")
         self.closes = "close" in options or (version == "1.0" and "keep-alive" not in options)
-        if self.status in _REDIRECTS and "location" in headers and not self.hides_location:
+        if self.status in REDIRECTS and "location" in headers and not self.hides_location:
             self.location = re.sub(r"[^!-~]", lambda byte: f"%{ord(byte[0]):02X}", headers["location"][0])
         return headers
 

@@ -106,6 +106,7 @@ class Sidecar:
         self.step_began = clock.now()
         self.client.endless = step.endless
         self.client.outgoing.allow(step.max_writes)
+        self.client.outgoing.set_headers(step.headers)
         if step.ends_writes:
             self.client.outgoing.close()
         if step.resets:

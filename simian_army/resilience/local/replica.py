@@ -21,14 +21,16 @@ from simian_army.core.nouns import PROCESS
 from simian_army.core.resilience import Progress
 from simian_army.core.threads import in_background
 from simian_army.core.values import Value, replace
+from simian_army.resilience.discovery import Peer
 from simian_army.resilience.fixes import NoLivenessProbes, StartupProbe
-from simian_army.resilience.harness.messages import FORWARD, TICK, Network, Spec, Step, encode
+from simian_army.resilience.harness.messages import FORWARD, TICK, Headers, Network, Spec, Step, encode
 from simian_army.resilience.harness.prober import Prober
 from simian_army.resilience.harness.sidecar import Sidecar
 from simian_army.resilience.harness_spec import harness_spec
 from simian_army.resilience.local import ports
 from simian_army.resilience.local.addresses import LOOPBACK
 from simian_army.resilience.local.launchers import Server, has_own_handler, server_behind
+from simian_army.resilience.local.login_command import run_login
 from simian_army.resilience.local.mistakes import only_port
 from simian_army.resilience.local.planning import LocalPlan
 from simian_army.resilience.local.process import Process
@@ -139,6 +141,10 @@ class RunningProcess(Replica):
         with suppress(psutil.Error):
             return [each.process.name() for each in self.watcher.sockets.on_port(self.port)]
         return ()
+
+    def log_in(self) -> Headers:
+        address = Peer(self._prober.host, self.port)
+        return run_login(self._planned.plan.options.login, f"http://{address}", self)
 
     def stop(self, grace: int) -> Termination:
         if not (process := self._process):

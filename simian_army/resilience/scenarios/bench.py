@@ -19,8 +19,9 @@ from simian_army.resilience.languages import infer_language
 from simian_army.resilience.plan import Dependency, Plan
 from simian_army.resilience.rejections import rejection_remedy
 from simian_army.resilience.replica import NotTested, Replica, Replicas, Setup
+from simian_army.resilience.session import Session, is_rejection
 from simian_army.resilience.timeline import Period
-from simian_army.resilience.traffic import ENOUGH, Route, failed_share, finished, usual_error
+from simian_army.resilience.traffic import ENOUGH, Route, finished, usual_error
 from simian_army.resilience.writes import WriteBudget
 
 RATE = 20
@@ -50,6 +51,10 @@ class KilledWhileStarting(NotTested):
 
 class NotServing(NotTested):
     """Raised if a running replica does not become ready or serve its routes, although no dependency is failing."""
+
+
+class CredentialsRejected(NotServing):
+    """Raised if a route that has worked before only returns 401, 403 or a new redirect."""
 
 
 def first_setup(plan: Plan) -> Setup:
@@ -84,7 +89,7 @@ class Bench(Struct):
     - ``has_searched``: True once a replica without a path has been examined for one.
     - ``has_tried_jobs``: True once a worker's job command has been tried. If it works, ``job_timing`` is set.
     - ``interrupted_job``: a job that was running when its worker was disrupted, until another job is completed.
-    - ``writes``: counts the writes to all replicas.
+    - ``writes``: counts the writes to all replicas. ``session``: the credentials that they get.
     """
 
     plan: Plan
@@ -100,6 +105,7 @@ class Bench(Struct):
     job_timing: JobTiming | None = None
     interrupted_job: Job | None = None
     writes: WriteBudget = field(default_factory=WriteBudget)
+    session: Session = field(default_factory=Session)
     _latest: Replica | None = None
     _setup: Setup = Setup(Step())
     _idle: Replica | None = None
@@ -168,6 +174,7 @@ class Bench(Struct):
         self.speaks_http = snapshot.speaks_http
         self.breakdown = snapshot.breakdown
         self.has_searched = snapshot.has_searched
+        self.session.headers = snapshot.session.headers
         self._served = snapshot._served
         self._peers = self._peers | snapshot.peers
         self.discard()
@@ -195,16 +202,21 @@ class Bench(Struct):
             lock.release()
 
     def start(self, step: Step, dependency: str = "", *changes: Fix, will_stop: bool = False) -> Replica:
-        """Return a new replica once its sidecar is running. Set ``will_stop`` to observe a proxied one's shutdown."""
+        """Return a new replica once its sidecar is running. Set ``will_stop`` to observe a proxied one's shutdown.
+
+        Its requests get the headers of the last login.
+        """
         self.discard()
         self._peers = self.peers
         self._proxied_ports = self.proxied_ports
         fixes = (*self.needed, *self.trial, *changes)
-        step = step._replace(max_writes=self.writes.allowance())
+        step = step._replace(max_writes=self.writes.allowance(), headers=self.session.headers)
         self._setup = Setup(step, dependency, fixes, is_disposable=bool(dependency) and not will_stop)
         replica = self._latest = self.replicas.start(self._setup)
         replica.mode = step.mode
         self.writes.track(replica)
+        if step.mode != FORWARD:  # any other replica first has to pass its baseline
+            self.session.watch(replica, self.routes)
         if not replica.wait_until(lambda: replica.tick.number, PENDING_LIMIT):
             raise NotTested(
                 f"the {self.nouns.test_replica} did not start within {PENDING_LIMIT:g} s: {replica.waiting_reason()}"
@@ -216,14 +228,19 @@ class Bench(Struct):
             )
         return replica
 
-    def serve(self, dependency: str = "", *changes: Fix, will_stop: bool = False) -> Replica:
+    def serve(self, dependency: str = "", *changes: Fix, will_stop: bool = False, logs_in: bool = True) -> Replica:
         """Return a new replica once it is ready and serves every route without errors.
+
+        Any login command runs before the first request, unless ``logs_in`` is False.
 
         Raises:
             NotTested: the replica does not start, become ready or serve requests in time.
             KilledWhileStarting: a probe restarted a container during startup.
         """
-        step = Step() if dependency else traffic(self.routes, RATE)
+        logs_in = logs_in and bool(self.plan.options.login)
+        waits_until_ready = bool(dependency) or logs_in
+        requests = traffic(self.routes, self.plan.settings.rate if dependency else RATE)
+        step = Step() if waits_until_ready else requests
         replica = self.start(step, dependency, *changes, will_stop=will_stop)
         with self._noting_breakdown(replica):
             if not self.wait_for_start(replica, lambda: self._expect_running(replica) and replica.ready, START_LIMIT):
@@ -231,10 +248,17 @@ class Bench(Struct):
                     f"the {self.nouns.test_replica} did not become ready within {START_LIMIT:g} s: "
                     f"{replica.waiting_reason()}; {self.plan.remedies.cannot_start}"
                 )
-            since = replica.begin(traffic(self.routes, self.plan.settings.rate)) if dependency else replica.ready
+            if logs_in:
+                self.session.headers = replica.log_in()
+            since = (
+                replica.begin(requests._replace(headers=self.session.headers)) if waits_until_ready else replica.ready
+            )
             self._wait_for_baseline(replica, since)
         if self._finds_paths(replica):
-            return self.serve(dependency, *changes, will_stop=will_stop)
+            return self.serve(dependency, *changes, will_stop=will_stop, logs_in=logs_in)
+        if logs_in and self.plan.watches_connections:
+            replica.begin(Step())  # after its first step, a sidecar rarely lists the connections unless it is idle
+        self.session.watch(replica, self.routes)
         self._served.add(dependency)
         replica.note_healthy_start()
         if language := infer_language(replica.programs()):  # a command such as `make run` does not show it
@@ -276,6 +300,8 @@ class Bench(Struct):
         except KilledWhileStarting:
             raise
         except NotTested as error:
+            if isinstance(error, CredentialsRejected) and self.plan.options.login:  # another login may help
+                raise
             is_broken = isinstance(error, NotServing) or bool(replica.restarts())
             if is_broken and self.has_served and not self.trial:
                 if not dependency or dependency in self._served:
@@ -293,9 +319,18 @@ class Bench(Struct):
             return "check the service and its real dependencies, and run the test again"
         return (dependency and self.plan.remedies.fails_when_proxied) or "check --request, --port and --header"
 
+    def _expiry_remedy(self) -> str:
+        if self.plan.options.login:
+            return "the service rejects the credentials from --login"
+        remedy = "use ones that last longer" if self.plan.has_manifest else "renew them with --login COMMAND"
+        return f"the credentials have probably expired, so {remedy}"
+
     def _wait_for_baseline(self, replica: Replica, since: float) -> None:
-        """Wait until every route is served, and record how. A stream that outlasts the timeout is endless."""
-        routes = [replace(route, statuses=frozenset()) for route in self.routes]
+        """Wait until every route is served, and record how. A stream that outlasts the timeout is endless.
+
+        The first baseline's statuses stay binding. Otherwise a control that only redirects to a login would pass.
+        """
+        routes = self.routes
 
         def unserved() -> list[Route]:
             requests = replica.requests(since)
@@ -305,8 +340,9 @@ class Bench(Struct):
             return {each.route for each in replica.requests(since) if each.error == UNFINISHED and each.status < 400}
 
         def is_rejected(route: Route) -> bool:
-            statuses = {each.status for each in finished(route.own(replica.requests(since)))}
-            return bool(statuses) and statuses <= _CLIENT_ERRORS and replica.tick.time - since > CLIENT_ERROR_LIMIT
+            requests = finished(route.own(replica.requests(since)))
+            is_constant = all(request.status in _CLIENT_ERRORS or is_rejection(route, request) for request in requests)
+            return bool(requests) and is_constant and replica.tick.time - since > CLIENT_ERROR_LIMIT
 
         def is_known() -> bool:
             self.writes.expect_accepted(routes)
@@ -320,9 +356,12 @@ class Bench(Struct):
             return
         for route in unserved():
             requests = finished(route.own(replica.requests(since)))
-            failed = f"{failed_share(requests, route.noun)} ({usual_error([r for r in requests if r.has_failed])})"
+            failures = [request for request in requests if not route.works(request)]
+            failed = f"{len(failures)} of {len(requests)} {route.noun} failed ({usual_error(failures)})"
             port = self.plan.endpoint.port_name
             place = f"{route.path} on {port}" if route.path else port
+            if requests and is_rejection(route, requests[-1]):
+                raise CredentialsRejected(f"the baseline check failed for {place}: {failed}; {self._expiry_remedy()}")
             may_be_proxy = self._setup.dependency and not {each.status for each in requests} <= _CLIENT_ERRORS
             remedy = "" if self.has_served or may_be_proxy else rejection_remedy(route, requests)
             raise NotServing(f"the baseline check failed for {place}: {failed}; {remedy or self._remedy()}")
@@ -394,7 +433,7 @@ def _measured(route: Route, requests: Sequence[Request]) -> Route:
     keeps_alive = bool(route.path) and not (route.is_endless or any(each.closes for each in requests))
     return replace(
         route,
-        statuses=frozenset(each.status for each in requests),
+        statuses=route.statuses or frozenset(each.status for each in requests),
         latency=latency,
         keeps_alive=keeps_alive,
         location=requests[-1].location,

@@ -11,7 +11,6 @@ from simian_army.actions.tests.compose import plan_compose
 from simian_army.actions.tests.resolution import resolve
 from simian_army.core.clock import SystemClock
 from simian_army.resilience.compose.docker import Docker, DockerError
-from simian_army.resilience.compose.documents import Documents
 from simian_army.resilience.local.replica import Host
 from simian_army.resilience.options import TestOptions
 
@@ -43,7 +42,7 @@ class Shop(Docker):
     def files(self, redirected="", **options):
         """Return the Compose files of the sidecar and of the test container, each with its only service."""
         planned = self.plan(**options)
-        documents = Documents(planned.service, "test", is_worker=not planned.plan.endpoint.port)
+        documents = planned.documents("test")
         redirect = planned.redirects.get(redirected)
         files = map(json.loads, (documents.sidecar("python", redirect), documents.container(redirect)))
         return [{"file": file, **next(iter(file["services"].values()))} for file in files]

@@ -1,0 +1,95 @@
+"""Credentials that expire during a test, and session stores that fail."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from simian_army.core import values
+from simian_army.resilience.harness.messages import FORWARD
+from tests.resilience.scripted_app import NEVER, App
+from tests.resilience.simulation import World
+
+QUICK = {"reconnect": timedelta(seconds=40), "outage": timedelta(seconds=20)}
+
+
+class Site(World):
+    """A service behind a login. Each token lasts for the next of ``lifetimes``, and the last one repeats."""
+
+    def __init__(self, *lifetimes, login="./login", rejects_with=401, **behaviour):
+        super().__init__(App(authorize=self.authorize, **behaviour), **QUICK)
+        self.plan = values.replace(
+            self.plan, has_manifest=False, options=values.replace(self.plan.options, login=login)
+        )
+        self.lifetimes = lifetimes
+        self.rejects_with = rejects_with
+        self.expiries = {}
+        self.logins = []
+
+    def log_in(self, replica):
+        token = f"token-{len(self.logins)}."
+        self.expiries[token] = self.loop.time() + self.lifetimes[min(len(self.logins), len(self.lifetimes) - 1)]
+        self.logins.append((self.replicas.index(replica), replica.mode))
+        return [("Authorization", token)]
+
+    def authorize(self, head):
+        if self.plan.options.login:
+            expiry = max((expiry for token, expiry in self.expiries.items() if token in head), default=0)
+        else:
+            expiry = self.expiries.setdefault("header", self.loop.time() + self.lifetimes[0])
+        return 0 if self.loop.time() < expiry else self.rejects_with
+
+
+def found(test):
+    return [weakness.id for weakness in test.weaknesses]
+
+
+def test_each_replica_logs_in_once_and_a_start_reuses_the_headers():
+    site = Site(NEVER)
+    site.plan = values.replace(site.plan, failures=["refusal", "cold_start"])
+    tests = site.run("startup", "dependency")
+    assert [test.result for test in tests] == ["passed", "passed"]
+    assert len(site.replicas) == 4
+    assert site.logins == [(0, FORWARD), (2, FORWARD)]
+    assert "token-" not in repr(site.reports)
+
+
+@pytest.mark.parametrize(("failure", "status"), [("refusal", 401), ("refusal", 403), ("cold_start", 302)])
+def test_an_expired_login_is_renewed(failure, status):
+    site = Site(20, NEVER, rejects_with=status)
+    test = site.fail(failure)
+    assert (test.result, site.reports[-1].inconclusive) == ("passed", "")
+    assert len(site.logins) > 1
+    assert {mode for _, mode in site.logins} == {FORWARD}
+
+
+@pytest.mark.parametrize(("failure", "lifetime"), [("refusal", 20), ("failover", 12)])
+def test_without_a_login_expiry_is_inconclusive(failure, lifetime):
+    site = Site(lifetime, login="", rejects_with=302)
+    assert not found(site.fail(failure))
+    assert "expired" in site.reports[-1].inconclusive
+
+
+def test_tokens_that_never_last_accuse_nobody():
+    test = Site(20).fail("refusal")
+    assert (test.result, found(test)) == ("not tested", [])
+    assert "--login" in test.evidence
+
+
+def test_rejections_during_an_outage_cause_no_login():
+    site = Site(NEVER, failure_status=401)
+    assert site.fail("refusal").result == "passed"
+    assert len(site.replicas) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("login", ["./login", ""])
+def test_a_session_store_that_never_reconnects_is_a_weakness(login):
+    assert found(Site(NEVER, login=login, failure_status=401, reconnects=False).fail("refusal")) == ["no-reconnect"]
+
+
+@pytest.mark.slow
+def test_expiry_is_still_noticed_after_a_real_rejection():
+    site = Site(NEVER, 20, failure_status=401)
+    site.apps = {0: replace(site.app, reconnects=False)}
+    assert not found(site.fail("refusal"))
