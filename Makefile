@@ -93,7 +93,7 @@ mutants: .venv/.ready ## flip each comparison in the guards and the calendar, an
 bench: .venv/.ready ## run all benchmarks
 	@for file in benchmarks/*.py; do echo "== $$file"; $(BIN)/python -m benchmarks.$$(basename $$file .py) || exit 1; done
 
-verdict: .venv/.ready ## measure how long `simian test` takes; ONLY selects from node (as root), retest and parallel
+verdict: .venv/.ready ## measure how long `simian test` takes; ONLY selects from node (as root), retest, parallel, dead, dead-parallel and worker
 	@REAL=1 $(BIN)/python -m tests.resilience.time_to_verdict $(ONLY)
 
 latency: .venv/.ready ## install the chart on a real node, and measure how latency reaches stock callers (as root); ONLY selects scenarios

@@ -91,6 +91,7 @@ def _narrowed(
         required=(),
         drain=conditions.drain,
         outage=conditions.outage,
+        fail_fast=False,  # every experiment has to run
     )
     if not test.dependency:
         return retest

@@ -37,7 +37,8 @@ def find_still_open(context: Context, report: ResilienceReport, options: TestOpt
     Raises:
         LedgerError: the ledger cannot be read.
     """
-    ran = {test.title: test for test in report.tests if test.result != "not tested" or test.ruled_out}
+    whole = (test for test in report.tests if not test.is_cut_short)
+    ran = {test.title: test for test in whole if test.result != "not tested" or test.ruled_out}
     found_again = {(title, each.id) for title, test in ran.items() for each in test.weaknesses}
     if not ran or (history := _read_history(context, report, found_again)) is None:
         return

@@ -67,10 +67,13 @@ def why_expired(test: PublishedTest, workload: Target, now: datetime) -> str:
 
 def is_in_ledger(test: PublishedTest, stored: WorkloadTests | None) -> bool:
     """Return whether the ledger has this result, or a newer one that replaces it."""
-    past = stored.latest.get(test.title) if stored else None
-    return past is not None and (
-        test.result == "not tested" or (past.test.result != "not tested" and past.at >= test.at)
-    )
+    if not stored or not (past := stored.latest.get(test.title)):
+        return False
+    if test.result == "not tested" or (past.test.result != "not tested" and past.at >= test.at):
+        return True
+    # A test that --fail-fast cut short is stored only with its weaknesses.
+    findings = (weakness.found for weakness in stored.weaknesses.values())
+    return any(found.test.is_cut_short and found.test.title == test.title and found.at >= test.at for found in findings)
 
 
 def find_self_reports(fleet: Fleet, namespace: str = "") -> list[tuple[Target, SelfReport]]:

@@ -62,6 +62,18 @@ class RunningExperiment(Value, array_like=True):
     subject: str
 
 
+class Wait(Value):
+    """A wait of up to ``seconds`` for its ``subject``, such as ``the process to recover``.
+
+    ``number`` counts the run's waits. ``event`` is that of its experiment, or empty if it belongs to none.
+    """
+
+    number: int
+    event: str
+    subject: str
+    seconds: int
+
+
 class Position(Value):
     """How far a run has come: ``begun`` of ``total`` experiments. The total changes if some are added or skipped.
 
@@ -73,3 +85,4 @@ class Position(Value):
     running: tuple[RunningExperiment, ...]
     remaining: int
     at_least: int
+    waits: tuple[Wait, ...] = ()

@@ -293,6 +293,7 @@ class ResilienceTest(Value, omit_defaults=True):
     - ``experiments``: the experiments that have finished. Earlier versions stored none.
     - ``omitted``: the failures that ``--experiment`` left out. If there are any, a pass does not count as coverage.
     - ``label``: the dependency as people name it, such as ``Redis at cache:6379``; empty if its software is unknown.
+    - ``is_cut_short``: ``--fail-fast`` ended the run before this test had finished, so it replaces no stored result.
     """
 
     name: str
@@ -310,6 +311,7 @@ class ResilienceTest(Value, omit_defaults=True):
     label: str = ""
     omitted: tuple[str, ...] = ()
     warnings: tuple[ResilienceWarning, ...] = ()
+    is_cut_short: bool = False
 
     @property
     def title(self) -> str:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import math
+
 from msgspec import Struct, field
 
 from simian_army.core.clock import Clock
-from simian_army.core.experiments import Experiment, Position, RunningExperiment
+from simian_army.core.experiments import Experiment, Position, RunningExperiment, Wait
 from simian_army.core.resilience import ResilienceReport
 from simian_army.core.values import Value, replace
 from simian_army.resilience.estimates import SURVEY, Work, duration_of, event_seconds, work_of
@@ -27,6 +29,8 @@ class Agenda(Struct):
     _begun: int = 0
     _waiting: dict[str, list[Experiment]] = field(default_factory=dict)
     _running: dict[Experiment, _Begun] = field(default_factory=dict)
+    _waits: dict[Experiment | None, Wait] = field(default_factory=dict)
+    _waits_begun: int = 0
 
     def expect(self, series: Series) -> None:
         """Replace the prediction of a test's experiments with those that are pending."""
@@ -46,6 +50,15 @@ class Agenda(Struct):
         """Record that an experiment has ended. If it is still pending, its repetition adds to the total."""
         self._running.pop(experiment, None)
         self.expect(series)
+
+    def set_wait(self, experiment: Experiment | None, subject: str, seconds: float) -> None:
+        """Record what an experiment, or a step outside any, is waiting for. An empty ``subject`` ends the wait."""
+        if not subject:
+            self._waits.pop(experiment, None)
+            return
+        self._waits_begun += 1
+        event = experiment.event if experiment else ""
+        self._waits[experiment] = Wait(self._waits_begun, event, subject, math.ceil(seconds))
 
     def with_position(self, report: ResilienceReport, plan: Plan) -> ResilienceReport:
         """Return the report with the position of its run, unless that has ended."""
@@ -71,6 +84,7 @@ class Agenda(Struct):
             running=tuple(each.shown for each in self._running.values()),
             remaining=duration_of([*running, *waiting], self.replicas),
             at_least=duration_of([each for each in waiting if each.event != SURVEY], self.replicas),
+            waits=tuple(self._waits.values()),
         )
         return replace(report, position=position)
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from typing import Generic, Literal, TypeVar
 
 from simian_army.core.experiments import Experiment
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
 from simian_army.resilience.advice import Advice, Setting
 from simian_army.resilience.fixes import Fix
 from simian_army.resilience.languages import Language
@@ -24,6 +24,7 @@ class Verdict(Value):
     - ``is_needed``: False if the check cannot apply here, so that the test can pass without it.
     - ``rules_out``: True if the experiment has shown that the service does not have the weakness.
     - ``needs_repeat``: True for a finding that counts only if it repeats on a fresh replica.
+    - ``is_stuck``: True if that finding is a failure to recover, for which a short repetition is enough.
     - ``routes``: the paths that it is about, if not all. ``after``: earlier experiments that may have contributed.
     - ``weight``: among equal verdicts on several experiments, the first with the highest weight is reported.
     - ``advice``: replaces the check's advice, if the cause is known to be something else.
@@ -35,6 +36,7 @@ class Verdict(Value):
     is_needed: bool = True
     rules_out: bool = False
     needs_repeat: bool = False
+    is_stuck: bool = False
     routes: tuple[str, ...] = ()
     after: tuple[Experiment, ...] = ()
     weight: float = 0.0
@@ -53,6 +55,11 @@ def failed(evidence: str, routes: Iterable[Route] = (), *, needs_repeat: bool = 
     """
     paths = tuple(route.path for route in routes if route.path)
     return Verdict("not tested" if needs_repeat else "failed", evidence, needs_repeat=needs_repeat, routes=paths)
+
+
+def not_recovered(evidence: str, routes: Iterable[Route] = ()) -> Verdict:
+    """Return the finding that the replica has not recovered within ``reconnect``, which a short control confirms."""
+    return replace(failed(evidence, routes, needs_repeat=True), is_stuck=True)
 
 
 def passed(evidence: str, *, is_shown: bool = False, weight: float = 0.0) -> Verdict:

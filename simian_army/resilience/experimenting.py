@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
 from typing import Protocol
 
 from simian_army.core.errors import PlatformError, Refused
@@ -12,7 +13,7 @@ from simian_army.core.resilience import STARTUP, ResilienceTest
 from simian_army.core.values import replace
 from simian_army.resilience.check import Verdict, not_applicable, not_tested
 from simian_army.resilience.expiry import with_valid_credentials
-from simian_army.resilience.judging import UNFINISHED, Observations, Outcome, failures_in, judge
+from simian_army.resilience.judging import UNFINISHED, Observations, Outcome, Verdicts, failures_in, judge
 from simian_army.resilience.registry import all_failures
 from simian_army.resilience.replica import NotApplicable, NotTested, WritesEnded
 from simian_army.resilience.scenarios.bench import Bench
@@ -21,6 +22,10 @@ from simian_army.resilience.scenarios.lifecycle import LifecycleScenario
 from simian_army.resilience.workers.scenario import WorkerScenario
 
 CANNOT_TEST = (NotTested, WritesEnded, Refused, PlatformError)
+
+SHORT_CONTROL = 30.0
+"""The seconds for which a control waits for a recovery. The first replica has already had the full time, so this only
+has to show that the failure, and not the real dependency, makes a healthy replica stick."""
 
 
 class Scenario(Protocol):
@@ -81,17 +86,53 @@ def run_experiment(
             outcome = Outcome(replace(experiment, routes=experiment.routes or bench.paths), verdicts, observed)
             yield outcome.interrupted(UNFINISHED)
         if confirms and any(each.needs_repeat for each in outcome.verdicts.values()):
-            bench.announce(f"repeating the experiment on a fresh {bench.nouns.replica}, to confirm a finding")
-            bench.discard()
-            *_, observed = _observe(scenario, experiment, {*known, *failures_in(outcome.verdicts)})
-            again = judge(experiment.event, observed, bench.plan.unobservable)
-            verdicts = {name: _confirmed(each, again[name], bench.nouns) for name, each in outcome.verdicts.items()}
-            outcome = replace(outcome, verdicts=verdicts)
+            outcome = _with_control(outcome, _control(scenario, experiment, outcome, known), bench.nouns)
     except NotApplicable as reason:
         outcome = Outcome.unobserved(experiment, not_applicable(str(reason)))
     except CANNOT_TEST as error:
         outcome = outcome.interrupted(str(error))
     yield outcome
+
+
+def confirm_stuck(
+    scenario: Scenario, experiment: Experiment, first: Outcome, known: Collection[str]
+) -> Iterator[Outcome]:
+    """Yield the outcome of an experiment whose replica failed to recover alongside other replicas.
+
+    If the control does not stick too, nothing about the ``first`` outcome is certain, so the experiment starts over.
+    """
+    with suppress(*CANNOT_TEST):  # the new attempt reports it
+        control = _control(scenario, experiment, first, known)
+        if any(verdict.is_stuck for verdict in control.values()):
+            yield _with_control(first, control, scenario.bench.nouns)
+            return
+    yield from run_experiment(scenario, experiment, known)
+
+
+def _control(scenario: Scenario, experiment: Experiment, first: Outcome, known: Collection[str]) -> Verdicts:
+    """Repeat an experiment on a fresh replica, and return the verdicts on that."""
+    known = {*known, *failures_in(first.verdicts)}
+    if first.is_stuck and (experiment.conditions.reconnect or 0.0) > SHORT_CONTROL:
+        short = replace(experiment, conditions=replace(experiment.conditions, reconnect=SHORT_CONTROL))
+        verdicts = _repeat(scenario, short, known)
+        recoveries = [verdicts[name] for name, verdict in first.verdicts.items() if verdict.is_stuck]
+        # A pool that is only partly stuck can need the full time to show that.
+        if all(verdict.is_stuck or not verdict.is_missing for verdict in recoveries):
+            return verdicts
+    return _repeat(scenario, experiment, known)
+
+
+def _repeat(scenario: Scenario, experiment: Experiment, known: Collection[str]) -> Verdicts:
+    bench = scenario.bench
+    bench.announce(f"repeating the experiment on a fresh {bench.nouns.replica}, to confirm a finding")
+    bench.discard()
+    *_, observed = _observe(scenario, experiment, known)
+    return judge(experiment.event, observed, bench.plan.unobservable)
+
+
+def _with_control(first: Outcome, control: Verdicts, nouns: Nouns) -> Outcome:
+    verdicts = {name: _confirmed(verdict, control[name], nouns) for name, verdict in first.verdicts.items()}
+    return replace(first, verdicts=verdicts)
 
 
 def _observe(scenario: Scenario, experiment: Experiment, known: Collection[str]) -> Iterator[Observations]:

@@ -55,6 +55,11 @@ class Outcome(Value):
         """True if the experiment does not apply to the service."""
         return not (self.observed or any(each.is_needed for each in self.verdicts.values()))
 
+    @property
+    def is_stuck(self) -> bool:
+        """True if the replica has failed to recover, and no control has confirmed that yet."""
+        return any(verdict.is_stuck and verdict.needs_repeat for verdict in self.verdicts.values())
+
     def behind(self, verdict: Verdict | None = None) -> Experiment:
         """Return the experiment as it was carried out, with only the routes that a verdict is about."""
         done = self.observed.experiment if isinstance(self.observed, Outage) else self.experiment

@@ -66,6 +66,7 @@ class TestOptions(Value, kw_only=True):
     only: Sequence[str] = ()
     experiment: Sequence[str] = ()
     outage: float | None = None
+    fail_fast: bool = False
 
     env_file: Sequence[Path] = ()
     liveness: str = ""

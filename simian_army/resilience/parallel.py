@@ -2,6 +2,7 @@
 
 Experiments that share a replica in a sequential run also share one here, so that a breakdown that one of them causes
 later is still seen. Whatever the other replicas could explain stays pending, and the runner then repeats it alone.
+For a failure to recover, the runner needs only the short control.
 """
 
 from __future__ import annotations
@@ -19,7 +20,8 @@ from simian_army.core.resilience import STARTUP, ResilienceReport, ResilienceTes
 from simian_army.core.values import Value, replace
 from simian_army.resilience.agenda import Agenda
 from simian_army.resilience.experimenting import CANNOT_TEST, Scenario, run_experiment
-from simian_army.resilience.judging import Outcome, failures_in
+from simian_army.resilience.fail_fast import FailedFast, cut_short, ends_run
+from simian_army.resilience.judging import UNFINISHED, Outcome, failures_in
 from simian_army.resilience.lanes import Lanes
 from simian_army.resilience.outage import Outage
 from simian_army.resilience.plan import Plan
@@ -58,6 +60,7 @@ class ParallelRun:
         self._series: dict[str, Series] = {}
         self._began: dict[str, float] = {}
         self._first: Bench | None = None
+        self._has_failed_fast = False
         self._lock = threading.RLock()  # guards the report, the agenda and each series
 
     def run(self) -> HeadStart:
@@ -67,20 +70,28 @@ class ParallelRun:
             Stopped: the run has ended.
         """
         self._update()
-        self._first = self._start_alone()
+        try:
+            self._first = self._start_alone()
+            self._run_together(self._first)
+        except Stopped:
+            if self._has_failed_fast:
+                self.report = cut_short(self.report, self._plan, self._series)
+            raise
+        self._agenda.replicas = 1
+        return HeadStart(self._series, self._first, self._agenda)
+
+    def _run_together(self, first: Bench) -> None:
         testable = {each.name for each in self._plan.testable}
         with self._pool:
             # The dependencies go first, since their tests take longest.
             for test in sorted(self.report.tests, key=lambda each: not each.dependency):
                 is_testable = test.dependency in testable if test.dependency else test.name != STARTUP
-                if is_testable and self._first.has_served:
+                if is_testable and first.has_served:
                     self._submit(partial(self._run_test, test))
             while self._jobs:
                 self._jobs.popleft().result()
         if self._lanes.is_closed:
             raise Stopped
-        self._agenda.replicas = 1
-        return HeadStart(self._series, self._first, self._agenda)
 
     def _start_alone(self) -> Bench:
         """Start the first replica, which finds the paths and shows any mistake in the set-up."""
@@ -143,29 +154,52 @@ class ParallelRun:
         """Carry out experiments in order. Return False, and leave the rest pending, if one of them cannot finish."""
         is_alone = self._first is None
         for experiment in experiments:
+            scenario.bench.show_wait = partial(self._show_wait, experiment)
             with self._lock:
                 known = series.found | series.suspected
                 self._agenda.begin(series, experiment)
                 self._update()
-            *_, outcome = run_experiment(scenario, experiment, known, confirms=is_alone)
+            for outcome in run_experiment(scenario, experiment, known, confirms=is_alone):
+                if outcome.problem == UNFINISHED:
+                    self._publish_certain(series, experiment, outcome)
             with self._lock:
                 if is_alone or not could_be_load(outcome):
                     self._accept(series, experiment, outcome)
                 else:
-                    _postpone(series, outcome)
+                    _postpone(series, experiment, outcome)
                 self._agenda.end(series, experiment)
                 self._update()
             if outcome.problem and not outcome.is_skipped:
                 return False
         return True
 
+    def _publish_certain(self, series: Series, experiment: Experiment, outcome: Outcome) -> None:
+        """Publish what an unfinished experiment has found, unless the other replicas could explain any of it."""
+        weaknesses = failures_in(outcome.verdicts).keys()
+        if weaknesses and weaknesses <= _NOT_FROM_LOAD:
+            with self._lock:
+                self._record(series, experiment, outcome)
+                self._update()
+
     def _accept(self, series: Series, experiment: Experiment, outcome: Outcome) -> None:
+        series.pending.remove(experiment)
+        self._record(series, experiment, outcome)
+
+    def _record(self, series: Series, experiment: Experiment, outcome: Outcome) -> None:
+        """Add an outcome to the report. Raise ``FailedFast`` if that ends the run."""
         title = series.planned.title
         series.record(experiment, outcome)
-        series.pending.remove(experiment)
         seconds = round(self._clock.monotonic() - self._began[title], 1)
         index = [test.title for test in self.report.tests].index(title)
         self.report = with_test(with_plots(self.report, title, outcome), index, replace(series.result, seconds=seconds))
+        if ends_run(outcome, self._plan):
+            self._has_failed_fast = True
+            raise FailedFast
+
+    def _show_wait(self, experiment: Experiment, subject: str, seconds: float) -> None:
+        with self._lock:
+            self._agenda.set_wait(experiment, subject, seconds)
+            self._update()
 
     def _update(self) -> None:
         self._lanes.progress.update(self._agenda.with_position(self.report, self._plan))
@@ -187,7 +221,14 @@ def _unconfirmed(outcome: Outcome) -> set[str]:
     return {name for name, each in outcome.verdicts.items() if each.needs_repeat}
 
 
-def _postpone(series: Series, outcome: Outcome) -> None:
+def _needs_only_a_control(outcome: Outcome) -> bool:
+    others = {name: verdict for name, verdict in outcome.verdicts.items() if not verdict.is_stuck}
+    return outcome.is_stuck and not could_be_load(replace(outcome, verdicts=others))
+
+
+def _postpone(series: Series, experiment: Experiment, outcome: Outcome) -> None:
     series.suspected |= failures_in(outcome.verdicts).keys() | _unconfirmed(outcome)
     if isinstance(outcome.observed, Outage) and outcome.observed.relapse:
         series.repeat(outcome.observed.relapse.earlier)
+    elif _needs_only_a_control(outcome):
+        series.stuck[experiment] = outcome

@@ -31,6 +31,7 @@ PARAMS: Mapping[str, Param] = {
     ),
     "drain": Param(float, "replaces the setting `resilience.drain`", least=1, most=120, unit="seconds"),
     "outage": Param(float, "replaces the setting `resilience.outage`", least=1, most=1800, unit="seconds"),
+    "fail_fast": Param(bool, "whether the first weakness that is not exempt ends the tests"),
     "dependencies": Param(list[str], "additional dependencies, each as HOST:PORT", example=["cache:6379"]),
     "optional": Param(list[str], "dependencies that the workload should work without, each as HOST or HOST:PORT"),
     "required": Param(list[str], "dependencies that the workload is meant to need, each as HOST or HOST:PORT"),

@@ -12,7 +12,7 @@ from copy import copy
 from functools import partial
 from typing import TypeVar
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from simian_army.core.clock import Clock
 from simian_army.core.experiments import Experiment
@@ -26,7 +26,8 @@ from simian_army.core.values import replace
 from simian_army.resilience.agenda import Agenda
 from simian_army.resilience.brokers import broker_warnings
 from simian_army.resilience.discovery import Discovery
-from simian_army.resilience.experimenting import CANNOT_TEST, Scenario, run_experiment
+from simian_army.resilience.experimenting import CANNOT_TEST, Scenario, confirm_stuck, run_experiment
+from simian_army.resilience.fail_fast import FailedFast, cut_short, ends_run
 from simian_army.resilience.fix_trials import try_fixes
 from simian_army.resilience.judging import result_of
 from simian_army.resilience.overlaps import Overlapped, Overlaps
@@ -63,16 +64,23 @@ class Runner(Struct):
     cannot_start: str = ""
     _agenda: Agenda | None = None
     _bench: Bench | None = None
+    _series: dict[str, Series] = field(default_factory=dict)
     _run_began: float = 0.0
     _began: float = 0.0
     _has_given_up: bool = False
     _activity: str = ""
+    _experiment: Experiment | None = None
 
     @property
     def bench(self) -> Bench:
         """The state that the scenarios share."""
         self._bench = self._bench or Bench(
-            self.plan, self.replicas, first_routes(self.plan), self._announce, writes=WriteBudget(self.plan.max_writes)
+            self.plan,
+            self.replicas,
+            first_routes(self.plan),
+            self._announce,
+            writes=WriteBudget(self.plan.max_writes),
+            show_wait=self._show_wait,
         )
         return self._bench
 
@@ -88,26 +96,16 @@ class Runner(Struct):
         self._order_tests()
         if self.head_start:
             self.bench.restore(self.head_start.bench.snapshot())
+            self._series.update(self.head_start.series)
         reporter = BenchReporter(self.bench, self.discovery)
-        with suppress(Stopped):
-            if self.plan.is_empty and self.plan.watches_connections:
-                self._survey(reporter)
-            while self.report.finished < len(self.report.tests):
-                planned = self._current
-                self._began = self.clock.monotonic() - planned.seconds
-                if self.report.overlap and self._began > self._last_start:  # waiting has used up the time
-                    self._has_given_up = True
-                if problem := self._why_skipped(planned):
-                    self._publish(result_of(planned, self.plan, (), problem))
-                else:
-                    self._announce(f"testing {planned.heading}")
-                    with suppress(Overlapped):  # the result already names the fault
-                        self.run_test(planned)
-                self.report = replace(self.report, finished=self.report.finished + 1)
-                self._add_findings(reporter)
-                if self.report.finished == len(self.report.tests) and not self._has_given_up:
-                    self.report = replace(self.report, overlap="")
-                self._update()
+        try:
+            self._run_tests(reporter)
+        except FailedFast:
+            self._add_findings(reporter)
+            self.report = cut_short(self.report, self.plan, self._series)
+            self._update()
+        except Stopped:
+            pass
         if self.plan.has_writes:
             self.bench.writes.settle()
             self._count_writes()
@@ -118,6 +116,7 @@ class Runner(Struct):
 
         Raises:
             Overlapped: a fault has not ended in time.
+            FailedFast: a weakness has ended the run.
         """
         needed = self.bench.needed
         try:
@@ -128,6 +127,7 @@ class Runner(Struct):
         except CANNOT_TEST as error:
             self._publish(self._timed(result_of(planned, self.plan, (), str(error))))
             return
+        self._series[planned.title] = series
         self._run_experiments(series)
         if not self.bench.has_served:
             self.cannot_start = (
@@ -142,6 +142,26 @@ class Runner(Struct):
             self._note(note)
         if self.plan.has_manifest and series.found and not self.bench.breakdown:
             self._between_faults(partial(self._try_fixes, series))
+
+    def _run_tests(self, reporter: BenchReporter) -> None:
+        if self.plan.is_empty and self.plan.watches_connections:
+            self._survey(reporter)
+        while self.report.finished < len(self.report.tests):
+            planned = self._current
+            self._began = self.clock.monotonic() - planned.seconds
+            if self.report.overlap and self._began > self._last_start:  # waiting has used up the time
+                self._has_given_up = True
+            if problem := self._why_skipped(planned):
+                self._publish(result_of(planned, self.plan, (), problem))
+            else:
+                self._announce(f"testing {planned.heading}")
+                with suppress(Overlapped):  # the result already names the fault
+                    self.run_test(planned)
+            self.report = replace(self.report, finished=self.report.finished + 1)
+            self._add_findings(reporter)
+            if self.report.finished == len(self.report.tests) and not self._has_given_up:
+                self.report = replace(self.report, overlap="")
+            self._update()
 
     def _order_tests(self) -> None:
         """Give the dependencies for which an earlier run had no time their turn first."""
@@ -176,16 +196,24 @@ class Runner(Struct):
         """Publish an experiment's outcome as it grows, and return the scenario with what it has learned."""
         attempt = copy(series.scenario)  # what it learns during a fault must not reach later experiments
         series.reset()
+        if first := series.stuck.pop(experiment, None):
+            outcomes = confirm_stuck(attempt, experiment, first, series.found)
+        else:
+            outcomes = run_experiment(attempt, experiment, series.found)
         self.agenda.begin(series, experiment, is_alone=bool(self.head_start))
+        self._experiment = experiment
         try:
             if not experiment.dependency:  # a failure announces itself
                 self._update(self._activity)
-            for outcome in run_experiment(attempt, experiment, series.found):
+            for outcome in outcomes:
                 self.overlaps.check()
                 series.record(experiment, outcome)
                 self.report = with_plots(self.report, series.planned.title, outcome)
                 self._publish(self._timed(series.result))
+                if ends_run(outcome, self.plan):
+                    raise FailedFast
         finally:
+            self._experiment = None
             self.agenda.end(series, experiment)
         return attempt
 
@@ -265,6 +293,12 @@ class Runner(Struct):
         self._note(*broker_warnings(self.bench))  # before a dependency fails, which is when jobs are lost
         trial = f"trying {self.bench.trial[-1].summary}: " if self.bench.trial else ""
         self._activity = f"{trial}{activity}".removesuffix(": ")
+        self._update(self._activity)
+
+    def _show_wait(self, subject: str, seconds: float) -> None:
+        if self.plan.has_manifest and not self.plan.options.attended:
+            return  # no user watches a scheduled test, and each update is a row in the ledger
+        self.agenda.set_wait(self._experiment, subject, seconds)
         self._update(self._activity)
 
     def _publish(self, test: ResilienceTest) -> None:

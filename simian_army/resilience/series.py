@@ -22,12 +22,14 @@ class Series(Struct):
     - ``scenario``: holds what the finished experiments have learned about the service.
     - ``pending``: the experiments that have no final outcome yet, in order.
     - ``suspected``: the IDs of weaknesses that appeared alongside other replicas, and count only if they appear alone.
+    - ``stuck``: the outcomes from a parallel run whose only doubt is a failure to recover, which needs a control.
     """
 
     planned: ResilienceTest
     scenario: Scenario
     pending: list[Experiment]
     suspected: set[str] = field(default_factory=set)
+    stuck: dict[Experiment, Outcome] = field(default_factory=dict)
     _outcomes: dict[Experiment, Outcome] = field(default_factory=dict)
 
     @classmethod

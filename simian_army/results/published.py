@@ -112,9 +112,13 @@ def write_summary(report: ResilienceReport, uid: str, at: datetime, earlier: str
     known = before.tests if before and before.uid == uid else ()
     tests = {each.title: each for each in known if at - each.at <= max_age}
     unsettled = apply_report(_read_unsettled(tests.values()), _with_fingerprints(report, uid))
+    cut_short = {test.title for test in report.tests if test.is_cut_short}
     for published in _publishable(without_doubtful_passes(report), at):
         old = tests.get(published.title)
-        if old is None or _supersedes(published, old, unsettled):
+        if old and published.title in cut_short:
+            if published.weaknesses:
+                tests[published.title] = replace(published, effects=old.effects or published.effects)
+        elif old is None or _supersedes(published, old, unsettled):
             tests[published.title] = published
     updated = (_with_unsettled(each, unsettled) for each in tests.values())
     ranked = sorted(updated, key=lambda each: (not each.weaknesses, each.result == "not tested", at - each.at))

@@ -61,7 +61,8 @@ def _describe_failure(report: ResilienceReport, found: Sequence[str], missing: S
     amount = "1 weakness" if len(found) == 1 else f"{len(found)} weaknesses"
     untested = [*missing, *untested_unnamed(report)]
     rest = f"; not tested: {', '.join(untested)}" if untested else ""
-    return f"found {amount}: {', '.join(dict.fromkeys(found))}{rest}"
+    early = "; --fail-fast ended the run" if any(test.is_cut_short for test in report.tests) else ""
+    return f"found {amount}: {', '.join(dict.fromkeys(found))}{early}{rest}"
 
 
 def _describe_pass(report: ResilienceReport, missing: Sequence[str]) -> Iterator[str]:

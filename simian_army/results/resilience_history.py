@@ -42,7 +42,7 @@ class WorkloadTests(Struct):
     """The resilience test results for one workload.
 
     - ``latest``: each test's most recent conclusive result, keyed by test title. For a test that has never passed or
-      failed, the value is the most recent attempt.
+      failed, the value is the most recent attempt. A test that ``--fail-fast`` cut short replaces no fuller result.
     - ``weaknesses``: the weaknesses that the tests found, including exempt ones, keyed by test title and weakness ID.
     - ``attempted``: when each test last ran, whatever its result, keyed by test title.
     - ``last_run``, ``last_revision``: the time and the workload revision of the last test, whatever its result.
@@ -106,7 +106,8 @@ class WorkloadTests(Struct):
 
     def add(self, report: ResilienceReport, run: str, at: datetime) -> None:
         """Update the results with a report. Reports must be added in chronological order."""
-        if not any(test.omitted for test in report.tests):  # a single experiment must not postpone a scheduled test
+        is_partial = any(test.omitted or test.is_cut_short for test in report.tests)
+        if not is_partial:  # part of a run must not postpone a scheduled test
             self.last_run, self.last_revision = at, report.revision
             self.is_due_again = bool(report.overlap) and not self.overlap
             self.overlap = report.overlap
@@ -116,9 +117,9 @@ class WorkloadTests(Struct):
         unsettled = apply_report({key: each.unsettled for key, each in self.weaknesses.items()}, report)
         for test in without_doubtful_passes(report).tests:
             past, earlier = PastTest(test, run, at, report.revision), self.latest.get(test.title)
-            if test.result != "not tested" or earlier is None or earlier.test.result == "not tested":
+            if earlier is None or _supersedes(test, earlier.test):
                 self.latest[test.title] = past
-            if test.seconds and not test.omitted:
+            if test.seconds and not (test.omitted or test.is_cut_short):
                 self.attempted[test.title] = at
             self.weaknesses |= {(test.title, each.id): OpenWeakness(each, past) for each in test.weaknesses}
         self.weaknesses = {key: replace(self.weaknesses[key], unsettled=left) for key, left in unsettled.items()}
@@ -146,3 +147,11 @@ def summarize_tests(events: Iterable[AuditEvent], cluster: str = "") -> Mapping[
         if (report := data.report) and not is_other_cluster(data.cluster, cluster):
             workloads.setdefault(report.workload, WorkloadTests()).add(report, event.run, event.at)
     return workloads
+
+
+def _supersedes(new: ResilienceTest, old: ResilienceTest) -> bool:
+    """Return whether a test replaces the stored one. Its weaknesses are remembered either way."""
+    if new.is_cut_short:
+        has_results = bool(old.facts) or old.result != "not tested"
+        return bool(new.weaknesses) and (old.is_cut_short or not has_results)
+    return new.result != "not tested" or old.result == "not tested"

@@ -10,6 +10,7 @@ import pytest
 from simian_army.core.resilience import ResilienceReport
 from simian_army.core.values import replace
 from simian_army.resilience.harness import clock
+from simian_army.resilience.options import TestOptions
 from simian_army.resilience.plan import Dependency, Endpoint, candidate_paths
 from simian_army.resilience.subject import Subject, run_tests
 from tests.resilience.scripted_app import NEVER, App
@@ -19,6 +20,8 @@ pytestmark = pytest.mark.slow
 QUICK = {"hang": timedelta(seconds=8), "reconnect": timedelta(seconds=10), "outage": timedelta(seconds=5)}
 SOUND = App(listens_after=0)
 CRASHES = App(listens_after=0, exits_after_failures=1)
+STICKS = App(listens_after=0, drops_timed_out=False, pool_size=1)
+FAIL_FAST = TestOptions(fail_fast=True)
 
 
 class Machine:
@@ -113,6 +116,32 @@ def test_missing_timeout_needs_no_repetition():
     machine = Machine(App(listens_after=0, timeout=NEVER))
     assert found(machine.run("hang")) == ["no-timeout"]
     assert machine.events == ["hang"]
+
+
+def test_failure_to_recover_needs_only_its_control_alone():
+    machine = Machine(STICKS)
+    starts = []
+    machine.on_start = lambda: starts.append(threading.current_thread() is machine.caller)
+    assert found(machine.run("failover")) == ["keeps-dead-connections"]
+    assert starts == [True, False, False, True]  # the first replica, the survey, the experiment and its control
+
+
+def test_failure_to_recover_that_only_load_causes_is_a_note():
+    report = Machine(SOUND, crowded=STICKS).run("failover")
+    assert report.tests[0].result == "passed"
+    assert any("keeps-dead-connections" in note for note in report.notes)
+
+
+def test_fail_fast_ends_every_replica_at_a_missing_timeout():
+    machine = Machine(App(listens_after=0, timeout=NEVER))
+    report = machine.run("hang", "unreachable", options=FAIL_FAST)
+    assert (found(report), report.tests[0].is_cut_short) == (["no-timeout"], True)
+    assert (machine.events, machine.worlds) == (["hang"], [])
+
+
+def test_fail_fast_ignores_a_finding_that_only_load_causes():
+    report = Machine(SOUND, crowded=CRASHES).run("refusal", options=FAIL_FAST)
+    assert report.tests[0].result == "passed"
 
 
 def test_service_that_cannot_run_twice_is_tested_alone():

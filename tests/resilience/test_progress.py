@@ -8,13 +8,16 @@ import pytest
 from simian_army.cli.common import output
 from simian_army.cli.common.resilience_output import ProgressPrinter
 from simian_army.cli.common.resilience_progress import ProgressLine
-from simian_army.core.experiments import Position, RunningExperiment
+from simian_army.core.experiments import Experiment, ExperimentResult, Position, RunningExperiment, Wait
 from simian_army.core.nouns import CONTAINER
-from simian_army.core.resilience import ResilienceReport, WriteCount
+from simian_army.core.resilience import ResilienceReport, ResilienceTest, Weakness, WriteCount
+from simian_army.core.values import replace
+from simian_army.resilience.options import TestOptions
 from tests.resilience.scripted_app import App
 from tests.resilience.simulation import Pod, World
 
 HANG = Position(2, 8, (RunningExperiment(2, "hang", "Redis at cache:6379"),), remaining=100, at_least=80)
+WAITING = replace(HANG, waits=(Wait(1, "hang", "the process to recover", 150),))
 
 
 @pytest.mark.slow
@@ -42,6 +45,52 @@ def test_terminal_counts_down_only_the_running_experiment(monkeypatch, capsys, s
     shown = capsys.readouterr().err
     output.clear()
     assert shown.endswith(f"[2/8] hang: Redis at cache:6379 ({times})")
+
+
+@pytest.mark.slow
+def test_wait_has_its_subject_and_its_limit():
+    world = World(App(listens_after=0), Pod(readiness=""), outage=timedelta(seconds=5))
+    world.plan = replace(world.plan, options=TestOptions(attended=True))
+    world.fail("refusal")
+    positions = [report.position for report in world.reports if report.position]
+    waits = [wait for position in positions for wait in position.waits if wait.event == "refusal"]
+    assert [wait.subject for wait in waits] == ["the outage to end", "the pod to recover"]
+    assert [wait.seconds for wait in waits] == pytest.approx([5, 145], abs=2)
+    assert not positions[-1].waits
+
+
+def test_narrow_terminal_still_shows_the_wait(monkeypatch, capsys):
+    monkeypatch.setattr(output, "can_show", lambda: True)
+    monkeypatch.setattr(output, "_width_of_stderr", lambda: 80)
+    ProgressLine().update(WAITING, "")
+    shown = capsys.readouterr().err
+    output.clear()
+    assert "waiting up to 2:30 for the process to recover" in shown
+
+
+@pytest.mark.parametrize(("seconds", "lines"), [(5, 0), (20, 1)])
+def test_log_has_one_line_for_a_long_wait(capsys, seconds, lines):
+    clock = SimpleNamespace(monotonic=lambda: 0)
+    line = ProgressLine(clock)
+    line.update(WAITING, "")
+    clock.monotonic = lambda: seconds
+    for _ in range(2):
+        line.update(WAITING, "")
+        line.run_once()
+    assert capsys.readouterr().err.count("waiting up to 2:30") == lines
+
+
+@pytest.mark.parametrize("is_silent", [False, True])
+def test_weakness_is_shown_once_its_experiment_has_ended(capsys, is_silent):
+    printer = ProgressPrinter(date(2027, 1, 4), is_silent=is_silent)
+    running = ResilienceTest("shutdown", weaknesses=(Weakness("ignores-sigterm", "was killed", ""),))
+    ended = replace(running, experiments=(ExperimentResult(Experiment("stop")),))
+    mentions = []
+    for test in (running, ended, ended):
+        printer.show_report(ResilienceReport("shop/Deployment/web", tests=(test,)), "")
+        captured = capsys.readouterr()
+        mentions.append((captured.err if is_silent else captured.out).count("ignores-sigterm"))
+    assert mentions == [0, 1, 0]
 
 
 @pytest.mark.parametrize("risk", [{"writes": WriteCount(10)}, {"is_worker": True}, {"nouns": CONTAINER}])

@@ -30,6 +30,7 @@ TYPED = TestOptions(
     experiment=["pile-up"],
     outage=180.0,
     drain=5.0,
+    fail_fast=True,
 )
 STORED = {
     "attended": True,
@@ -48,6 +49,7 @@ STORED = {
     "required": ["c"],
     "outage": 180.0,
     "drain": 5.0,
+    "fail_fast": True,
 }
 
 

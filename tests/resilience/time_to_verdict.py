@@ -1,4 +1,4 @@
-"""Measure how long `simian test` takes. The arguments select measurements: node (as root), retest and parallel.
+"""Measure how long `simian test` takes. The arguments select from ``MEASUREMENTS``, of which node needs root.
 
 On the node, the service is a sound Go server with one route, one dependency and probes with the default timing. The
 baseline runs the same experiments in virtual time on a scripted service with the same timeouts, probes and preStop
@@ -62,7 +62,14 @@ def on_node() -> Iterator[Figure]:
     yield Figure("time to a verdict", seconds / required, "x the required waiting", limit=1.6, target=1.2)
 
 
-MEASUREMENTS = {"node": on_node, "retest": quick_loop.retest, "parallel": quick_loop.parallel}
+MEASUREMENTS = {
+    "node": on_node,
+    "retest": quick_loop.retest,
+    "parallel": quick_loop.parallel,
+    "dead": quick_loop.dead_connections,
+    "dead-parallel": quick_loop.dead_connections_in_parallel,
+    "worker": quick_loop.stuck_worker,
+}
 
 
 def main(names: Sequence[str]) -> int:

@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from simian_army.core.resilience import ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.resilience import Cell, DependencyFacts, ResilienceReport, ResilienceTest, RouteFacts, Weakness
 from simian_army.core.values import replace
 from simian_army.results.closing import MAX_REMEMBERED, apply_report
 from simian_army.results.published import parse_summary, write_summary
@@ -47,6 +47,22 @@ def test_same_or_stricter_pass_closes(change):
 )
 def test_easier_or_different_pass_does_not_close(change):
     assert is_open(fails("/a", **HARSH), passes("/a", **HARSH | change))
+
+
+def test_run_that_fail_fast_ended_adds_its_weakness_and_keeps_the_stored_table():
+    table = DependencyFacts("cart", (RouteFacts("/a", uses=True, refused=Cell("fails", 0.1)),), at_start="serves")
+    whole = run(replace(passes("/a"), facts=table))
+    partial = run(replace(fails("/a"), facts=DependencyFacts("cart"), is_complete=False, is_cut_short=True))
+    history = WorkloadTests()
+    history.add(whole, "whole", NOW)
+    history.add(partial, "partial", NOW + timedelta(days=1))
+    assert (history.latest["dependency cart"].test.facts, history.last_run) == (table, NOW)
+    assert is_open(whole, partial)
+
+    [before] = parse_summary(published(whole), NOW).tests
+    [after] = parse_summary(published(whole, partial), NOW).tests
+    assert before.effects
+    assert (after.result, after.effects) == ("failed", before.effects)
 
 
 def test_routes_are_settled_one_by_one():

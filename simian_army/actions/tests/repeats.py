@@ -85,7 +85,7 @@ def _first_finding(test: ResilienceTest, weakness: Weakness) -> list[Experiment]
 
 
 def _narrowed(options: TestOptions, test: ResilienceTest, experiments: Sequence[Experiment]) -> TestOptions:
-    narrow = replace(options, only=(), experiment=_events(experiments), parallel=1)
+    narrow = replace(options, only=(), experiment=_events(experiments), parallel=1, fail_fast=False)
     if options.compose:
         narrow = replace(narrow, build=True)
     if test.name == SHUTDOWN:  # it delays the dependencies' replies

@@ -119,6 +119,9 @@ class Selection:
             "resilience.outage in the configuration, or else to at least 45 s.",
         ),
     ] = None
+    fail_fast: Annotated[
+        bool, typer.Option("--fail-fast", help="End the run at the first weakness that is not exempt.")
+    ] = False
 
 
 class Results:

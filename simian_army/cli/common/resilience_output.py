@@ -69,12 +69,13 @@ class ProgressPrinter(Struct):
         """Print the new results in a report, and the current activity."""
         if report and not self.is_silent:
             self._print_tests(report, report.finished)
-            # A later stage of a dependency test adds weaknesses, but never revises one.
-            for running in (each for each in report.tests[report.finished :] if each.dependency):
+            for running in filter(_has_confirmed_weaknesses, report.tests[report.finished :]):
                 self._print_weaknesses(report, running)
         elif report and not self._notes and _risks_data(report):  # the JSON document's notes would come too late
             output.note(" ".join(report.notes))
             self._notes = len(report.notes)
+        if report and self.is_silent:
+            self._note_weaknesses(report)
         if report and report.position:
             self.line.update(report.position, activity)
         else:
@@ -117,9 +118,19 @@ class ProgressPrinter(Struct):
         self.printed, self._notes = max(count, self.printed or 0), len(report.notes)
 
     def _print_weaknesses(self, report: ResilienceReport, test: ResilienceTest) -> None:
-        for weakness in (each for each in test.weaknesses if (test.title, each.id) not in self._weaknesses):
-            self._weaknesses.add((test.title, weakness.id))
+        for weakness in self._take_new_weaknesses(test):
             _print_row(report, test, "exempt" if weakness.exempt else "failed", f"{weakness.evidence} ({weakness.id})")
+
+    def _note_weaknesses(self, report: ResilienceReport) -> None:
+        """Name each new weakness on stderr, since the JSON document comes only at the end."""
+        for test in filter(_has_confirmed_weaknesses, report.tests):
+            for weakness in self._take_new_weaknesses(test):
+                output.note(f"{'exempt' if weakness.exempt else 'found'}: {weakness.id} ({test.heading})", wraps=False)
+
+    def _take_new_weaknesses(self, test: ResilienceTest) -> list[Weakness]:
+        new = [weakness for weakness in test.weaknesses if (test.title, weakness.id) not in self._weaknesses]
+        self._weaknesses.update((test.title, weakness.id) for weakness in new)
+        return new
 
 
 def print_ineligible(name: str, denial: Verdict, remedy: str) -> None:
@@ -157,6 +168,11 @@ def as_document(name: str, record: RunRecord, found: Result, today: date) -> dic
         "discovery": discovery_json(report),
         "writes": structs.asdict(report.writes) if report.writes else None,
     }
+
+
+def _has_confirmed_weaknesses(test: ResilienceTest) -> bool:
+    # Until its one experiment has ended, a shutdown test may revise a weakness. A dependency test only adds more.
+    return bool(test.weaknesses and (test.dependency or test.experiments))
 
 
 def _risks_data(report: ResilienceReport) -> bool:

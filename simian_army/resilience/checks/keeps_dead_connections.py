@@ -5,7 +5,7 @@ from __future__ import annotations
 from simian_army.core.resilience import DEPENDENCY
 from simian_army.core.text import counted
 from simian_army.resilience.advice import Setting
-from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
+from simian_army.resilience.check import Check, Verdict, not_applicable, not_recovered, not_tested, passed
 from simian_army.resilience.outage import Outage, Trait
 from simian_army.resilience.software import MARIADB, MYSQL, POSTGRESQL, REDIS, VALKEY
 from simian_army.resilience.timeline import Period
@@ -34,13 +34,9 @@ def verdict(outage: Outage) -> Verdict:
     if period.unreachable:
         return not_tested(f"the {nouns.proxy} could not reach {outage.name}, so the failover was not tested")
     if stuck := {route: evidence for route in routes if (evidence := _describe_failures(route, period))}:
-        return failed(
-            f"{next(iter(stuck.values()))}, up to {later}, while a new {nouns.replica} works", stuck, needs_repeat=True
-        )
+        return not_recovered(f"{next(iter(stuck.values()))}, up to {later}, while a new {nouns.replica} works", stuck)
     if not period.ends_ready:
-        return failed(
-            f"the readiness probe still fails {later}, while a new {nouns.replica} is ready", needs_repeat=True
-        )
+        return not_recovered(f"the readiness probe still fails {later}, while a new {nouns.replica} is ready")
     return not_tested(f"the {nouns.replica} had only partly recovered {later}")
 
 
@@ -63,7 +59,7 @@ CHECK = Check(
     why="The dependency has failed over and is healthy, but the service keeps failing until the kernel gives up on "
     "the old connections, which takes about 15 minutes.",
     evidence="After a silent failover under a full pool, most requests still fail or go unanswered in the last half of "
-    "`reconnect` (150 s), or the pod stays unready. A fresh pod works, and then does the same",
+    "`reconnect` (150 s), or the pod stays unready. A fresh pod works, and then does the same for 30 s",
     needs=Trait.DEAD_CONNECTIONS,
     verdict=verdict,
     advice="Close a connection when a call on it times out, instead of returning it to the pool. A deadline around the "

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from simian_army.core.resilience import DEPENDENCY
-from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
+from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_recovered, not_tested, passed
 from simian_army.resilience.outage import Outage, Trait
 from simian_army.resilience.timeline import Period
 
@@ -53,11 +53,10 @@ def _explain(outage: Outage, recovery: Period) -> Verdict:
         return not_tested(
             f"the new {nouns.replica} had only partly recovered {recovery.seconds:.0f} s after {outage.name} returned"
         )
-    return failed(
+    return not_recovered(
         f"a {nouns.replica} that started while {outage.name} was down still does not serve {recovery.seconds:.0f} s "
         "after it returned",
         stuck,
-        needs_repeat=True,
     )
 
 

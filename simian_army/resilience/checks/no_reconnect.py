@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from simian_army.core.resilience import DEPENDENCY
-from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
+from simian_army.resilience.check import Check, Verdict, not_applicable, not_recovered, not_tested, passed
 from simian_army.resilience.outage import Outage, Trait
 from simian_army.resilience.timeline import Period
 from simian_army.resilience.traffic import usual_error
@@ -43,11 +43,9 @@ def _explain(outage: Outage, recovery: Period) -> Verdict:
         evidence = (
             f"requests to {paths} still fail {later} ({usual_error(late[stuck[0]])}), while a new {nouns.replica} works"
         )
-        return failed(evidence, stuck, needs_repeat=True)
+        return not_recovered(evidence, stuck)
     if not recovery.ends_ready:
-        return failed(
-            f"the readiness probe still fails {later}, while a new {nouns.replica} is ready", needs_repeat=True
-        )
+        return not_recovered(f"the readiness probe still fails {later}, while a new {nouns.replica} is ready")
     return not_tested(f"{later}, the {nouns.replica} had only partly recovered, or was rate-limiting")
 
 
@@ -60,7 +58,7 @@ CHECK = Check(
     shown_by=("refusal",),
     why="A short outage of the dependency lasts until every pod has been restarted by hand.",
     evidence="Requests or the readiness probe still fail `reconnect` (150 s) after the dependency has returned from "
-    "any failure. A fresh pod works, and then does the same",
+    "any failure. A fresh pod works, and then does the same for 30 s",
     needs=Trait.DOWN,
     verdict=verdict,
     advice="Reconnect when a connection fails, or use a connection pool that does so automatically. That includes "

@@ -67,10 +67,11 @@ def _watch_start(trial: Trial) -> bool:
     def is_known() -> bool:
         return bool(replica.restarts()) or serves() or age() >= 2 * startup + window
 
-    replica.wait_until(lambda: is_known() or is_listening(), START_LIMIT + window)
-    if is_listening():  # a ready pod gets requests, and the first one may crash it
-        hold(replica, trial.traffic(trial.routes)._replace(connects=True), SETTLE)
-    replica.wait_until(is_known, START_LIMIT + window)
+    with trial.bench.waiting(f"a start without {trial.usage.label}", 2 * startup + window):
+        replica.wait_until(lambda: is_known() or is_listening(), START_LIMIT + window)
+        if is_listening():  # a ready pod gets requests, and the first one may crash it
+            hold(replica, trial.traffic(trial.routes)._replace(connects=True), SETTLE)
+        replica.wait_until(is_known, START_LIMIT + window)
     return serves()
 
 
@@ -97,7 +98,9 @@ def _recover(trial: Trial) -> Period:
         limit = max(trial.reconnect_limit, trial.probe_window) + 2 * trial.usage.startup
         if not trial.bench.wait_for_start(replica, is_over, limit):
             return replica.period_since(began)
-    period = watch(replica, replica.begin(step), trial.reconnect_limit, lambda each: each.serves(trial.routes))
+    began = replica.begin(step)
+    with trial.waiting_for_recovery(began, trial.reconnect_limit):
+        period = watch(replica, began, trial.reconnect_limit, lambda each: each.serves(trial.routes))
     return trial.wait_for_readiness(period, trial.routes)
 
 

@@ -30,7 +30,8 @@ def observe(trial: Trial) -> Outage:
 
     # Using up a large pool would take one timeout per connection, so the rest are reset after the first timeout.
     if pooled > 1:
-        period = watch(trial.replica, began, longest, lambda each: hangs(each) or _has_timed_out(each))
+        with trial.waiting(began, longest):
+            period = watch(trial.replica, began, longest, lambda each: hangs(each) or _has_timed_out(each))
         if not (hangs(period) or has_connected(period) or period.restart):
             emptied = trial.replica.begin(trial.step._replace(resets=True))
     period = trial.watch(began, longest, lambda each: hangs(each) or (has_connected(each) and has_settled(each, route)))

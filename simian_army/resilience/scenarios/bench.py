@@ -90,6 +90,7 @@ class Bench(Struct):
     - ``has_tried_jobs``: True once a worker's job command has been tried. If it works, ``job_timing`` is set.
     - ``interrupted_job``: a job that was running when its worker was disrupted, until another job is completed.
     - ``writes``: counts the writes to all replicas. ``session``: the credentials that they get.
+    - ``show_wait``: a callback that receives the arguments of ``waiting``, and an empty subject afterwards.
     """
 
     plan: Plan
@@ -106,6 +107,7 @@ class Bench(Struct):
     interrupted_job: Job | None = None
     writes: WriteBudget = field(default_factory=WriteBudget)
     session: Session = field(default_factory=Session)
+    show_wait: Callable[[str, float], None] = lambda _subject, _seconds: None
     _latest: Replica | None = None
     _setup: Setup = Setup(Step())
     _idle: Replica | None = None
@@ -188,6 +190,15 @@ class Bench(Struct):
             yield
         finally:
             self.trial = ()
+
+    @contextmanager
+    def waiting(self, subject: str, seconds: float) -> Iterator[None]:
+        """Show that the block waits up to ``seconds`` for ``subject``, such as ``the process to recover``."""
+        self.show_wait(subject, max(0.0, seconds))
+        try:
+            yield
+        finally:
+            self.show_wait("", 0.0)
 
     @contextmanager
     def turn_to_fill(self, replica: Replica, dependency: Dependency) -> Iterator[None]:
@@ -283,7 +294,9 @@ class Bench(Struct):
         def is_migrating() -> bool:
             return not replica.ready and replica.tick.is_busy
 
-        if not replica.wait_until(condition, seconds) and is_migrating():
+        with self.waiting(f"the {self.nouns.replica} to become ready", seconds):
+            is_met = replica.wait_until(condition, seconds)
+        if not is_met and is_migrating():
             self.announce(
                 f"waiting for the {self.nouns.test_replica} to finish starting, because it may be migrating a database"
             )

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, ExitStack
 from typing import Any
 
 from msgspec import Struct
@@ -199,18 +199,31 @@ class Trial(Struct):
     def watch(self, began: float, seconds: float, is_known: Condition | None = None) -> Period:
         """Watch the failure for ``seconds``. ``is_known`` ends it sooner, once every probe has had its effect."""
         replica = self.replica
-        if is_known:
-            watch(replica, began, self.probe_window)
-        period = watch(replica, began, seconds, is_known)
+        with self.waiting(began, max(seconds, self.probe_window) if is_known else seconds):
+            if is_known:
+                watch(replica, began, self.probe_window)
+            period = watch(replica, began, seconds, is_known)
         # A crash ends a request just as a timeout does, and takes a moment to show.
         may_have_crashed = not period.restart and any(each.error == CLOSED for each in period.requests[-ENOUGH:])
         return watch(replica, began, period.seconds + SETTLE / 2) if may_have_crashed else period
+
+    def waiting(self, began: float, seconds: float) -> AbstractContextManager[None]:
+        """Show what the failure is watched for, during a block that ends at most ``seconds`` after ``began``."""
+        if Trait.DEAD_CONNECTIONS in self.failure.traits:
+            return self.waiting_for_recovery(began, seconds)
+        subject = "requests to time out" if Trait.SILENCE in self.failure.traits else "the outage to end"
+        return self.bench.waiting(subject, began + seconds - self.replica.now())
+
+    def waiting_for_recovery(self, began: float, seconds: float) -> AbstractContextManager[None]:
+        """Show that a block waits for the replica's recovery, until at most ``seconds`` after ``began``."""
+        return self.bench.waiting(f"the {self.bench.nouns.replica} to recover", began + seconds - self.replica.now())
 
     def wait_for_readiness(self, period: Period, routes: Sequence[Route]) -> Period:
         """Extend a period in which only readiness has not returned, since the probe may not have run again yet."""
         if period.ends_ready or any(period.recovered_after(route) is None for route in routes):
             return period
-        return watch(self.replica, period.began, period.seconds + self.probe_window, lambda each: each.ends_ready)
+        with self.bench.waiting("the readiness probe to pass", self.probe_window):
+            return watch(self.replica, period.began, period.seconds + self.probe_window, lambda each: each.ends_ready)
 
     def recover(self, outage: Outage) -> Outage:
         """Let the dependency return if it is down, and add the recovery to the observations."""
@@ -257,7 +270,10 @@ class Trial(Struct):
             return watch(self.replica, began, CONNECT_LIMIT, is_known)
         # A server with one worker first has to work through the requests that have piled up.
         backlog = failure.most_waiting * max(route.latency for route in routes if _is_in(route.index, self.step))
-        return self.wait_for_readiness(watch(self.replica, began, self.reconnect_limit + backlog, is_known), routes)
+        limit = self.reconnect_limit + backlog
+        with self.waiting_for_recovery(began, limit):
+            period = watch(self.replica, began, limit, is_known)
+        return self.wait_for_readiness(period, routes)
 
     def _warm_up(self, routes: Sequence[Route]) -> None:
         """Request only these routes, without a pause, which would let a pool validate its connections."""

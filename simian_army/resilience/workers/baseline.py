@@ -66,14 +66,13 @@ class Workers(Value):
             )
         self.bench.offer(worker)
 
-    def healthy(self, dependency: str = "", backlog: Sequence[Job] = ()) -> Replica:
-        """Return a worker that has seen no failure, and has just completed a job. ``backlog`` jobs may precede that."""
+    def healthy(self, dependency: str = "") -> Replica:
+        """Return a worker that has seen no failure, and has just completed a job."""
         if worker := self.bench.take(dependency):
             self.bench.interrupted_job = None
             return worker
         worker = self.bench.start(Step(), dependency, will_stop=not dependency)
-        self.work_off(worker, backlog)
-        self.expect_working(worker, len(backlog))
+        self.expect_working(worker)
         return worker
 
     def work_off(self, worker: Replica, jobs: Sequence[Job]) -> bool:
@@ -99,7 +98,8 @@ class Workers(Value):
         may_be_blocked = interrupted is not None and not is_done(interrupted)
         remedy = _RELEASE_JOB if may_be_blocked else "check the real dependencies, and run the test again"
         try:
-            _wait_for_job(worker, self.jobs.submit(), limit, remedy)
+            with self.bench.waiting("a healthy worker to complete a job", limit):
+                _wait_for_job(worker, self.jobs.submit(), limit, remedy)
         except NotTested as error:
             if may_be_blocked:
                 self.bench.breakdown = f"{_BLOCKED}: {error}"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from simian_army.core.experiments import Experiment
 from simian_army.resilience.harness.messages import Step
@@ -23,8 +23,10 @@ _AFTER_FAILURE = 3.0
 """The shortest interval between failing jobs. Each dead connection in a pool may cost one."""
 
 
-def disrupt(workers: Workers, experiment: Experiment) -> WorkerOutage:
+def disrupt(workers: Workers, experiment: Experiment) -> Iterator[WorkerOutage]:
     """Carry out an experiment on a fresh worker, so that no earlier failure can explain the result.
+
+    A stuck worker is yielded as soon as a control confirms it, and again once the backlog of jobs is gone.
 
     Raises:
         NotApplicable: the failure cannot be imitated here, or the job is too short to keep the worker busy.
@@ -34,7 +36,8 @@ def disrupt(workers: Workers, experiment: Experiment) -> WorkerOutage:
     worker = _worker_for(workers, experiment)
     began = worker.begin(Step(mode=DISRUPTIONS[experiment.event].mode))
     if outage := experiment.conditions.outage:
-        worker.wait_until(lambda: worker.timeline.exits, began + outage - worker.now(), POLL_EVERY)
+        with workers.bench.waiting("the outage to end", outage):
+            worker.wait_until(lambda: worker.timeline.exits, began + outage - worker.now(), POLL_EVERY)
         if not worker.timeline.exits:
             worker.begin(Step())
     jobs = _submit_until_done(workers, worker)
@@ -42,7 +45,8 @@ def disrupt(workers: Workers, experiment: Experiment) -> WorkerOutage:
     if period.unreachable:
         raise NotTested(f"the proxy could not reach {name}; {workers.bench.plan.remedies.unreachable}")
     if period.restart:
-        return WorkerOutage(experiment, "exits", period.seconds, period.restart.exit_code)
+        yield WorkerOutage(experiment, "exits", period.seconds, period.restart.exit_code)
+        return
     waited = jobs[0].age
     if any(map(is_done, jobs)):
         if not period.opened:
@@ -50,14 +54,26 @@ def disrupt(workers: Workers, experiment: Experiment) -> WorkerOutage:
                 f"a job was completed, but the worker did not reconnect to {name}; make --job submit a job that uses "
                 "this dependency, and check that no other consumer has started"
             )
-        return WorkerOutage(experiment, "resumes", max(0.0, waited - workers.timing.usual))
+        yield WorkerOutage(experiment, "resumes", max(0.0, waited - workers.timing.usual))
+        return
     failed = list(filter(has_failed, jobs))
     if failed:
         failed[-1].show_output()
     _expect_stuck(workers, worker, jobs)
+    yield from _confirm(workers, WorkerOutage(experiment, "stuck", waited, failed_jobs=len(failed)), jobs)
+
+
+def _confirm(workers: Workers, stuck: WorkerOutage, backlog: Sequence[Job]) -> Iterator[WorkerOutage]:
+    """Yield the observation once a fresh worker has completed a job."""
     workers.bench.announce("checking that a fresh worker completes the jobs")
-    workers.bench.offer(workers.healthy(experiment.dependency, backlog=jobs))
-    return WorkerOutage(experiment, "stuck", waited, failed_jobs=len(failed))
+    fresh = workers.bench.start(Step(), stuck.experiment.dependency)
+    waiting = [job for job in backlog if not job.end]
+    if waiting and fresh.wait_until(lambda: any(map(is_done, waiting)), 2 * workers.timing.usual + SETTLE, POLL_EVERY):
+        yield stuck
+    workers.work_off(fresh, backlog)
+    workers.expect_working(fresh, len(backlog))
+    workers.bench.offer(fresh)
+    yield stuck
 
 
 def _worker_for(workers: Workers, experiment: Experiment) -> Replica:
@@ -103,8 +119,9 @@ def _submit_until_done(workers: Workers, worker: Replica) -> Sequence[Job]:
         return jobs[-1].age >= (_AFTER_FAILURE if has_failed(jobs[-1]) else interval)
 
     deadline = worker.now() + timeout
-    while not is_known() and (left := deadline - worker.now()) > 0:
-        jobs.append(workers.jobs.submit())
-        worker.wait_until(lambda: is_known() or needs_another(), left, POLL_EVERY)
-    worker.wait_until(is_known, turn, POLL_EVERY)  # a worker that resumed just in time must still run the job
+    with workers.bench.waiting("the worker to resume", timeout + turn):
+        while not is_known() and (left := deadline - worker.now()) > 0:
+            jobs.append(workers.jobs.submit())
+            worker.wait_until(lambda: is_known() or needs_another(), left, POLL_EVERY)
+        worker.wait_until(is_known, turn, POLL_EVERY)  # a worker that resumed just in time must still run the job
     return jobs

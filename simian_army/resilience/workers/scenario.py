@@ -13,7 +13,7 @@ from simian_army.resilience.workers.baseline import Workers
 from simian_army.resilience.workers.events import DISRUPTIONS
 from simian_army.resilience.workers.observations import WorkerOutage, WorkerShutdown
 from simian_army.resilience.workers.outage import disrupt
-from simian_army.resilience.workers.planning import outage_seconds
+from simian_army.resilience.workers.planning import outage_seconds, worker_seconds
 from simian_army.resilience.workers.shutdown import stop_busy
 
 
@@ -47,10 +47,12 @@ class WorkerScenario(Value):
         if not self.dependency:
             return [Experiment(STOP_BUSY, conditions=Conditions(reconnect=timeout))]
         plan = self.bench.plan
+        events = [event for event in DISRUPTIONS if event in plan.failures or not plan.failures]
+        if plan.options.fail_fast:  # the quickest first, since any of them may end the run
+            events.sort(key=worker_seconds(plan).__getitem__)
         return [
             Experiment(event, (), self.dependency, Conditions(outage=outage_seconds(plan, event), reconnect=timeout))
-            for event in DISRUPTIONS
-            if event in plan.failures or not plan.failures
+            for event in events
         ]
 
     def observe(self, experiment: Experiment, known: Collection[str]) -> Iterator[WorkerShutdown | WorkerOutage]:
@@ -58,8 +60,10 @@ class WorkerScenario(Value):
         del known
         self.bench.announce(self._describe(experiment))
         with closing(self.workers.jobs):
-            observed = disrupt(self.workers, experiment) if self.dependency else stop_busy(self.workers)
-        yield observed
+            if self.dependency:
+                yield from disrupt(self.workers, experiment)
+            else:
+                yield stop_busy(self.workers)
 
     def restarted(self) -> WorkerScenario:
         """Return the scenario itself, which has no state."""

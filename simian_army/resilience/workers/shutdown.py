@@ -88,6 +88,7 @@ def _expect_caught(done_after: float, exited_after: float) -> None:
 def _wait_for_redelivery(workers: Workers, replacement: Replica, job: Job, seconds: float) -> None:
     if job.end:
         return
-    workers.bench.announce(f"waiting up to {workers.jobs.timeout:g} s (--job-timeout) for the job to be redelivered")
-    if not replacement.wait_until(lambda: job.end, seconds):
+    with workers.bench.waiting("the job to be redelivered", seconds):
+        has_ended = replacement.wait_until(lambda: job.end, seconds)
+    if not has_ended:
         workers.expect_working(replacement)  # this also gives a job that was redelivered just in time its turn

@@ -1,4 +1,4 @@
-"""Time a printed retest and `--parallel`, from the start of each command to its exit, with real Redis servers."""
+"""Time retests, `--parallel` and failing runs, from the start of each command to its exit, with real Redis servers."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ from tools.cluster.process import free_port
 from tools.figures import Figure
 
 SERVICE = (sys.executable, str(Path(__file__).with_name("redis_service.py")), "{port}")
+WORKER = (sys.executable, str(Path(__file__).with_name("redis_worker.py")))
 LONGEST_RUN = 1200  # seconds
 
 
@@ -49,18 +50,52 @@ def parallel() -> Iterator[Figure]:
     yield Figure("changed by --parallel 4", len(differences), "verdicts", limit=0)
 
 
+def dead_connections() -> Iterator[Figure]:
+    """Run the whole test on a service without timeouts, which keeps dead connections."""
+    yield Figure("dead connections on one replica", _time_dead_connections(replicas=1), "s", target=9 * 60)
+
+
+def dead_connections_in_parallel() -> Iterator[Figure]:
+    """Run the same test on four replicas."""
+    yield Figure("dead connections on four replicas", _time_dead_connections(replicas=4), "s", target=5 * 60)
+
+
+def stuck_worker() -> Iterator[Figure]:
+    """Test a worker that stops consuming after a failover, with `--fail-fast` and jobs of 12 s."""
+    with _redis() as address:
+        job = shlex.join([*WORKER, "submit", address])
+        words = ["--json", "--fail-fast", "--job", job, "--dependency", address, "--", *WORKER, "work", address]
+        document, seconds = _simian_test(words, exit_code=1)
+    assert _weaknesses(document) == {"stops-consuming"}, document
+    yield Figure("a worker that stops consuming, with --fail-fast", seconds, "s", target=10 * 60)
+
+
+def _time_dead_connections(replicas: int) -> float:
+    with _redis() as address:
+        words = ["--json", "--parallel", str(replicas), *_arguments([address])]
+        document, seconds = _simian_test(words, timeout="", exit_code=1, pool_size="5")
+    assert _weaknesses(document) == {"no-timeout", "keeps-dead-connections"}, document
+    return seconds
+
+
+def _weaknesses(document: str) -> set[str]:
+    return {weakness["id"] for weakness in json.loads(document)["weaknesses"]}
+
+
 def _arguments(addresses: Sequence[str]) -> list[str]:
     return ["--request", "/products", *(f"--dependency={each}" for each in addresses), "--", *SERVICE, *addresses]
 
 
-def _simian_test(words: Sequence[str], timeout: str = "2", exit_code: int = 0) -> tuple[str, float]:
+def _simian_test(
+    words: Sequence[str], timeout: str = "2", exit_code: int = 0, pool_size: str = ""
+) -> tuple[str, float]:
     """Return the command's output and its duration. ``timeout`` is the service's."""
     with TemporaryDirectory() as folder:
         began = SystemClock().monotonic()
         done = subprocess.run(
             [sys.executable, "-m", "simian_army", "test", *words],
             cwd=folder,
-            env={**os.environ, "TIMEOUT": timeout, "TMPDIR": folder},
+            env={**os.environ, "TIMEOUT": timeout, "POOL_SIZE": pool_size, "TMPDIR": folder},
             stdout=subprocess.PIPE,
             text=True,
             timeout=LONGEST_RUN,

@@ -1,5 +1,7 @@
 """A service with a connection pool for each Redis in its arguments. It is sound if TIMEOUT is set (in seconds).
 
+With a POOL_SIZE and no TIMEOUT, dead connections use up the pool after a failover.
+
 Usage: python redis_service.py PORT HOST:PORT...
 """
 
@@ -11,6 +13,7 @@ import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 TIMEOUT = float(os.environ.get("TIMEOUT") or 0) or None
+PLACES = threading.Semaphore(int(os.environ.get("POOL_SIZE") or sys.maxsize))
 
 
 def ping(address, pool):
@@ -33,7 +36,8 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         try:
             for address, pool in self.server.pools.items():
-                ping(address, pool)
+                with PLACES:
+                    ping(address, pool)
             self.send_response(200)
         except OSError:
             self.send_response(503)

@@ -11,8 +11,10 @@ from datetime import UTC, datetime
 
 from simian_army.core.nouns import PROCESS
 from simian_army.core.resilience import ResilienceReport
+from simian_army.core.values import replace
 from simian_army.resilience.harness.messages import FAIL_OVER, FORWARD, REFUSE, TICK, Network, Tick
 from simian_army.resilience.jobs import JOB_TIMEOUT, JobEnd
+from simian_army.resilience.options import TestOptions
 from simian_army.resilience.plan import Dependency, Endpoint, Plan
 from simian_army.resilience.replica import Launcher, Lifecycle, Replica, Termination
 from simian_army.resilience.subject import Subject, run_tests
@@ -49,7 +51,7 @@ class Queue:
     command_limit: float = NEVER
     timeout: float = JOB_TIMEOUT
 
-    def run(self, *tests, events=()):
+    def run(self, *tests, events=(), fail_fast=False):
         self.time = 0.0
         self.jobs = []
         self.shown = []
@@ -58,6 +60,7 @@ class Queue:
         names = tests or ("startup", "shutdown", "dependency")
         dependencies = [Dependency("redis", addresses=("192.0.2.1",))] * ("dependency" in names)
         plan = Plan(Endpoint(0), names, dependencies, has_manifest=False, failures=events, nouns=PROCESS)
+        plan = replace(plan, options=TestOptions(fail_fast=fail_fast))
         plan, report = plan_for_worker(plan, ResilienceReport("local/Process/worker"), self)
         return run_tests(Subject(plan, report, self._open), self, lambda *_: None, threading.Event())
 

@@ -40,6 +40,15 @@ def test_stuck_worker_is_found_by_that_experiment_alone(event):
     assert [(each.id, [shown.event for shown in each.experiments]) for each in test.weaknesses] == [(STOPS, [event])]
 
 
+@pytest.mark.parametrize("event", ["short_outage_idle", "short_outage_busy", "failover_idle", "failover_busy"])
+def test_fail_fast_finds_a_stuck_worker_within_ten_minutes(event):
+    queue = Queue(resumes={event: NEVER})
+    test = queue.run(fail_fast=True).tests[-1]
+    assert ([weakness.id for weakness in test.weaknesses], test.is_cut_short) == ([STOPS], True)
+    assert all(job.is_closed for job in queue.jobs)
+    assert queue.time <= 600
+
+
 def test_worker_with_every_weakness_finishes_within_the_time_limit():
     report = Queue(job_seconds=120, resumes=dict.fromkeys(DISRUPTIONS, NEVER)).run()
     assert report.finished == 2
