@@ -4,6 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from simian_army.app.self_reports import is_in_ledger
 from simian_army.core.resilience import Cell, DependencyFacts, ResilienceReport, ResilienceTest, RouteFacts, Weakness
 from simian_army.core.values import replace
 from simian_army.results.closing import MAX_REMEMBERED, apply_report
@@ -63,6 +64,7 @@ def test_run_that_fail_fast_ended_adds_its_weakness_and_keeps_the_stored_table()
     [after] = parse_summary(published(whole, partial), NOW).tests
     assert before.effects
     assert (after.result, after.effects) == ("failed", before.effects)
+    assert is_in_ledger(replace(after, at=NOW + timedelta(days=1)), history)
 
 
 def test_routes_are_settled_one_by_one():

@@ -53,7 +53,8 @@ class Workers(Value):
         remedies = self.bench.plan.remedies
         dependency = self.dependency(name)
         worker = self.bench.start(Step(), name)
-        _wait_for_job(worker, self.jobs.submit(), self.jobs.timeout, remedies.fails_when_proxied or _SAME_QUEUE)
+        with self.bench.waiting("a healthy worker to complete a job", self.jobs.timeout):
+            _wait_for_job(worker, self.jobs.submit(), self.jobs.timeout, remedies.fails_when_proxied or _SAME_QUEUE)
         if any(address in dependency.addresses for address, _ in worker.tick.network.peers):
             raise NotTested(
                 f"the worker connects to {dependency.label} by IP address, as Redis Sentinel and Kafka clients do, "
@@ -137,7 +138,7 @@ def _verify_command(bench: Bench, jobs: Jobs) -> JobTiming:
     is_prompt = worker.wait_until(lambda: first.end or worker.timeline.exits, min(_SLOW_JOB, jobs.timeout), POLL_EVERY)
     if not is_prompt:
         first.show_output()
-        bench.announce(f"still waiting for the first job; {_SAME_QUEUE}")
+        bench.announce(f"still waiting for the first job, for up to {jobs.timeout:g} s; {_SAME_QUEUE}")
     # The first job includes the worker's start, and a busy machine can delay either one.
     usual = min(
         _wait_for_job(worker, first, jobs.timeout, _SAME_QUEUE),
