@@ -7,7 +7,6 @@ import signal
 import socket
 import sys
 import threading
-import time
 import uuid
 from contextlib import suppress
 
@@ -36,7 +35,7 @@ def work(address):
         with suppress(OSError), connect(address) as stream:
             while not stopping.is_set():
                 if job := call(stream, "BLPOP jobs 1"):
-                    time.sleep(JOB_SECONDS)
+                    threading.Event().wait(JOB_SECONDS)  # the stop signal does not shorten a job
                     call(stream, f"RPUSH {job} done")
         stopping.wait(1)
 
