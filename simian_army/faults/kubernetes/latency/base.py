@@ -168,7 +168,7 @@ class ProxyFault(KubernetesFault):
         undo = fault.undo or mark.undo
         restored = restore_field(self.port, fault, mark, self.change(undo))
         if restored.holds and not self._proxies(fault, undo).end(mark).are_notified:
-            return Evidence(holds=False, detail="a proxy pod could not be told to remove the delay")
+            return Evidence(holds=False, detail="a proxy pod could not be notified to remove the delay")
         return restored
 
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
