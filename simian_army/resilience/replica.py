@@ -131,6 +131,7 @@ class Replica(ABC):
     - ``mode``, ``mode_began``: the proxy's current mode, and when it last changed.
     - ``after_poll``: a callback that may end any wait by raising an error.
     - ``writes``, ``is_out_of_writes``: how many writes it has been sent, and whether an experiment needed more.
+    - ``warnings``: notes for the report, about behaviour that is not a weakness.
     - ``nouns``: the terms for this kind of replica.
     """
 
@@ -149,6 +150,7 @@ class Replica(ABC):
         self.after_poll: Callable[[], None] = lambda: None
         self.writes = 0
         self.is_out_of_writes = False
+        self.warnings: list[str] = []
         self._failed_starts = 0
         self._offset: float | None = None
         self._step = 0

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
+
 from msgspec import Struct, field
 
 from simian_army.core.discovery import RequestPath
@@ -10,9 +12,11 @@ from simian_army.core.resilience import ResilienceReport, ResilienceTest
 from simian_army.core.values import replace
 from simian_army.resilience.brokers import broker_warnings
 from simian_army.resilience.discovery import Discovery, Peer, describe_outside, describe_path
+from simian_army.resilience.harness.response import REDIRECTS
 from simian_army.resilience.judging import Outcome, failures_in
 from simian_army.resilience.plots import plots_of
 from simian_army.resilience.scenarios.bench import Bench
+from simian_army.resilience.traffic import Route
 
 
 class BenchReporter(Struct):
@@ -26,7 +30,7 @@ class BenchReporter(Struct):
         """Return the report with everything that has been found so far."""
         report = replace(report, inconclusive=self.bench.breakdown)
         report = self._add_paths(report)
-        report = with_notes(report, *broker_warnings(self.bench))
+        report = with_notes(report, *broker_warnings(self.bench), *self.bench.warnings)
         if (timing := self.bench.job_timing) and timing.problem:
             report = with_notes(report, f"The busy worker is not tested: {timing.problem}.")
         if not self.discovery:
@@ -46,12 +50,7 @@ class BenchReporter(Struct):
         endpoint = bench.plan.endpoint
         if bench.has_served:
             report = replace(report, no_request_succeeded=bench.lacks_path)
-        notes = [
-            f"{each.path} redirects to {each.location}. The tests do not follow it, so they miss that page. "
-            "Name it with --request, or if it is a login, add --header."
-            for each in bench.routes
-            if each.location
-        ]
+        notes = list(_describe_redirects(bench.routes))
         if route.found_in:
             report = replace(report, paths=(RequestPath(route.path, route.found_in),))
             notes.append(describe_path(report.paths[0]))
@@ -96,3 +95,19 @@ def with_plots(report: ResilienceReport, title: str, outcome: Outcome, fixed: tu
     plots = (replace(plot, test=title, fixed=fixed) for plot in plots_of(outcome.observed))
     limit = MAX_PLOTS if fixed or failures_in(outcome.verdicts) else MAX_PLOTS // 2
     return replace(report, plots=merge_plots(report.plots, plots, limit))
+
+
+def _describe_redirects(routes: Sequence[Route]) -> Iterator[str]:
+    """Yield a note for each route that redirects. A write's target is not recorded, since it may repeat the body."""
+    for route in routes:
+        statuses = route.statuses.intersection(REDIRECTS)
+        if route.location:
+            yield (
+                f"{route.path} redirects to {route.location}. The tests do not follow it, so they miss that page. "
+                "Name it with --request, or if it is a login, add --header."
+            )
+        elif route.is_write and statuses:
+            yield (
+                f"{route.path} redirects with HTTP {min(statuses)}. The tests do not follow it, so check that the "
+                "write takes effect. If it does not, correct the path in --request, or add --header for a login."
+            )

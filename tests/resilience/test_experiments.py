@@ -309,3 +309,23 @@ def test_redirect_is_mentioned_without_its_query():
     world.run(STARTUP)
     (note,) = world.reports[-1].notes
     assert ("/login" in note, "secret" in note) == (True, False)
+
+
+def test_redirect_after_a_write_is_mentioned_with_its_status():
+    world = World(App(status=lambda _: 302), paths=("POST /orders",))
+    world.run(STARTUP)
+    (note,) = world.reports[-1].notes
+    assert ("HTTP 302" in note, "/login" in note) == (True, False)
+
+
+def test_replica_that_only_redirects_is_no_control():
+    world = World(App(status=lambda _: 302), **QUICK)
+    world.apps = {0: App(reconnects=False)}
+    test = world.fail("refusal")
+    assert found(test) == set()
+    assert "HTTP 302" in world.reports[-1].inconclusive
+
+
+def test_fallback_may_return_another_2xx():
+    world = World(App(failure_status=202), need="optional", **QUICK)
+    assert check(world.fail("refusal"), "optional-dependency-is-required").result == "passed"

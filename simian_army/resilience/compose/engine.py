@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 
+from msgspec import field
+
 from simian_army.core.errors import UsageError
 from simian_army.core.text import maybe_quoted, quoted, split_url
 from simian_army.core.values import Value
@@ -45,6 +47,7 @@ class State(Value, rename="pascal"):
     exit_code: int
     started_at: datetime
     finished_at: datetime
+    is_out_of_memory: bool = field(default=False, name="OOMKilled")
 
 
 class Attachment(Value, rename={"address": "IPAddress"}):

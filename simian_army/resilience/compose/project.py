@@ -129,6 +129,13 @@ class Definition(Value):
             return bool(policy.get("condition") != "none")
         return self.restart != "no"
 
+    @property
+    def restarts_only_on_failure(self) -> bool:
+        """True if Docker restarts a container, but not after exit code 0."""
+        if (policy := self.deploy.get("restart_policy")) is not None:
+            return bool(policy.get("condition") == "on-failure")
+        return self.restart.startswith("on-failure")  # a maximum number of retries may follow
+
 
 class Resource(Value):
     """A network or a volume, with its ``name`` in the engine."""

@@ -199,13 +199,22 @@ class RunningContainer(Replica):
     def _note_exit(self, container: WatchedContainer) -> None:
         """Show an unexpected exit, and record it as a restart. Raises ``NotTested`` if no failure preceded it."""
         with self._reporting_errors():
-            code = container.final_state().exit_code
-        event = f"the test container exited with code {code}"
+            state = container.final_state()
+        code = state.exit_code
+        cause = "ran out of memory and " if state.is_out_of_memory else ""
+        event = f"the test container {cause}exited with code {code}"
         shown = "".join(f"\n  {line}" for line in container.last_lines())
         self._host.notify(f"{event}{'; its last output:' if shown else ', without output'}{shown}")
-        self._restart = Restart(self._service.name, "unknown" if code in _FROM_OUTSIDE else "exit", code)
+        is_from_outside = code in _FROM_OUTSIDE and not state.is_out_of_memory
+        self._restart = Restart(self._service.name, "unknown" if is_from_outside else "exit", code)
         if not self._has_seen_failure:
             raise NotTested(f"{event} before the test began; check its output")
+        is_worker = not self._plan.endpoint.port
+        if is_worker and code == 0 and self._service.definition.restarts_only_on_failure:
+            self.warnings.append(
+                f"Warning: {self._service.name} exited with code 0, so its restart policy on-failure leaves it down. "
+                "Use `restart: unless-stopped` instead."
+            )
 
     @contextmanager
     def _reporting_errors(self) -> Iterator[None]:

@@ -114,6 +114,7 @@ class Bench(Struct):
     _served: set[str] = field(default_factory=set)
     _peers: set[Peer] = field(default_factory=set)
     _proxied_ports: set[int] = field(default_factory=set)
+    _warnings: tuple[str, ...] = ()
 
     @property
     def nouns(self) -> Nouns:
@@ -150,6 +151,11 @@ class Bench(Struct):
     def proxied_ports(self) -> set[int]:
         """The dependencies' ports to which any replica has connected through the proxy."""
         return self._proxied_ports.union(self._latest.tick.proxied_ports if self._latest else ())
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """The warnings of all replicas so far."""
+        return (*self._warnings, *(self._latest.warnings if self._latest else ()))
 
     def offer(self, replica: Replica) -> None:
         """Let the next experiment ``take`` the current replica, which is healthy."""
@@ -220,6 +226,7 @@ class Bench(Struct):
         self.discard()
         self._peers = self.peers
         self._proxied_ports = self.proxied_ports
+        self._warnings = self.warnings
         fixes = (*self.needed, *self.trial, *changes)
         step = step._replace(max_writes=self.writes.allowance(), headers=self.session.headers)
         self._setup = Setup(step, dependency, fixes, is_disposable=bool(dependency) and not will_stop)
