@@ -7,7 +7,12 @@ UV := $(or $(shell command -v uv 2>/dev/null),.tools/bin/uv)
 BIN := .venv/bin
 WORKERS ?= 4
 WEAKNESSES = $(BIN)/python -m tools.weaknesses
-WEAKNESS_OPTIONS = --services $(SERVICES:%='%') $(if $(RESULTS),--results '$(RESULTS)')
+# SERVICES=shutdown selects the repeated shutdown tests, and no SERVICES selects everything
+COMPARED = $(filter-out shutdown,$(SERVICES))
+COMPARES = $(if $(SERVICES),$(COMPARED),all)
+REPEATS_SHUTDOWN = $(if $(SERVICES),$(filter shutdown,$(SERVICES)),all)
+SHUTDOWN_OPTIONS = $(if $(REPEATS),--repeats $(REPEATS)) $(if $(BUSY),--busy $(BUSY)) $(if $(PARALLEL),--parallel $(PARALLEL))
+WEAKNESS_OPTIONS = --services $(COMPARED:%='%') $(if $(RESULTS),--results '$(RESULTS)')
 # crash tests mostly wait for heartbeats, deadlines and timeouts
 crash: WORKERS = 8
 # without cached bytecode, every worker and every process that a test starts would recompile all modules
@@ -104,8 +109,9 @@ fleet: .venv/.ready ## install the chart on a real node, and run all four monkey
 
 weaknesses: .venv/.ready ## compare `simian test` with real failures on a real node (as root); REFRESH=1 observes those again
 	@REAL=1 $(BIN)/python -m tests.cluster.stock_programs
-	@$(if $(filter 1,$(REFRESH)),$(WEAKNESSES) observe $(WEAKNESS_OPTIONS))
-	@$(WEAKNESSES) compare $(WEAKNESS_OPTIONS) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(PARALLEL),--parallel $(PARALLEL))
+	@$(if $(and $(COMPARES),$(filter 1,$(REFRESH))),$(WEAKNESSES) observe $(WEAKNESS_OPTIONS))
+	@$(if $(COMPARES),$(WEAKNESSES) compare $(WEAKNESS_OPTIONS) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(PARALLEL),--parallel $(PARALLEL)),true); status=$$?; \
+	$(if $(REPEATS_SHUTDOWN),$(WEAKNESSES).busy_shutdown $(SHUTDOWN_OPTIONS),true) && exit $$status
 
 cluster: .venv/.ready ## start a real control plane for experiments
 	@$(BIN)/python -m tools.cluster
