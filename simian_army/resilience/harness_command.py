@@ -15,9 +15,9 @@ _MODULES = (
     "proxy",
     "response",
     "outgoing",
+    "kernel_tables",
     "client",
     "burst",
-    "kernel_tables",
     "sidecar",
     "main",
 )

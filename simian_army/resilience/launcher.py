@@ -10,7 +10,9 @@ from simian_army.resilience.replica import Launcher
 from simian_army.resilience.traffic import Route
 
 
-def launcher_verdict(launcher: Launcher, loss: str = "", routes: Iterable[Route] = ()) -> Verdict:
+def launcher_verdict(
+    launcher: Launcher, loss: str = "", routes: Iterable[Route] = (), *, needs_repeat: bool = False
+) -> Verdict:
     """Blame the launcher, and not the server's code. ``loss`` says what was in progress, such as requests."""
     evidence = (
         f"the launcher {launcher.name} exited on the stop signal and left its child, {launcher.server}, to be killed"
@@ -20,4 +22,5 @@ def launcher_verdict(launcher: Launcher, loss: str = "", routes: Iterable[Route]
         "start the server directly there, or with `exec` in a script. "
         f"To test the server itself, {launcher.direct_test}."
     )
-    return replace(failed(f"{evidence} with {loss}" if loss else evidence, routes), advice=advice)
+    finding = failed(f"{evidence} with {loss}" if loss else evidence, routes, needs_repeat=needs_repeat)
+    return replace(finding, advice=advice)

@@ -9,7 +9,17 @@ from collections.abc import Sequence
 
 from simian_army.core.nouns import POD, Nouns
 from simian_army.core.values import Value
-from simian_army.resilience.harness.messages import CLOSED, CONNECT, LAST_CALL, REFUSED, TRUNCATED, Request
+from simian_army.resilience.harness.messages import (
+    ACCEPTED,
+    CLOSED,
+    CONNECT,
+    IN_BACKLOG,
+    LAST_CALL,
+    REFUSED,
+    RESET,
+    TRUNCATED,
+    Request,
+)
 from simian_army.resilience.replica import HookFailure, Termination
 from simian_army.resilience.timeline import Period
 from simian_army.resilience.traffic import ENOUGH, Route, usual_error
@@ -22,6 +32,12 @@ LONG_ENOUGH = 0.5
 
 SHORTEST_SLOWED = 0.35
 """The same for requests whose replies are delayed. Several of those overlap, so they can be shorter."""
+
+SLOWED = 2.0
+"""How long a request should take at the stop signal. Some servers run for another second, and then just exit."""
+
+_LATE_START = 0.125
+"""How much later than planned a request may start. The sidecar checks every 0.05 s whether one is due."""
 
 
 class Startup(Value):
@@ -55,8 +71,10 @@ class Shutdown(Value):
     - ``longer``: if a container was killed, how another replica ended with a longer grace period and no persistent
       connection, and ``longer_took`` how long it needed.
     - ``before``: the requests that ended before the deletion, for the plots.
-    - ``slowed``: if no request was in flight, another replica's end with delayed replies. Its ``slowed_by`` names the
-      dependency.
+    - ``slowed``: if the requests were quick, another replica's end with delayed replies. Its ``slowed_by`` names the
+      dependency. ``cannot_slow`` names one that a route uses, but whose replies could not be delayed enough.
+    - ``is_direct``: True if the test itself sent the stop signal, at the time ``deleted``.
+    - ``stagger``: the planned time between the starts of a slow route's requests, until that signal.
     """
 
     routes: Sequence[Route]
@@ -73,6 +91,9 @@ class Shutdown(Value):
     before: Sequence[Request] = ()
     slowed: Shutdown | None = None
     slowed_by: str = ""
+    cannot_slow: str = ""
+    is_direct: bool = False
+    stagger: float = 0.0
     has_hook: bool = False
     nouns: Nouns = POD
 
@@ -97,20 +118,32 @@ class Shutdown(Value):
         return max(self.deleted, self.termination.began) + (self.sleep if self._is_hook_sound else 0.0)
 
     @property
+    def slow_routes(self) -> list[Route]:
+        """The routes whose requests usually take long enough to be in flight, and have an end."""
+        return [route for route in self.routes if route.has_end and route.usual_latency >= self._shortest]
+
+    @property
     def cut_in_flight(self) -> list[Request]:
-        """The requests within the drain that the server had read, and then cut off or answered with an error."""
-        within = [each for each in self.within_drain if each.seconds >= IN_FLIGHT]
+        """The requests that the server had to finish, but cut off or answered with an error."""
+        waited = [request for request in self._owed if request.end - request.written >= IN_FLIGHT]
         finite = (route for route in self.routes if not route.is_endless)
-        return sorted(each for route in finite for each in route.own(within) if self._is_lost(route, each))
+        return sorted(each for route in finite for each in route.own(waited) if self._is_lost(route, each))
 
     @property
     def finished_in_flight(self) -> list[Request]:
-        """The slow requests within the drain that were answered after the server had begun to stop."""
-        stopping = self.dropped[0].start if self.dropped else self.signalled
-        shortest = SHORTEST_SLOWED if self.slowed_by else LONG_ENOUGH
-        late = [each for each in self.within_drain if each.end > stopping + IN_FLIGHT and each.seconds >= shortest]
-        finite = (route for route in self.routes if route.path and not route.is_endless)
-        return [each for route in finite for each in route.own(late) if not each.has_failed]
+        """The requests to slow routes that the server had to finish, and answered after it had begun to stop."""
+        if self._has_missed_signal:
+            return []
+        stopping = self.dropped[0].start if self.dropped and not self.is_direct else self.signalled
+        slow = (request for request in self._owed if request.seconds >= self._shortest)
+        late = [request for request in slow if request.end > stopping + IN_FLIGHT]
+        return [each for route in self.slow_routes for each in route.own(late) if route.works(each)]
+
+    @property
+    def lacks_requests_in_flight(self) -> bool:
+        """True if a route is slow, and yet nothing was learned about requests in flight."""
+        is_settled = self.cut_in_flight or self.finished_in_flight or self.sleep_outlasts_requests
+        return not is_settled and any(route.can_be_cut for route in self.slow_routes)
 
     @property
     def sleep_outlasts_requests(self) -> bool:
@@ -120,9 +153,13 @@ class Shutdown(Value):
 
     @property
     def needs_slower_requests(self) -> bool:
-        """True if nothing was learned about requests in flight, and slower requests could change that."""
-        is_settled = self.cut_in_flight or self.finished_in_flight or self.sleep_outlasts_requests
-        return not (is_settled or self.termination.killed) and any(route.can_be_cut for route in self.routes)
+        """True if no request was cut, but a slower one might be."""
+        if self.cut_in_flight or self.sleep_outlasts_requests or self.termination.killed:
+            return False
+        answered = self.finished_in_flight
+        if any(route.usual_latency >= SLOWED and route.own(answered) for route in self.routes):
+            return False
+        return any(route.can_be_cut for route in self.routes)
 
     @property
     def dropped(self) -> list[Request]:
@@ -200,11 +237,48 @@ class Shutdown(Value):
     def _is_hook_sound(self) -> bool:
         return not (self.termination.failed_hook or self.termination.unverified_hook)
 
+    @property
+    def _shortest(self) -> float:
+        return SHORTEST_SLOWED if self.slowed_by else LONG_ENOUGH
+
+    @property
+    def _owed(self) -> list[Request]:
+        """The requests on new connections that were written before a direct signal, or else began within the drain."""
+        if not self.is_direct:
+            return self.within_drain
+        return [request for request in self.requests if not request.position and request.written < self.deleted]
+
+    @property
+    def _has_missed_signal(self) -> bool:
+        """True if the sidecar stalled just before a direct signal, so that only old requests were in flight.
+
+        Those would also have finished on a server that exits on a timer.
+        """
+        if not self.is_direct:
+            return False
+        for route in self.slow_routes:
+            for request in route.own(self._owed):
+                is_recent = request.written >= self.deleted - self.stagger - _LATE_START
+                is_queued = request.server_end == IN_BACKLOG or request.end >= self.deleted + route.usual_latency
+                if is_recent or is_queued:
+                    return False
+        return True
+
+    def _was_accepted(self, request: Request) -> bool:
+        """Return whether the server had accepted a connection. If unknown, assume so unless a request was ahead."""
+        if request.server_end:
+            return request.server_end == ACCEPTED
+        since = max(request.written, self.deleted - IN_FLIGHT)
+        others = (other for other in (*self.before, *self.requests) if other.route != CONNECT)
+        return not any(other.written < request.written and other.end > since for other in others)
+
     def _is_lost(self, route: Route, request: Request) -> bool:
+        if request.error == RESET:
+            return self._was_accepted(request)
         if request.error:
             return request.error in (CLOSED, TRUNCATED)
         if route.is_short(request):  # only a constant size shows that a shorter body was cut
             return len(route.sizes) == 1
         # A later request that gets an error was turned away, which is a different weakness.
-        was_in_flight = request.start < self.signalled <= request.end
+        was_in_flight = request.written < self.signalled <= request.end
         return request.has_failed and was_in_flight and route.path not in self.readiness_paths

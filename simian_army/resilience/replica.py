@@ -89,7 +89,7 @@ class Termination(Value):
     - ``ended``: when the last container exited, or 0 if that was not observed.
     - ``killed``: the containers that were killed at the end of the grace period.
     - ``exit_code``: an exit code that reports a problem, otherwise 0.
-    - ``began``: when the platform began to stop the containers, or 0 if that is not known.
+    - ``began``: when the stop signal was sent, or the kubelet began to stop the containers; 0 if that is not known.
     - ``may_lack_handler``: True if the stop signal itself ended the process, which it cannot do to a container's PID 1.
     - ``unverified_hook``: a container whose preStop hook may have failed without the platform reporting it.
     - ``launcher``: the started process, if it exited before the server that it had launched.
@@ -139,6 +139,9 @@ class Replica(ABC):
 
     poll_speed = 1
     """How many times more often it is polled than a pod, for which each poll is an API request."""
+
+    is_signalled_directly = False
+    """True if ``stop`` sends the signal itself, and ends the traffic once it is delivered. False for a pod."""
 
     def __init__(self, clock: Clock, progress: Progress) -> None:
         self.clock, self.progress = clock, progress
@@ -294,6 +297,11 @@ class Replica(ABC):
             if self.tick.writes.is_final and self.tick.step >= last_step:
                 return True
         return False
+
+    def _end_traffic(self) -> None:
+        """Start no more requests on new connections. Persistent connections and delayed replies continue."""
+        self._step += 1
+        self._write_step(Step(self._step, self.mode, ends_traffic=True))
 
     def _new_ticks(self, lines: Iterable[bytes]) -> list[Tick]:
         """Parse the sidecar's output, and return the reports that have not been added yet."""

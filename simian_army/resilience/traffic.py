@@ -34,7 +34,7 @@ class Route(Value):
 
     - ``index``: its number in the sidecar's steps and reports.
     - ``statuses``: the statuses that the first healthy replica returned. Until then, any below 400 is accepted.
-    - ``latency``: its longest response time.
+    - ``latency``, ``usual_latency``: its longest response time, and the median, which a busy machine affects less.
     - ``keeps_alive``: True if the server offers to keep the connection open after a response.
     - ``is_endless``: True if its response is a stream that does not end.
     - ``found_in``: where the tests have found the path; None if a user gave it.
@@ -51,6 +51,7 @@ class Route(Value):
     found_in: Source | None = None
     location: str = ""
     sizes: frozenset[int] = frozenset()
+    usual_latency: float = 0.0
 
     @property
     def is_probe(self) -> bool:
@@ -63,9 +64,14 @@ class Route(Value):
         return HttpRequest.parse(self.path).is_write
 
     @property
+    def has_end(self) -> bool:
+        """True if it gets requests, whose responses end."""
+        return bool(self.path) and not self.is_endless
+
+    @property
     def can_be_cut(self) -> bool:
         """True if its requests do real work and have an end, so that losing one in flight is a weakness."""
-        return bool(self.path) and not (self.is_endless or self.is_probe)
+        return self.has_end and not self.is_probe
 
     @property
     def noun(self) -> str:

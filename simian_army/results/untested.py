@@ -17,8 +17,9 @@ from simian_army.core.text import counted
 
 DOES_NOT_APPLY = "does not apply"
 
+_IN_FLIGHT = "cuts-requests-in-flight"
 _TOPICS = {
-    "requests in flight": ("cuts-requests-in-flight",),
+    "requests in flight": (_IN_FLIGHT,),
     "new requests during shutdown": ("drops-requests-on-shutdown",),
     "keep-alive connections": ("cuts-keep-alive-connections",),
     "liveness probes": ("killed-while-starting", "liveness-follows-dependency", "liveness-starved"),
@@ -60,7 +61,7 @@ def not_covered(report: ResilienceReport) -> Iterator[str]:
     yield from (name for name in (STARTUP, SHUTDOWN) if name not in planned)
     yield from untested_unnamed(report)
     passed = [test for test in report.tests if test.result == "passed"]
-    yield from _unchecked([check for test in passed for check in test.checks])
+    yield from _unchecked(passed)
     if omitted := dict.fromkeys(event for test in passed for event in test.omitted):
         yield f"the other experiments ({', '.join(omitted)})"
     for facts in (test.facts for test in passed if test.facts and not test.omitted):
@@ -81,13 +82,16 @@ def _is_missing(test: ResilienceTest) -> bool:
     return (applies or is_narrowed) and test.result == "not tested"
 
 
-def _unchecked(checks: Sequence[CheckResult]) -> Iterator[str]:
+def _unchecked(tests: Sequence[ResilienceTest]) -> Iterator[str]:
     """Yield each topic for which no check has a result, and then the number of other checks that have none."""
+    checks = [check for test in tests for check in test.checks]
+    ruled_out = {name for test in tests for name in test.ruled_out}
     skipped = [check for check in checks if check.applies and check.result == "not tested"]
     for topic, ids in _TOPICS.items():
         if {check.result for check in checks if check.id in ids} == {"not tested"}:
             skipped = [check for check in skipped if check.id not in ids]
-            yield topic
+            needs_dependency = _IN_FLIGHT in ids and _IN_FLIGHT not in ruled_out
+            yield f"{topic} (add --dependency to slow them down)" if needs_dependency else topic
     if skipped:
         yield counted(len(skipped), "untested check")
 

@@ -65,6 +65,7 @@ class SimulatedReplica(Replica):
     def __init__(self, world, setup):
         super().__init__(world.loop, world)
         self.world, self.pod, self.setup = world, world.pod_with(setup.fixes), setup
+        self.is_signalled_directly = world.signal_takes is not None
         self.app = world.apps.get(len(world.replicas), world.app)
         self.step, self.log, self.history, self.processes = setup.step, [], [], []
         self.failures, self.is_ready, self.is_gone = {"/ready": 0, "/alive": 0}, False, False
@@ -101,12 +102,26 @@ class SimulatedReplica(Replica):
     def stop(self, grace):
         loop, process, pod = self.world.loop, self.processes[-1], self.pod
         self.kubelet.cancel()
+        if self.is_signalled_directly:
+            return self._signal(process, grace)
         hook = HookFailure("app", loop.unix_time(), only_sleeps=True) if pod.hook_fails else None
         delay = next(self.world.kubelet_delays, 0.05)
         began = loop.unix_time() + delay
         loop.call_later(delay + (0 if hook else pod.sleep), process.terminate)
         is_killed = not self.wait_until(process.exit.done, grace)
         termination = Termination(grace, loop.unix_time(), ("app",) if is_killed else (), 0, hook, began)
+        self.remove()
+        return termination
+
+    def _signal(self, process, grace):
+        """Stop the process as `docker kill` does."""
+        loop = self.world.loop
+        loop.sleep(self.world.signal_takes)
+        began = loop.unix_time()
+        process.terminate()
+        self._end_traffic()
+        is_killed = not self.wait_until(process.exit.done, grace)
+        termination = Termination(grace, loop.unix_time(), ("app",) if is_killed else (), began=began)
         self.remove()
         return termination
 
@@ -195,6 +210,7 @@ class World:
         self.app, self.pod, self.replicas, self.reports = app, pod or Pod(), [], []
         self.stops_at, self.is_stopped = lambda _report, _activity: False, False
         self.kubelet_delays = iter(())
+        self.signal_takes = None  # seconds, if the replicas are signalled directly instead of through a kubelet
         self.peers, self.can_fail_over, self.history = (), True, {}
         self.apps = {}  # for the replicas that behave differently, by their position
         self.busy_until = 0

@@ -8,6 +8,7 @@ from simian_army.core.experiments import Conditions, Experiment
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, Pool
 from simian_army.core.values import replace
 from simian_army.resilience.registry import all_failures
+from simian_army.results.untested import not_covered
 from tests.resilience.scripted_app import NEVER, App
 from tests.resilience.simulation import Pod, World
 
@@ -233,9 +234,56 @@ def test_delayed_replies_put_a_quick_route_in_flight(flaw, result):
     assert check(test, IN_FLIGHT).result == result
 
 
-def test_exit_under_delayed_replies_is_not_a_pass():
-    (test,) = World(App(timeout=0.1, exits_after_timeout=0)).run(SHUTDOWN)
+def stop_directly(app, *, signal_takes=0, **options):
+    """Return the check for requests in flight, on replicas that are signalled like a local process or a container."""
+    world = World(app, **options)
+    world.signal_takes = signal_takes
+    return check(world.run(SHUTDOWN)[0], IN_FLIGHT)
+
+
+@pytest.mark.parametrize(("timeout", "seconds"), [(NEVER, "2.0 s"), (2, "1.5 s"), (0.8, "0.6 s")])
+def test_request_takes_two_seconds_or_three_quarters_of_the_timeout(timeout, seconds):
+    result = stop_directly(App(listens_after_sigterm=0, timeout=timeout))
+    assert (result.result, seconds in result.evidence) == ("passed", True), result.evidence
+
+
+@pytest.mark.parametrize("signal_takes", [0, 1.1, 7.3])
+@pytest.mark.parametrize("path", ["/products", "/slow"])
+@pytest.mark.slow
+def test_exit_on_a_timer_is_found_however_late_the_signal_is(path, signal_takes):
+    app = App(listens_after_sigterm=1, finishes_requests=False)
+    assert stop_directly(app, signal_takes=signal_takes, paths=[path]).result == "failed"
+
+
+@pytest.mark.parametrize("signal_takes", [0, 7.3])
+@pytest.mark.parametrize("path", ["/products", "/slow"])
+@pytest.mark.slow
+def test_server_with_one_worker_can_finish_its_queue_within_the_grace_period(path, signal_takes):
+    app = App(listens_after_sigterm=0, workers=1, timeout=NEVER)
+    assert stop_directly(app, signal_takes=signal_takes, pod=Pod(grace=10), paths=[path]).result == "passed"
+
+
+def test_cut_must_repeat_on_a_second_replica():
+    world = World(App(), paths=["/slow"])
+    world.apps = {0: App(listens_after_sigterm=0, finishes_requests=False)}
+    (test,) = world.run(SHUTDOWN)
+    assert check(test, IN_FLIGHT).result == "not tested"
+
+
+def test_service_that_exits_after_a_timeout_is_tested_on_a_fresh_replica():
+    assert stop_directly(App(listens_after_sigterm=0, exits_after_timeout=0)).result == "passed"
+
+
+def test_route_that_cannot_be_slowed_down_keeps_the_test_from_passing():
+    (test,) = World(App(timeout=0.1)).run(SHUTDOWN)
     assert test.result == "not tested"
+
+
+def test_quick_route_without_a_dependency_passes_and_suggests_one():
+    world = World(App(), paths=["/"])
+    (test,) = world.run(SHUTDOWN)
+    assert (test.result, check(test, IN_FLIGHT).applies) == ("passed", False)
+    assert any("--dependency" in limit for limit in not_covered(world.reports[-1]))
 
 
 def test_route_that_breaks_while_replies_are_delayed_is_inconclusive():

@@ -2,9 +2,12 @@
 
 import pytest
 
+from simian_army.core.values import replace
 from simian_army.resilience.harness.messages import (
+    ACCEPTED,
     CLOSED,
     CONNECT,
+    IN_BACKLOG,
     REFUSED,
     RESET,
     TIMEOUT,
@@ -22,6 +25,7 @@ from tests.resilience.outages import PRODUCTS, outage
 DROPS, HOOK, IN_FLIGHT = "drops-requests-on-shutdown", "prestop-hook-fails", "cuts-requests-in-flight"
 KEEP_ALIVE, SIGTERM, GRACE = "cuts-keep-alive-connections", "ignores-sigterm", "grace-period-too-short"
 EXITED, KILLED = Termination(30, ended=6), Termination(30, ended=30, killed=("app",))
+SLOW = replace(PRODUCTS, latency=2, usual_latency=2)
 
 
 def steady(begin, end, status=200, error="", route=0, **fields):
@@ -39,6 +43,11 @@ def shutdown(*requests, end=EXITED, route=PRODUCTS, **fields):
     return Shutdown([route], 0, 2, sorted(requests), end, **fields)
 
 
+def signalled(*requests):
+    """Return the shutdown of a local process, whose route takes 2 s and was requested every 0.3 s."""
+    return shutdown(*requests, route=SLOW, is_direct=True, stagger=0.3)
+
+
 def hook_failed(at):
     return Termination(30, ended=1, failed_hook=HookFailure("app", at, only_sleeps=False))
 
@@ -54,12 +63,12 @@ SHUTDOWNS = {
         {DROPS: "not tested"},
     ),
     "refusal on the readiness path": (shutdown(*REFUSES, readiness_paths=["/products"]), {DROPS: "failed"}),
-    "accepted but never read": (
-        shutdown(*LISTENS, Request(0.1, 3, error=RESET)),
+    "never accepted": (
+        shutdown(*LISTENS, Request(0.1, 3, error=RESET, server_end=IN_BACKLOG)),
         {DROPS: "failed", IN_FLIGHT: "not tested"},
     ),
     "queued behind our own request": (
-        shutdown(*LISTENS, Request(-1, 6, status=200), Request(1.5, 6, error=RESET), sleep=5),
+        shutdown(*LISTENS, Request(-1, 6, status=200), Request(1.5, 6, error=RESET), sleep=5, route=SLOW),
         {DROPS: "not tested", IN_FLIGHT: "passed"},
     ),
     "late kubelet": (shutdown(*SERVES, end=Termination(30, ended=4, began=3)), {DROPS: "not tested"}),
@@ -85,14 +94,14 @@ SHUTDOWNS = {
         {IN_FLIGHT: "not tested"},
     ),
     "shorter body of varying size": (
-        shutdown(*SERVES, Request(-1, 1, status=200, unframed=5), route=Route(0, "/", sizes=frozenset({8, 9}))),
+        shutdown(*SERVES, Request(-1, 1, status=200, unframed=5), route=replace(SLOW, sizes=frozenset({8, 9}))),
         {IN_FLIGHT: "not tested"},
     ),
     "the hook's Event may be lost": (
         shutdown(*REFUSES, end=Termination(30, ended=1, unverified_hook="app"), has_hook=True),
         {HOOK: "not tested"},
     ),
-    "stream cut": (shutdown(*SERVES, CUT_STREAM), {DROPS: "passed", IN_FLIGHT: "failed"}),
+    "stream cut": (shutdown(*SERVES, CUT_STREAM), {DROPS: "passed", IN_FLIGHT: "repeat"}),
     "endless stream cut": (
         shutdown(*SERVES, CUT_STREAM, route=Route(0, "/events", is_endless=True)),
         {IN_FLIGHT: "not tested"},
@@ -100,6 +109,28 @@ SHUTDOWNS = {
     "cut after the drain": (
         shutdown(*SERVES, Request(2.2, 6, error=CLOSED)),
         {DROPS: "passed", IN_FLIGHT: "not tested"},
+    ),
+    "reset with an unread body": (
+        signalled(Request(-1, 1, status=200), Request(-0.3, 1, error=RESET, server_end=ACCEPTED)),
+        {IN_FLIGHT: "repeat"},
+    ),
+    "reset in the backlog": (
+        signalled(Request(-1, 1, status=200), Request(-0.7, 1, error=RESET, server_end=IN_BACKLOG)),
+        {IN_FLIGHT: "passed"},
+    ),
+    "reset with no request ahead": (signalled(Request(-0.3, 0.1, error=RESET)), {IN_FLIGHT: "repeat"}),
+    "reset behind another request": (
+        signalled(Request(-1, 1, status=200), Request(-0.3, 1, error=RESET)),
+        {IN_FLIGHT: "passed"},
+    ),
+    "connected before the signal, but written after it": (
+        signalled(Request(-0.3, 1.7, status=200), Request(-0.1, 0.5, error=CLOSED, written_after=0.15)),
+        {IN_FLIGHT: "passed"},
+    ),
+    "only an old request was in flight": (signalled(Request(-1.5, 0.5, status=200)), {IN_FLIGHT: "not tested"}),
+    "quick route on a stalled machine": (
+        shutdown(Request(-0.1, 0.9, status=200), is_direct=True),
+        {IN_FLIGHT: "not tested"},
     ),
     "hook fails first": (shutdown(*REFUSES, end=hook_failed(0.05)), {HOOK: "failed", DROPS: "not tested"}),
     "hook dies with its server": (shutdown(*REFUSES, end=hook_failed(0.4)), {HOOK: "passed", DROPS: "failed"}),
@@ -170,6 +201,11 @@ CASES = SHUTDOWNS | OUTAGES
 def test_verdict(observed, expected):
     verdicts = judge("stop" if isinstance(observed, Shutdown) else observed.experiment.event, observed)
     assert {name: "repeat" if verdicts[name].needs_repeat else verdicts[name].result for name in expected} == expected
+
+
+@pytest.mark.parametrize(("route", "is_missing"), [(SLOW, True), (PRODUCTS, False)])
+def test_slow_route_without_a_request_in_flight_keeps_the_test_from_passing(route, is_missing):
+    assert judge("stop", shutdown(*SERVES, route=route))[IN_FLIGHT].is_missing is is_missing
 
 
 def test_works_means_the_same_status_as_before():

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import math
 from itertools import pairwise
 
 from simian_army.core.resilience import SHUTDOWN
 from simian_army.core.text import counted
 from simian_army.resilience.advice import Setting
 from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, not_applicable, not_tested, passed
+from simian_army.resilience.harness.messages import REFUSED
 from simian_army.resilience.observations import Shutdown
 
 
@@ -15,15 +17,15 @@ def verdict(shutdown: Shutdown) -> Verdict:
     """Look for a connection that the server kept promising to keep open, although it was shutting down."""
     nouns = shutdown.nouns
     requests = shutdown.persistent
-    if not any(route.path and not route.is_endless for route in shutdown.routes):
+    if not any(route.has_end for route in shutdown.routes):
         return not_applicable("no HTTP request with a finite response was sent")
     if not any(route.keeps_alive for route in shutdown.routes):
         return cannot_occur("keeps no connection open between requests")
     if not requests:
         return not_applicable("no persistent connection was open when the shutdown began")
-    promises = [
-        each for each in requests if each.start > shutdown.stopped_listening and not (each.error or each.closes)
-    ]
+    # A refused connection may have begun while the server was still listening, so only its end is evidence.
+    refused = min((request.end for request in shutdown.requests if request.error == REFUSED), default=math.inf)
+    promises = [each for each in requests if each.start > refused and not (each.error or each.closes)]
     for last, cut in pairwise(requests):
         if cut.error and cut.position == last.position + 1 and last in promises:
             if shutdown.termination.killed and shutdown.is_capped:

@@ -12,35 +12,62 @@ from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, n
 from simian_army.resilience.fixes import LongerGracePeriod
 from simian_army.resilience.launcher import launcher_verdict
 from simian_army.resilience.observations import Shutdown
-from simian_army.resilience.traffic import Route, has_error_status, usual_error
+from simian_army.resilience.traffic import Route, usual_error
 
 
 def verdict(shutdown: Shutdown) -> Verdict:
-    """Check that every request from the drain was answered to its last byte, and without an error."""
-    shutdown = shutdown.slowed or shutdown
-    delay = f", while the replies of {shutdown.slowed_by} were delayed" if shutdown.slowed_by else ""
-    if cut := shutdown.cut_in_flight:
-        if shutdown.termination.killed and shutdown.is_capped:
-            return not_tested(
-                f"requests were still in flight when the test stopped waiting for the {shutdown.nouns.replica}"
-            )
-        routes = [route for route in shutdown.routes if route.own(cut)]
-        if launcher := shutdown.termination.launcher:
-            return launcher_verdict(launcher, f"{counted(len(cut), 'request')} in flight", routes)
-        return failed(f"{_describe_loss(shutdown, routes)}{delay}", routes, needs_repeat=has_error_status(cut))
-    if shutdown.termination.launcher:
+    """Check that every request in flight was answered to its last byte, and without an error."""
+    last = shutdown.slowed or shutdown
+    if last.cut_in_flight:
+        return _judge_cut(last)
+    if last.termination.launcher:
         return not_applicable("the launcher exited before the server could shut down")
-    if answered := shutdown.finished_in_flight:
-        if any(route.is_short(each) for route in shutdown.routes for each in route.own(answered)):
-            return not_tested("a response was shorter than usual, but without a Content-Length it may have been whole")
-        longest = max(each.seconds for each in answered)
-        finished = passed(f"finished its requests in flight, which took up to {longest:.1f} s{delay}", is_shown=True)
-        return replace(finished, routes=tuple(route.path for route in shutdown.routes if route.own(answered)))
-    if shutdown.sleep_outlasts_requests:
+    if last.finished_in_flight:
+        return _judge_finished([shutdown, last])
+    if last.sleep_outlasts_requests:
         return cannot_occur("finished its requests during the preStop sleep, before the stop signal")
+    if last.lacks_requests_in_flight:
+        return not_tested(f"no request was in flight at the stop signal{_describe_delay(last)}; run the test again")
+    if shutdown.cannot_slow:
+        return not_tested(
+            f"no request was in flight at the stop signal, because delaying the replies of {shutdown.cannot_slow} made "
+            "requests fail or left them quick; add --request with a path that takes a second"
+        )
     return not_applicable(
-        "no request was in flight at the exit; add --request with a path that takes a second or uses a dependency"
+        "no request was in flight at the exit; add --dependency for a server that a route uses, or --request with a "
+        "path that takes a second"
     )
+
+
+def _judge_cut(shutdown: Shutdown) -> Verdict:
+    """Return a finding that a second replica must confirm."""
+    if shutdown.termination.killed and shutdown.is_capped:
+        return not_tested(
+            f"requests were still in flight when the test stopped waiting for the {shutdown.nouns.replica}"
+        )
+    cut = shutdown.cut_in_flight
+    routes = [route for route in shutdown.routes if route.own(cut)]
+    if launcher := shutdown.termination.launcher:
+        return launcher_verdict(launcher, f"{counted(len(cut), 'request')} in flight", routes, needs_repeat=True)
+    return failed(f"{_describe_loss(shutdown, routes)}{_describe_delay(shutdown)}", routes, needs_repeat=True)
+
+
+def _judge_finished(shutdowns: Sequence[Shutdown]) -> Verdict:
+    """Return a pass for the routes that had a request in flight in any of these shutdowns."""
+    paths = []
+    for shutdown in shutdowns:
+        answered = shutdown.finished_in_flight
+        if any(route.is_short(request) for route in shutdown.routes for request in route.own(answered)):
+            return not_tested("a response was shorter than usual, but without a Content-Length it may have been whole")
+        paths += [route.path for route in shutdown.routes if route.own(answered)]
+    last = shutdowns[-1]
+    longest = max(request.seconds for request in last.finished_in_flight)
+    evidence = f"finished its requests in flight, which took up to {longest:.1f} s{_describe_delay(last)}"
+    return replace(passed(evidence, is_shown=True), routes=tuple(dict.fromkeys(paths)))
+
+
+def _describe_delay(shutdown: Shutdown) -> str:
+    return f", while the replies of {shutdown.slowed_by} were delayed" if shutdown.slowed_by else ""
 
 
 def _describe_loss(shutdown: Shutdown, routes: Sequence[Route]) -> str:
@@ -67,8 +94,9 @@ CHECK = Check(
     shown_by=("slowed_shutdown", "shutdown"),
     why="Slow requests, uploads and streams break off in every rollout, and a client cannot tell whether they took "
     "effect.",
-    evidence="A request or stream that began within `drain` is cut when the process exits, or a request in flight "
-    "at the stop signal gets an error status, on two pods in a row",
+    evidence="A request or stream from before the stop signal (in a cluster, from within `drain`) is cut, or a request "
+    "in flight at the signal gets an error status, on two replicas in a row. A connection that is reset in the listen "
+    "backlog does not count",
     verdict=verdict,
     advice="On SIGTERM, stop accepting connections, and close pools and exit only when the requests in flight have "
     "finished. Make sure that the signal reaches the server, and that the grace period outlasts the slowest request.",

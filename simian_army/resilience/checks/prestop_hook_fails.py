@@ -22,10 +22,7 @@ def verdict(shutdown: Shutdown) -> Verdict:
             f"{problem}, so the pod {shutdown.describe_drop()}", needs_repeat=has_error_status(shutdown.dropped[:1])
         )
     if shutdown.cut_in_flight:
-        return failed(
-            f"{problem}, so the pod exits with requests in flight",
-            needs_repeat=has_error_status(shutdown.cut_in_flight),
-        )
+        return failed(f"{problem}, so the pod exits with requests in flight", needs_repeat=True)
     if not shutdown.served_until_the_end:
         return not_applicable(f"{problem}, but it is unclear whether requests were lost")
     return passed(f"lost no request, although {problem}", is_shown=True)

@@ -41,6 +41,7 @@ class RunningContainer(Replica):
     """A test container with its sidecar. Call ``launch`` to start them, and ``remove`` in any case afterwards."""
 
     nouns = CONTAINER
+    is_signalled_directly = True
 
     def __init__(self, planned: ComposePlan, setup: Setup, sandbox: Sandbox, host: Host, progress: Progress) -> None:
         super().__init__(host.clock, progress)
@@ -125,6 +126,7 @@ class RunningContainer(Replica):
         if not container.send(self._service.stop_signal):
             raise NotTested("Docker could not send the stop signal to the test container; run the test again")
         sent = self.now()
+        self._end_traffic()
         if is_late := not self.wait_until(lambda: container.has_exited, grace, POLL_EVERY):
             container.send("SIGKILL")
             if not self.wait_until(lambda: container.has_exited, _EXIT_LIMIT):
@@ -152,7 +154,7 @@ class RunningContainer(Replica):
         return self._sidecar
 
     def _write_step(self, step: Step) -> None:
-        self._has_seen_failure = self._has_seen_failure or step.mode != FORWARD
+        self._has_seen_failure = self._has_seen_failure or step.mode != FORWARD or step.delay > 0
         if self._sidecar:
             self._sidecar.send(encode(step))
 

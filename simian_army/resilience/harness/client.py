@@ -9,7 +9,9 @@ import ssl
 from collections.abc import Awaitable, Sequence
 
 from simian_army.resilience.harness import clock
+from simian_army.resilience.harness.kernel_tables import read_server_end
 from simian_army.resilience.harness.messages import (
+    ACCEPTED,
     CLOSED,
     CONNECT,
     CONNECT_TIMEOUT,
@@ -41,12 +43,30 @@ class Attempt:
         self._http_calls_before = proxy.traffic.http_calls
         self._opened_before = proxy.opened
         self._posts_before = proxy.traffic.unkeyed_posts
+        self._written = 0.0
+        self._ends: tuple[tuple[str, int], tuple[str, int]] | None = None
+        self._server_end = ""
+
+    def note_written(self, writer: asyncio.StreamWriter) -> None:
+        """Record that the request has just been written to this connection."""
+        self._written = clock.now()
+        client = writer.get_extra_info("sockname")
+        server = writer.get_extra_info("peername")
+        if client and server:  # a connection that was reset immediately has no peer
+            self._ends = client[:2], server[:2]
+        self.check_server_end()
+
+    def check_server_end(self) -> None:
+        """Find out whether the server has accepted the connection. After a reset, the kernel no longer knows."""
+        if self._ends and self._server_end != ACCEPTED:
+            self._server_end = read_server_end(*self._ends) or self._server_end
 
     def result(self, error: str) -> Request:
         """Return the measurements up to now."""
+        end = clock.now()
         return Request(
             start=self.start,
-            end=clock.now(),
+            end=end,
             route=self.route,
             status=self.response.status,
             error=error,
@@ -58,6 +78,8 @@ class Attempt:
             unframed=self.response.unframed,
             location=self.response.public_location,
             http_calls=self._proxy.traffic.http_calls - self._http_calls_before,
+            written_after=round((self._written or end) - self.start, 3),
+            server_end=self._server_end,
         )
 
 
@@ -208,6 +230,7 @@ class Client:
         if request is None:
             raise asyncio.CancelledError  # a withheld write is left out of the measurements, like an abandoned one
         writer.write(request)
+        attempt.note_written(writer)
         # The redirect after a write may repeat a value from its body.
         attempt.response.hides_location = attempt.route in self.spec.writes
         await attempt.response.read(

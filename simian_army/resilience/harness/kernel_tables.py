@@ -10,7 +10,7 @@ import struct
 from collections.abc import Callable, Container, Iterator, Sequence
 from typing import NamedTuple
 
-from simian_army.resilience.harness.messages import BUSY_WINDOW
+from simian_army.resilience.harness.messages import ACCEPTED, BUSY_WINDOW, IN_BACKLOG
 
 ESTABLISHED, LISTENING = 1, 10
 
@@ -20,11 +20,14 @@ _LONGEST_ACK_DELAY = 0.5
 # From linux/netlink.h, linux/inet_diag.h and linux/tcp.h; see sock_diag(7).
 _AF_NETLINK, _NETLINK_SOCK_DIAG = 16, 4
 _NLMSG_DONE, _SOCK_DIAG_BY_FAMILY = 3, 20
-_DUMP_REQUEST = 0x301
+_SINGLE_REQUEST, _DUMP_REQUEST = 0x1, 0x301
+_NO_COOKIE = b"\xff" * 8
 _INET_DIAG_INFO = 2
 _NLMSGHDR = struct.Struct("=IH10x")
 _RTATTR = struct.Struct("=HH")
-_REQUEST = struct.Struct("=IHH8xBBBxI48x")
+_REQUEST = struct.Struct("=IHH8xBBBxI48s")
+_SOCKET_ID = struct.Struct("!HH16s16s4x8s")
+_STATE_AND_INODE = struct.Struct("=xB66xI")
 _INET_DIAG_MSG = struct.Struct("!xB2xHH16s16s32x")
 _TCP_INFO = struct.Struct("=44xI4xII68xQ")
 
@@ -64,13 +67,30 @@ def read_activity() -> dict[Socket, Activity]:
     """
     sockets = {}
     for family, size in ((socket.AF_INET, 4), (socket.AF_INET6, 16)):
-        for message in _dump(family):
+        for message in _query(_DUMP_REQUEST, family):
             state, own_port, peer_port, own, peer = _INET_DIAG_MSG.unpack_from(message)
             attributes = dict(_records(message[_INET_DIAG_MSG.size :], _RTATTR))
             sent, received, acknowledged, count = _TCP_INFO.unpack_from(attributes[_INET_DIAG_INFO])
             activity = Activity(sent / 1000, received / 1000, acknowledged / 1000, count)
             sockets[Socket(state, own_port, peer_port, own[:size], peer[:size])] = activity
     return sockets
+
+
+def read_server_end(client: tuple[str, int], server: tuple[str, int]) -> str:
+    """Return whether a connection within this network namespace is ``ACCEPTED`` or ``IN_BACKLOG``; empty if unknown.
+
+    The server's socket gets an inode only from accept(). This needs Linux, but no privileges.
+    """
+    with contextlib.suppress(OSError, ValueError, struct.error):
+        family = socket.AF_INET6 if ":" in server[0] else socket.AF_INET
+        addresses = (ipaddress.ip_address(host).packed for host in (server[0], client[0]))
+        identity = _SOCKET_ID.pack(server[1], client[1], *addresses, _NO_COOKIE)
+        for message in _query(_SINGLE_REQUEST, family, identity):
+            state, inode = _STATE_AND_INODE.unpack_from(message)
+            if state != ESTABLISHED:  # the kernel returns the listener if the connection is gone
+                return ""
+            return ACCEPTED if inode else IN_BACKLOG
+    return ""
 
 
 class KernelTables:
@@ -173,14 +193,14 @@ def _address(packed: bytes) -> ipaddress.IPv4Address | ipaddress.IPv6Address:
     return getattr(address, "ipv4_mapped", None) or address
 
 
-def _dump(family: int) -> Iterator[bytes]:
-    """Yield a sock_diag message for each listening or established TCP socket."""
+def _query(flags: int, family: int, identity: bytes = b"") -> Iterator[bytes]:
+    """Yield a sock_diag message for each listening or established TCP socket, or for the one with this identity."""
     states = 1 << ESTABLISHED | 1 << LISTENING
     extensions = 1 << (_INET_DIAG_INFO - 1)
-    header = _REQUEST.size, _SOCK_DIAG_BY_FAMILY, _DUMP_REQUEST
+    header = _REQUEST.size, _SOCK_DIAG_BY_FAMILY, flags
     with socket.socket(_AF_NETLINK, socket.SOCK_DGRAM, _NETLINK_SOCK_DIAG) as kernel:
         kernel.settimeout(1)
-        kernel.send(_REQUEST.pack(*header, family, socket.IPPROTO_TCP, extensions, states))
+        kernel.send(_REQUEST.pack(*header, family, socket.IPPROTO_TCP, extensions, states, identity))
         while True:
             for kind, payload in _records(kernel.recv(65_536), _NLMSGHDR):
                 if kind == _NLMSG_DONE and not any(payload):  # the payload is an error number

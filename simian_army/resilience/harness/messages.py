@@ -41,9 +41,12 @@ REFUSED, RESET, CLOSED, TRUNCATED = "refused", "reset", "closed", "truncated"
 TIMEOUT, UNFINISHED, NOT_HTTP, WAITING = "timeout", "unfinished", "not-http", "waiting"
 """The errors of a request.
 
-The kernel sends a reset if a server closes a connection with unread data, so ``CLOSED`` means that the server had read
-the request. ``UNFINISHED`` is a timeout in a body of unknown length. ``WAITING`` marks a request that is in flight.
+The kernel sends a ``RESET`` if a server closes a connection with unread data, or a listener with connections in its
+backlog. ``UNFINISHED`` is a timeout in a body of unknown length. ``WAITING`` marks a request that is in flight.
 """
+
+ACCEPTED, IN_BACKLOG = "accepted", "backlog"
+"""The server's end of a connection, according to the kernel."""
 
 READY_SOCKET = "\0simian-test"
 """The abstract Unix socket that the sidecar binds once its proxy is set up. The application starts after that."""
@@ -102,6 +105,7 @@ class Step(NamedTuple):
     - ``max_writes``: how many writes the sidecar may send in its lifetime. Only the first step sets this.
     - ``ends_writes``: never send another write.
     - ``headers``: the result of a login, which all further requests get. A pod's steps are public, and never have this.
+    - ``ends_traffic``: let the previous step continue as if its ``seconds`` were over. All other fields are ignored.
     """
 
     number: int = 0
@@ -122,6 +126,7 @@ class Step(NamedTuple):
     max_writes: int = 0
     ends_writes: bool = False
     headers: Headers = ()
+    ends_traffic: bool = False
 
 
 class Request(NamedTuple):
@@ -136,6 +141,8 @@ class Request(NamedTuple):
     - ``location``: a redirect's target, without the query, fragment and user information, which may hold secrets.
     - ``http_calls``: how many HTTP requests the application sent to its dependency while this one was in flight.
     - ``unkeyed_posts``: how many of those were POSTs without an idempotency key.
+    - ``written_after``: how long it took to connect and write the request; all of its time if that never happened.
+    - ``server_end``: ``ACCEPTED`` or ``IN_BACKLOG``, as last seen; empty if the kernel does not report it.
     """
 
     start: float
@@ -151,6 +158,13 @@ class Request(NamedTuple):
     location: str = ""
     http_calls: int = 0
     unkeyed_posts: int = 0
+    written_after: float = 0.0
+    server_end: str = ""
+
+    @property
+    def written(self) -> float:
+        """When the request had been written."""
+        return self.start + self.written_after
 
     @property
     def seconds(self) -> float:

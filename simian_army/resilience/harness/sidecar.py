@@ -53,7 +53,8 @@ class Sidecar:
         if tables:
             tables.own_ports = self.proxy.own_ports
         self.step = Step(number=-1)
-        self.step_began = self.traffic_began = 0.0
+        self.step_began = 0.0
+        self.traffic_ends = 0.0
         self.stops_at = float("inf")
         self.network = Network()
         self.has_busy_peer = False
@@ -81,6 +82,8 @@ class Sidecar:
                 self.proxy.count_unread()
                 self.proxy.release_ended()
                 self.burst.update_peak()
+                for attempt in self.client.pending.values():
+                    attempt.check_server_end()
                 number += 1
                 self.emit(json.dumps(self._tick(number), separators=(",", ":")))
                 await asyncio.sleep(TICK)
@@ -98,6 +101,14 @@ class Sidecar:
             return False
         if step.number == self.step.number:
             return False
+        if step.ends_traffic:
+            self.step = self.step._replace(number=step.number)
+            self.traffic_ends = clock.now()
+        else:
+            await self._begin(step)
+        return True
+
+    async def _begin(self, step: Step) -> None:
         for task in self.tasks:
             task.cancel()
         if step.abandons:
@@ -118,14 +129,13 @@ class Sidecar:
             self.tasks = [asyncio.create_task(self._send_burst(step))]
         else:
             self._start_traffic(step)
-        return True
 
     async def _send_burst(self, step: Step) -> None:
         await self.burst.send(step)
         self._start_traffic(step)
 
     def _start_traffic(self, step: Step) -> None:
-        self.traffic_began = clock.now()
+        self.traffic_ends = clock.now() + (step.seconds or float("inf"))
         lasting = [asyncio.ensure_future(self.client.keep_alive(route, 1 / step.rate)) for route in step.keep_alive]
         jobs = [self._send_requests(step)] if step.rate and any(step.limits) else []
         jobs += [self._open_connections(step, lasting)] if step.connects else []
@@ -133,7 +143,7 @@ class Sidecar:
         self.tasks = [*lasting, *map(asyncio.ensure_future, jobs)]
 
     def _seconds_left(self) -> float:
-        return self.traffic_began + self.step.seconds - clock.now() if self.step.seconds else float("inf")
+        return self.traffic_ends - clock.now()
 
     async def _send_requests(self, step: Step) -> None:
         """Start requests at the step's rate. The routes take turns, except for those that are at their limit."""

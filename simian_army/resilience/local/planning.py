@@ -30,7 +30,7 @@ from simian_army.resilience.plan import (
 )
 
 DRAIN = timedelta(seconds=0.1)
-"""In a cluster, a preStop hook can cover the drain. Here the signal comes at its end, with requests in flight."""
+"""In a cluster, a preStop hook can cover the drain. Here only requests from before the signal are judged."""
 
 REMEDIES = Remedies(
     cannot_start="check the command, --port and --readiness",

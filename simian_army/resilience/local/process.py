@@ -49,6 +49,8 @@ class Process:
     When the process exits, its descendants are killed, as the rest of a container is. They have no terminal, so Ctrl-C
     does not reach them. ``adopts_orphans`` is the surest way to find them, but only Linux supports it.
 
+    ``signalled`` is the Unix time at which the first signal was delivered, or 0 until then.
+
     Raises:
         OSError: the command cannot be started.
     """
@@ -58,6 +60,7 @@ class Process:
     ) -> None:
         self._output = output
         self._clock = clock
+        self.signalled = 0.0
         with output.open("ab") as file:
             self._first_byte = file.tell()
             self._supervisor = subprocess.Popen(
@@ -119,10 +122,15 @@ class Process:
 
     def _wait_for_exit(self) -> Exit:
         wait([self._start])
+        end = None
         with self._reports:
-            line = self._reports.readline()
+            for report in map(json.loads, self._reports):
+                if not isinstance(report, float):
+                    end = Exit(*report)
+                    break
+                self.signalled = self.signalled or report
         self._supervisor.wait()
-        if line:
-            return Exit(*json.loads(line))
+        if end:
+            return end
         # The supervisor itself was killed.
         return Exit(self._clock.now().timestamp(), 128 + signal.SIGKILL, signal.SIGKILL, self.tree.kill(self._clock))

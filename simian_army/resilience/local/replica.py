@@ -48,6 +48,9 @@ CLEANUP_GRACE = 3.0
 """The seconds that a process gets to exit after a test. This does not apply to the shutdown test."""
 
 _THREAD_LIMIT = 30.0
+_DELIVERY_POLL = 0.02
+"""The supervisor usually delivers a signal within milliseconds."""
+
 _FROM_OUTSIDE = (signal.SIGKILL, signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
 
@@ -63,6 +66,7 @@ class RunningProcess(Replica):
     """A process with its sidecar. Call ``launch`` to start them, and ``remove`` in any case afterwards."""
 
     nouns = PROCESS
+    is_signalled_directly = True
     poll_speed = 4  # twice for each of the sidecar's reports
 
     def __init__(self, planned: LocalPlan, setup: Setup, host: Host, progress: Progress, watcher: Watcher) -> None:
@@ -153,6 +157,8 @@ class RunningProcess(Replica):
         server = self._server_behind(process)
         has_handler = has_own_handler(process.pid, self._service.stop_signal)
         process.send(self._service.stop_signal)
+        self.wait_until(lambda: process.signalled or process.exit, _THREAD_LIMIT, _DELIVERY_POLL)
+        self._end_traffic()
         is_killed = not self.wait_until(lambda: process.exit, grace, POLL_EVERY)
         process.kill()
         if not (end := process.exit):
@@ -161,13 +167,14 @@ class RunningProcess(Replica):
         self.wait_until(lambda: self.tick.time > end.at + 2 * TICK and not self.tick.waiting, _THREAD_LIMIT / 3)
         if ports.is_in_use(self.port):
             raise NotTested(ports.describe_leftover(self.port))
+        termination = Termination(grace, end.at, began=process.signalled)
         if is_killed:
-            return Termination(grace, end.at, (CONTAINER,))
+            return replace(termination, killed=(CONTAINER,))
         if server and server.pid in end.survivors:
-            return Termination(grace, end.at, launcher=server.launcher)
+            return replace(termination, launcher=server.launcher)
         if end.signal == self._service.stop_signal:
-            return Termination(grace, end.at, may_lack_handler=not has_handler)
-        return Termination(grace, end.at, exit_code=end.code)
+            return replace(termination, may_lack_handler=not has_handler)
+        return replace(termination, exit_code=end.code)
 
     def _spec(self) -> Spec:
         plan = self._planned.plan
@@ -182,7 +189,7 @@ class RunningProcess(Replica):
         return server_behind(self._service.name, process.pid, [each.process for each in own])
 
     def _write_step(self, step: Step) -> None:
-        self._has_seen_failure = self._has_seen_failure or step.mode != FORWARD
+        self._has_seen_failure = self._has_seen_failure or step.mode != FORWARD or step.delay > 0
         self._step_json = encode(step)
 
     def _poll(self) -> None:

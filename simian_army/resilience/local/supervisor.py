@@ -1,7 +1,8 @@
 """The program between ``simian`` and the command under test, which kills the command's descendants when either ends.
 
 Its input is a ``Launch``, followed by the numbers of the signals to send. The kernel closes that pipe however
-``simian`` ends, even by SIGKILL. Its output is a ``Start`` and an ``Exit``. Each message is one line of JSON.
+``simian`` ends, even by SIGKILL. Its output is a ``Start``, the Unix time at which each signal was sent, and an
+``Exit``. Each message is one line of JSON.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from simian_army.core.clock import SystemClock
+from simian_army.core.clock import Clock, SystemClock
 from simian_army.resilience.local.tree import MARKER, ProcessTree
 
 _PR_SET_CHILD_SUBREAPER = 36
@@ -82,7 +83,7 @@ def main() -> None:
         return
     try:
         _report(Start(command.pid))
-        code = _supervise(command.pid, wakeups, tree if launch.marker else None)
+        code = _supervise(command.pid, wakeups, tree if launch.marker else None, clock)
         ended = clock.now().timestamp()
     finally:
         survivors = tree.kill(clock)
@@ -100,7 +101,7 @@ def _catch_signals() -> int:
     return readable
 
 
-def _supervise(pid: int, wakeups: int, tracked: ProcessTree | None) -> int:
+def _supervise(pid: int, wakeups: int, tracked: ProcessTree | None, clock: Clock) -> int:
     """Forward signals until the command exits or the input ends. Return the exit code, or the negated signal."""
     requests = sys.stdin.fileno()
     while (code := _reap().get(pid)) is None:
@@ -114,8 +115,10 @@ def _supervise(pid: int, wakeups: int, tracked: ProcessTree | None) -> int:
             if not numbers:
                 return -signal.SIGKILL
             for number in numbers:
+                sent = clock.now().timestamp()  # first, because the woken command may take over this core
                 with suppress(OSError):  # the command runs as another user
                     os.kill(pid, int(number))  # the PID cannot be reused before we have reaped it
+                _report(sent)
     return code
 
 
@@ -131,7 +134,7 @@ def _reap() -> dict[int, int]:
     return codes
 
 
-def _report(message: Start | Exit) -> None:
+def _report(message: Start | float | Exit) -> None:
     with suppress(BrokenPipeError):
         os.write(sys.stdout.fileno(), f"{json.dumps(message)}\n".encode())
 

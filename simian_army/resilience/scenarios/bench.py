@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from statistics import median
 
 from msgspec import Struct, field
 
@@ -455,6 +456,7 @@ def _measured(route: Route, requests: Sequence[Request]) -> Route:
         route,
         statuses=route.statuses or frozenset(each.status for each in requests),
         latency=latency,
+        usual_latency=median(request.seconds for request in requests),
         keeps_alive=keeps_alive,
         location=requests[-1].location,
         sizes=frozenset(each.unframed for each in requests if each.unframed >= 0),

@@ -8,7 +8,7 @@ from simian_army.core.experiments import STOP
 from simian_army.resilience.discovery import Peer
 from simian_army.resilience.harness.messages import CLOSED, Request
 from simian_army.resilience.harness.prober import Prober
-from simian_army.resilience.judging import failures_in, judge
+from simian_army.resilience.judging import judge
 from simian_army.resilience.local.addresses import Address, Command, redirect
 from simian_army.resilience.local.launchers import direct_test, is_docker
 from simian_army.resilience.local.ports import with_port
@@ -19,7 +19,7 @@ from simian_army.resilience.rejections import rejection_remedy
 from simian_army.resilience.replica import Launcher, NotTested, Termination
 from simian_army.resilience.traffic import Route
 
-ORDERS = Route(0, "/orders")
+ORDERS = Route(0, "/orders", usual_latency=2)
 PROCESS = SimpleNamespace(last_lines=lambda: ["ConnectionError"])
 
 
@@ -32,7 +32,8 @@ def verdicts(requests, **ending):
     ("requests", "weakness"), [([Request(9, 10.1, error=CLOSED)], "cuts-requests-in-flight"), ([], "ignores-sigterm")]
 )
 def test_a_launcher_gets_one_finding_with_its_own_advice(requests, weakness):
-    found = failures_in(verdicts(requests, launcher=Launcher("npm", "node", "run node server.js")))
+    judged = verdicts(requests, launcher=Launcher("npm", "node", "run node server.js"))
+    found = {name: verdict for name, verdict in judged.items() if verdict.result == "failed" or verdict.needs_repeat}
     assert list(found) == [weakness]
     assert "npm" in found[weakness].evidence
     assert "run node server.js" in found[weakness].advice
