@@ -73,7 +73,8 @@ class Shutdown(Value):
     - ``before``: the requests that ended before the deletion, for the plots.
     - ``slowed``: if the requests were quick, another replica's end with delayed replies. Its ``slowed_by`` names the
       dependency. ``cannot_slow`` names one that a route uses, but whose replies could not be delayed enough.
-    - ``is_direct``: True if the test itself sent the stop signal, at the time ``deleted``.
+    - ``is_direct``: True if the test itself sent the stop signal. That happened by the time ``deleted``, and the
+      ``requests`` go back to when the test decided to send it.
     - ``stagger``: the planned time between the starts of a slow route's requests, until that signal.
     """
 
@@ -280,5 +281,5 @@ class Shutdown(Value):
         if route.is_short(request):  # only a constant size shows that a shorter body was cut
             return len(route.sizes) == 1
         # A later request that gets an error was turned away, which is a different weakness.
-        was_in_flight = request.written < self.signalled <= request.end
+        was_in_flight = request.written < self.signalled and (self.is_direct or self.signalled <= request.end)
         return request.has_failed and was_in_flight and route.path not in self.readiness_paths

@@ -117,8 +117,9 @@ class SimulatedReplica(Replica):
         """Stop the process as `docker kill` does."""
         loop = self.world.loop
         loop.sleep(self.world.signal_takes)
-        began = loop.unix_time()
         process.terminate()
+        loop.sleep(0.1)  # Docker records its event afterwards
+        began = loop.unix_time()
         self._end_traffic()
         is_killed = not self.wait_until(process.exit.done, grace)
         termination = Termination(grace, loop.unix_time(), ("app",) if is_killed else (), began=began)

@@ -263,6 +263,12 @@ def test_server_with_one_worker_can_finish_its_queue_within_the_grace_period(pat
     assert stop_directly(app, signal_takes=signal_takes, pod=Pod(grace=10), paths=[path]).result == "passed"
 
 
+@pytest.mark.parametrize("path", ["/products", "/slow"])
+def test_exit_before_docker_has_recorded_the_signal_is_found(path):
+    app = App(listens_after_sigterm=0, finishes_requests=False)
+    assert stop_directly(app, paths=[path]).result == "failed"
+
+
 def test_cut_must_repeat_on_a_second_replica():
     world = World(App(), paths=["/slow"])
     world.apps = {0: App(listens_after_sigterm=0, finishes_requests=False)}

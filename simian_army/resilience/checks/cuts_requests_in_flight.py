@@ -73,7 +73,8 @@ def _describe_delay(shutdown: Shutdown) -> str:
 def _describe_loss(shutdown: Shutdown, routes: Sequence[Route]) -> str:
     cut = shutdown.cut_in_flight
     requests = f"{counted(len(cut), 'request')} to {', '.join(route.path for route in routes)}"
-    when = f"{max(each.end for each in cut) - shutdown.deleted:.1f} s after {shutdown.nouns.stop}"
+    last_end = max(request.end for request in cut)
+    when = f"{max(0.0, last_end - shutdown.deleted):.1f} s after {shutdown.nouns.stop}"
     if all(each.has_failed and not each.error for each in cut):
         return f"answered {requests} in flight with {usual_error(cut)}, {when}"
     return f"{'was killed' if shutdown.termination.killed else 'exited'} {when}, with {requests} in flight"

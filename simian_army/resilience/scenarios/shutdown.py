@@ -132,24 +132,25 @@ def _observe(bench: Bench, replica: Replica, step: Step, drain: float, *, grace:
     if replica.is_signalled_directly:
         _begin_requests(bench, replica, step, slowest)
         decided = replica.now()
-        termination = replica.stop(grace)
-        deleted = termination.began or decided
     else:
-        deleted = _begin_last_requests(bench, replica, step, drain, slowest)
-        termination = replica.stop(grace)
+        decided = _begin_last_requests(bench, replica, step, drain, slowest)
+    termination = replica.stop(grace)
+    deleted = max(decided, termination.began) if replica.is_signalled_directly else decided
+    # Docker records a signal after sending it, so requests can be cut before the time that it reports.
+    ended = finished(replica.requests())
     probe_paths = (route.path for route in routes if route.is_probe)
     return Shutdown(
         routes=routes,
         deleted=deleted,
         drain=drain,
-        requests=[each for each in finished(replica.requests()) if each.end >= deleted],
+        requests=[request for request in ended if request.end >= decided],
         termination=termination,
         has_hook=lifecycle.has_hook,
         sleep=lifecycle.sleep,
         is_capped=grace < lifecycle.grace,
         lacks_path=bench.lacks_path,
         readiness_paths=(*bench.plan.endpoint.readiness_paths, *probe_paths),
-        before=[each for each in finished(replica.requests()) if each.end < deleted],
+        before=[request for request in ended if request.end < decided],
         is_direct=replica.is_signalled_directly,
         stagger=max(step.patience, default=slowest / 2),
         nouns=bench.nouns,
