@@ -77,8 +77,8 @@ class Pod:
         return self.reports[-1]
 
     def is_slow(self) -> bool:
-        """Whether a new connection is slowed down."""
-        return request_seconds(f"http://127.0.0.1:{self.port}") >= 0.2
+        """Whether new connections are slowed down. On a busy machine, a single one can be slow by chance."""
+        return all(request_seconds(f"http://127.0.0.1:{self.port}") >= 0.2 for _ in range(3))
 
 
 @contextmanager

@@ -41,9 +41,11 @@ def send(url: str, message: Message, proxy: str = "") -> bytes:
 def test_reads_writes_and_watches_use_the_official_client(monkeypatch: pytest.MonkeyPatch) -> None:
     methods = []
     call_api = ApiClient.call_api
+    test_thread = threading.current_thread()
 
     def record(client, method, *arguments, **options):
-        methods.append(method)
+        if threading.current_thread() is test_thread:  # a watch from an earlier test may still be retrying
+            methods.append(method)
         return call_api(client, method, *arguments, **options)
 
     monkeypatch.setattr(ApiClient, "call_api", record)
