@@ -49,19 +49,17 @@ def main() -> int:
     machine.ready()
 
     criteria: list[Criterion] = []
-    rows: list[str] = []
     if scenarios := [scenario for scenario in SCENARIOS.values() if scenario.name in names]:
         finished = run_scenarios(scenarios, results)
-        rows = table(finished)
         for trial in finished:
             criteria += judge(trial)
+        report(results, [*criteria, "", *table(finished), ""])
     if new_connections.NAME in names:
         log(f"{new_connections.NAME}: starting")
-        criteria += new_connections.measure()
+        measured = new_connections.measure()
+        criteria += measured
+        report(results, measured)
 
-    summary = "\n".join([*map(str, criteria), "", *rows])
-    print(summary)
-    (results / "summary.txt").write_text(f"{summary}\n")
     met = sum(criterion.is_met for criterion in criteria)
     log(f"{met} of {len(criteria)} criteria are met; the raw data is in {results}")
     return int(met < len(criteria))
@@ -91,6 +89,13 @@ def run_scenario(release: Release, scenario: Scenario) -> Trial:
     trial = trials.run(release, scenario)
     log(f"{scenario.name}: exit code {trial.exit_code}")
     return trial
+
+
+def report(results: Path, lines: Sequence[object]) -> None:
+    """Print lines, and add them to the summary in the results folder."""
+    with (results / "summary.txt").open("a") as summary:
+        for file in (sys.stdout, summary):
+            print(*lines, sep="\n", file=file, flush=True)
 
 
 def table(finished: Sequence[Trial]) -> list[str]:

@@ -10,6 +10,7 @@ import pytest
 from simian_army.core.spare import SPARE_ON
 from tests.latency.world import ADDRESS, SERVICE, SPACE, Shop, errors, median
 from tools.cluster.fleet import stop_command_in
+from tools.cluster.plane import CORE
 from tools.cluster.waiting import CLOCK, pause, until
 
 pytestmark = [pytest.mark.slow, pytest.mark.alone]
@@ -55,6 +56,7 @@ def test_new_connections_are_as_slow_as_asked_and_no_request_fails(shop: Shop, a
 
 
 def test_who_is_on_call_reads_how_to_stop_it(shop: Shop) -> None:
+    shop.node.kubectl("delete", "--raw", f"{CORE}/namespaces/{SPACE}/events")  # earlier tests' faults left their own
     before = shop.service()
     command = shop.slow_down("10m", latency=300)
     described = {
