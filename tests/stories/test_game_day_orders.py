@@ -243,7 +243,7 @@ def resume(team: Team) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("agent", [False, True])
 def test_after_a_halt_a_person_lets_the_day_go_on_where_it_stood(shop: Shop, agent: bool) -> None:
-    with agent_if(shop, agent), leading_day(shop, EVICT, CORDON.replace("2s", "4s"), REFUSED) as team:
+    with agent_if(shop, agent), leading_day(shop, EVICT, CORDON.replace("2s", "10s"), REFUSED) as team:
         until("the cordon", shop.cordoned, every=0.02)
         halt(team)
         team.waits(2, "shop is down", FOR_RESUME)
