@@ -194,8 +194,8 @@ def test_a_running_game_day_says_which_step_comes_next(shop: Shop, capsys: pytes
         until("the pause", lambda: seen.append(in_second_terminal(shop, "status")) or "pause" in seen[-1], 60)
 
     with meanwhile(look):
-        assert gameday(write_steps(shop, f"{evict}, pause: 8s}}", f"{evict}}}"), config=shop.config) == 0
-    assert re.search(r"game day day-\w+, paused until [\d:]+ UTC \(in \d s\), then step 2 of 2, started by", seen[-1])
+        assert gameday(write_steps(shop, f"{evict}, pause: 15s}}", f"{evict}}}"), config=shop.config) == 0
+    assert re.search(r"game day day-\w+, paused until [\d:]+ UTC \(in \d+ s\), then step 2 of 2, started by", seen[-1])
     assert "game day" not in printed(shop, capsys), "it is over"
 
 
