@@ -64,7 +64,8 @@ def check_permissions(harness: FaultHarness) -> None:
     """The declared permissions exactly match those used across all test cases.
 
     The class's `permissions` must list every permission that the fault uses at any stage, but may omit read
-    access to targets. Its `revert_permissions` must list those that the revert uses.
+    access to targets. Its `revert_permissions` must list those that the revert uses. Its `optional_permissions` may
+    go unused.
     """
     used, used_by_reverts = _used_permissions(harness)
     # Read this last: it includes read access to each kind of target that has been created so far.
@@ -72,7 +73,8 @@ def check_permissions(harness: FaultHarness) -> None:
     declared = {tuple(permission) for permission in kind.permissions}
     _expect_none(used - always_granted - declared, "the fault uses permissions that it does not declare")
     if not FaultOptions.of(kind).run_tests:  # the suite only creates and deletes a test pod, and runs no tests on it
-        _expect_none(declared - always_granted - used, "the fault declares `permissions` that it never uses")
+        optional = {tuple(permission) for permission in FaultOptions.of(kind).optional_permissions}
+        _expect_none(declared - optional - always_granted - used, "the fault declares `permissions` that it never uses")
     revert_permissions = FaultOptions.of(kind).revert_permissions
     if kind.reversible and revert_permissions is not None:
         declared_for_reverts = {tuple(permission) for permission in revert_permissions}
