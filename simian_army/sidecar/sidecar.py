@@ -157,7 +157,7 @@ class Sidecar:
         if self._spec.outside:  # the only probes never leave this pod, and are not included in the total
             return self._total > 0
         # The forwarder recognises a probe by its first data, which these toxics may split or withhold.
-        if any(toxic["stream"] == "upstream" and toxic["type"] != "latency" for toxic in self._spec.all_toxics):
+        if any(toxic.get("stream") == "upstream" and toxic["type"] != "latency" for toxic in self._spec.all_toxics):
             return None if self._spec.request else self._total > 0
         return self._locations.client_seen.exists()
 
