@@ -13,11 +13,8 @@ from simian_army.core.events import Phase, Run
 from simian_army.core.model import Target
 from tests.console.faults import INJECTED, REVERTED, WEB, record
 from tests.console.visitor import Visitor, visiting
+from tests.console.was_it_us import ask
 from tests.stories.shop import CORDON_NODES, Shop, monkey, result, revert_all, run_monkey, running_agent, workload
-
-
-def ask(visitor: Visitor, name: str, time: str = "") -> str:
-    return visitor.get("/was-it-us", workload=name, time=time).text.partition("of that time count. ")[2]
 
 
 @pytest.mark.slow

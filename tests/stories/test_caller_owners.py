@@ -13,8 +13,8 @@ from simian_army.core.values import replace
 from simian_army.embedded.kube.request import Request
 from simian_army.engine.forecast.why import why_report
 from simian_army.monitoring.notifications.channel import Subscription
-from tests.console.test_was_it_us import ask
 from tests.console.visitor import visiting
+from tests.console.was_it_us import ask
 from tests.faults.routes import DEFINITIONS, http_route, service, virtual_service
 from tests.stories.shop import (
     OPT_IN,

@@ -1,0 +1,9 @@
+"""Ask the console "Was it us?"."""
+
+from __future__ import annotations
+
+from tests.console.visitor import Visitor
+
+
+def ask(visitor: Visitor, name: str, time: str = "") -> str:
+    return visitor.get("/was-it-us", workload=name, time=time).text.partition("of that time count. ")[2]
