@@ -154,8 +154,11 @@ def _unreadable_places(context: Context, start: int) -> list[str]:
 
 def _open_faults(context: Context, run: str) -> set[tuple[str, str]]:
     """Read the active, reversible faults from the ledger, and return them as (run ID, target ID) pairs."""
-    active = [event for event, phase in context.ledger.open_faults() if phase is not Phase.RESTORED]
-    found = [event for event in active if run in ("", event.run)]
+    return _held_among(context.ledger.open_faults(), run)
+
+
+def _held_among(faults: Sequence[tuple[AuditEvent, Phase]], run: str) -> set[tuple[str, str]]:
+    found = [event for event, phase in faults if phase is not Phase.RESTORED and run in ("", event.run)]
     return {(event.run, event.target) for event in found if IntentData.of(event).is_held}
 
 
@@ -168,9 +171,10 @@ def _still_held(context: Context, run: str, request: AuditEvent) -> int:
     answer = next((event for event in later if EventData.of(event).request == request.seq), None)
     named = RevertResponseData.of(answer).held if answer else ()
     ended = {(event.run, event.target) for event in later if event.phase in ENDS and event.target}
-    restored = {(event.run, event.target) for event, phase in context.ledger.open_faults() if phase is Phase.RESTORED}
+    faults = context.ledger.open_faults()
+    restored = {(event.run, event.target) for event, phase in faults if phase is Phase.RESTORED}
     known_to_agent = {(fault.run, fault.target) for fault in named}
-    return len(_open_faults(context, run) | (known_to_agent - ended - restored))
+    return len(_held_among(faults, run) | (known_to_agent - ended - restored))
 
 
 def _has_events(context: Context, run: str, start: int) -> bool:

@@ -62,26 +62,27 @@ class WorkloadHistory(Struct):
         last_seq = self._ledger.last_seq()
         if self._last_seq is None:
             new_events = []
+            changed_runs = set[str]()
             for phase in (Phase.INTENDED, Phase.DENIED):
-                self._add(self._ledger.read({"phase": phase}, since=since), now)
+                changed_runs |= self._add(self._ledger.read({"phase": phase}, since=since))
         else:
             new_events = list(self._ledger.query(after=self._last_seq))
-            self._add(new_events, now)
-        for run in list(self._running):
+            changed_runs = self._add(new_events)
+        for run in changed_runs | self._running:
             self._read_run(run, now)
         self._last_seq = last_seq
         self._forget(since)
         return new_events
 
-    def _add(self, events: Iterable[AuditEvent], now: datetime) -> None:
+    def _add(self, events: Iterable[AuditEvent]) -> set[str]:
+        """Add the denials that run summaries list, and return the runs whose faults these events may have changed."""
         changed_runs = set[str]()
         for event in events:
             if event.phase is Phase.DENIED and not event.target:
                 self._add_run_summary(event)
             elif event.run and not event.dry_run and event.phase not in (Phase.FIRED, Phase.FOUND):
                 changed_runs.add(event.run)
-        for run in changed_runs:
-            self._read_run(run, now)
+        return changed_runs
 
     def _add_run_summary(self, event: AuditEvent) -> None:
         if self._is_from_this_cluster(event):
