@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime
-from typing import TYPE_CHECKING
 
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.fleet import Fleet
 from simian_army.app.self_reports import self_report_of
-from simian_army.app.workloads import WORKLOAD_KINDS, dependencies_in_annotations, read_cluster_uid, search_cluster
+from simian_army.app.workloads import dependencies_in_annotations, read_cluster_uid, search_cluster
 from simian_army.core.denial_keys import explain
 from simian_army.core.errors import PlatformError
 from simian_army.core.guards import ask_guard
@@ -18,7 +17,7 @@ from simian_army.core.model import Fault, Json, Selector, Target, Verdict
 from simian_army.core.protocols import ConfiguredMonkey, Scene
 from simian_army.core.resilience import DEPENDENCY, RESILIENCE, TEST_POD
 from simian_army.core.subjects import IMAGES, REVISION
-from simian_army.core.targets import group_label, owners_of
+from simian_army.core.targets import WORKLOAD_KINDS, group_label, owners_of
 from simian_army.core.threads import in_background
 from simian_army.core.values import Value, constructor, replace
 from simian_army.engine.conformity import KUBERNETES
@@ -39,9 +38,6 @@ from simian_army.results.coverage import (
 from simian_army.results.latest_results import Denial, PastResult, read_denials, read_fault_results, read_test_results
 from simian_army.results.resilience_history import WorkloadTests
 from simian_army.safety.protected import protection
-
-if TYPE_CHECKING:
-    pass
 
 TESTABLE_KINDS = ("deployment", "rollout")
 

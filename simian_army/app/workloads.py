@@ -13,6 +13,7 @@ from simian_army.core.model import Selector, Target
 from simian_army.core.plugins import CONFORMITY, pick
 from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.core.subjects import REVISION
+from simian_army.core.targets import WORKLOAD_KINDS
 from simian_army.engine.conformity import KUBERNETES
 from simian_army.engine.pod_monkeys import POD_LABELS
 from simian_army.engine.weaknesses import reassess
@@ -27,7 +28,6 @@ if TYPE_CHECKING:
     from simian_army.app.context import Context
     from simian_army.platforms.kubernetes.platform import Kubernetes
 
-WORKLOAD_KINDS = ("deployment", "statefulset", "daemonset")
 FACTS = (POD_LABELS, REVISION, "replicas", ANNOTATIONS, TEMPLATE_ANNOTATIONS)
 
 

@@ -323,6 +323,9 @@ WORKLOADS = "workloads"
 If a fault on the target also affects other objects, such as the pods on a drained node, their workloads are listed too.
 """
 
+WORKLOAD_KINDS = ("deployment", "statefulset", "daemonset")
+"""The kinds of workload that every cluster has. Argo Rollouts are optional."""
+
 MOST_WORKLOADS = 10
 """The maximum number of workloads recorded for a fault's target.
 

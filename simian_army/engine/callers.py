@@ -8,10 +8,8 @@ from collections.abc import Collection, Mapping, Sequence
 from simian_army.core.callers import TRAFFIC_FAULTS, Caller, KnownCallers, callers_of
 from simian_army.core.model import Fault, Selector, Target
 from simian_army.core.protocols import ConfiguredMonkey, Platform
-from simian_army.core.targets import ObjectReference, group_as_target, owners_of, workloads_in
+from simian_army.core.targets import WORKLOAD_KINDS, ObjectReference, group_as_target, owners_of, workloads_in
 from simian_army.engine.context import CheckContext
-
-WORKLOAD_KINDS = ("deployment", "statefulset", "daemonset")
 
 HIDDEN_GAP = "some workloads or Services could not be listed"
 """Replaces the read errors of a GameDay object's fault, because they may name other namespaces."""

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from msgspec import Struct
 
 from simian_army.core.model import Fault, Json, Target
-from simian_army.core.ports.toxiproxy import PARAMS, toxics_from_params
+from simian_army.core.ports.toxiproxy import toxic_params, toxics_from_params
 from simian_army.core.proxy_faults import CallerExposure, Errors
 from simian_army.core.reasons import Code, Reason
 from simian_army.core.values import replace
@@ -46,8 +46,8 @@ class DelayWindow(Struct):
     @classmethod
     def of(cls, params: Json) -> DelayWindow:
         """Return the window for a fault with these parameters, before its delay is added."""
-        toxic_params = {name: params[name] for name in PARAMS if name in params}
-        toxics = toxics_from_params(Fault("", Target("", "", "", "", "", "", None, {}), toxic_params))
+        fault = Fault("", Target("", "", "", "", "", "", None, {}), params)
+        toxics = toxics_from_params(toxic_params(fault))
         delays = [toxic["attributes"]["latency"] for toxic in toxics if toxic["type"] == "latency"]
         return cls(sum(delays), toxics[0]["toxicity"])
 

@@ -33,7 +33,9 @@ def forward_console(cluster: Cluster, pod: str, command: FleetCommand) -> int:
     settings = cluster.chart_settings()
     agent_port = settings.console_port if settings else DEFAULT_PORT
     if not agent_port:
-        raise UsageError(f"the agent serves no console; set the chart's config.console.listen to {LOOPBACK}:9107")
+        raise UsageError(
+            f"the agent serves no console; set the chart's config.console.listen to {LOOPBACK}:{DEFAULT_PORT}"
+        )
 
     port = _available_port(_requested_port(command))
     words = cluster.kubectl("port-forward", "--address", LOOPBACK, f"pod/{pod}", f"{port}:{agent_port}")

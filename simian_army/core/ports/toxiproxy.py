@@ -10,7 +10,7 @@ from typing import Any, Protocol
 from simian_army.core.errors import Refused
 from simian_army.core.model import Fault, Json, Mark, Target
 from simian_army.core.params import Param
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
 
 
 class Removal(Value):
@@ -168,6 +168,11 @@ def toxic_warnings(fault: Fault) -> Iterator[str]:
 
 def _is_share(fault: Fault) -> bool:
     return (fault.params.get("toxicity") or 1) < 1
+
+
+def toxic_params(fault: Fault) -> Fault:
+    """Return a copy of the fault with only the parameters that describe toxics (toxiproxy's network effects)."""
+    return replace(fault, params={name: fault.params[name] for name in PARAMS if name in fault.params})
 
 
 def toxics_from_params(fault: Fault) -> tuple[Json, ...]:

@@ -13,7 +13,6 @@ next agent therefore reverts it like any other fault, and restarts nothing.
 from __future__ import annotations
 
 import logging
-import threading
 from collections.abc import Callable
 from contextlib import suppress
 from typing import cast
@@ -28,6 +27,7 @@ from simian_army.core.payloads import DelayData, RestartData
 from simian_army.core.proxy_faults import ProxyPodFault
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.text import counted
+from simian_army.core.threads import start_thread
 from simian_army.engine.context import EngineContext
 from simian_army.engine.hold import FaultHolder
 from simian_army.engine.in_flight import InFlight
@@ -68,7 +68,7 @@ class CallerRestarts(Struct):
 
     def start(self) -> None:
         """Start the steps in the background."""
-        threading.Thread(target=self._run, name="caller-restarts", daemon=True).start()
+        start_thread(self._run)
 
     @property
     def _held(self) -> HeldFault:

@@ -11,7 +11,7 @@ from simian_army.core.errors import NOTHING_CHANGED, Conflict, SimianError
 from simian_army.core.fault_options import NOBODY
 from simian_army.core.model import Evidence, Fault, Json, Mark
 from simian_army.core.ports.kubernetes import KubernetesProxyPodPort
-from simian_army.core.ports.toxiproxy import PARAMS, toxic_warnings
+from simian_army.core.ports.toxiproxy import toxic_warnings
 from simian_army.core.targets import OPT_OUT
 from simian_army.core.values import replace
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
@@ -211,8 +211,3 @@ def _defer_toxics(fault: Fault, plan: ProxyPodPlan) -> ProxyPodPlan:
         return plan
     deferred = DeferredToxics(plan.spec.toxics, fault.hold.total_seconds())
     return replace(plan, spec=replace(plan.spec, toxics=(), deferred=deferred, seconds=fault.lifetime.total_seconds()))
-
-
-def toxic_params(fault: Fault) -> Fault:
-    """Return a copy of the fault with only the parameters that describe toxics (toxiproxy's network effects)."""
-    return replace(fault, params={name: fault.params[name] for name in PARAMS if name in fault.params})

@@ -10,12 +10,12 @@ from simian_army.core.clock import wait_until
 from simian_army.core.errors import Refused
 from simian_army.core.model import Fault, Json, Mark, Selector
 from simian_army.core.params import Param, read_params
-from simian_army.core.ports.toxiproxy import PARAMS, check_toxics, toxics_from_params
+from simian_army.core.ports.toxiproxy import PARAMS, check_toxics, toxic_params, toxics_from_params
 from simian_army.faults.kubernetes.common.base import allow, expect_host_name
 from simian_army.faults.kubernetes.common.created_object import CreatedObject
 from simian_army.faults.kubernetes.common.field_change import FieldChange, owners_from_undo, owners_to_undo
 from simian_army.faults.kubernetes.common.objects import items_at, read_unmarked, value_at
-from simian_army.faults.kubernetes.latency.base import HELPER_KIND, ProxyFault, toxic_params
+from simian_army.faults.kubernetes.latency.base import HELPER_KIND, ProxyFault
 from simian_army.faults.kubernetes.latency.network_policies import outside_policy_problems
 from simian_army.faults.kubernetes.latency.probes import PROBE, find_greeting, why_no_greeting
 from simian_army.faults.kubernetes.latency.proxy_manifests import COUNT, ProxyPodPlan

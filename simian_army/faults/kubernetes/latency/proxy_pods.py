@@ -282,11 +282,8 @@ class ProxyPods(Value):
 
         After the notification, a pod has ``LAST_MEASUREMENT`` seconds to report its final measurement.
         """
-        try:
-            seconds = (self.port.clock.now() - datetime.fromisoformat(time)).total_seconds()
-        except (ValueError, TypeError):
-            return False
-        return 0 <= seconds < LAST_MEASUREMENT
+        notified = parse_time(time)
+        return notified is not None and 0 <= (self.port.clock.now() - notified).total_seconds() < LAST_MEASUREMENT
 
 
 def _annotation(pod: Json, name: str) -> str:

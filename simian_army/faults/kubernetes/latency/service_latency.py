@@ -11,12 +11,12 @@ from simian_army.core.errors import PlatformError, Refused
 from simian_army.core.label_selectors import selector_to_query
 from simian_army.core.model import Fault, Json, Mark, Selector
 from simian_army.core.params import Param, read_params
-from simian_army.core.ports.toxiproxy import PARAMS, check_toxics, toxics_from_params
+from simian_army.core.ports.toxiproxy import PARAMS, check_toxics, toxic_params, toxics_from_params
 from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.common.field_change import FieldChange, owners_from_undo, owners_to_undo
 from simian_army.faults.kubernetes.common.objects import items_at, read_unmarked, value_at
 from simian_army.faults.kubernetes.common.pods import is_ready
-from simian_army.faults.kubernetes.latency.base import ProxyFault, toxic_params
+from simian_army.faults.kubernetes.latency.base import ProxyFault
 from simian_army.faults.kubernetes.latency.endpoint_users import (
     MONITOR_PERMISSIONS,
     find_endpoint_users,
