@@ -78,8 +78,9 @@ check: lint test ## run `make lint` and `make test`
 format: .venv/.ready ## sort the imports and format the code
 	@$(BIN)/ruff check --quiet --fix-only . && $(BIN)/ruff format --quiet .
 
-lint: .venv/.ready ## run ruff on all code, mypy on the source, and the import contracts
+lint: .venv/.ready ## run ruff and the check for `a, b = x, y` on all code, mypy on the source, and the import contracts
 	@$(BIN)/ruff check --quiet . && $(BIN)/ruff format --quiet --check .
+	@$(BIN)/python -m tools.assignments
 	@$(BIN)/mypy
 	@$(BIN)/lint-imports
 

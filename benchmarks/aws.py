@@ -19,7 +19,8 @@ from tools.cluster.build import say
 from tools.figures import Figure, report_figures
 
 REGIONS = ("eu-west-1", "eu-central-1", "us-east-1")
-GROUPS, MEMBERS = int(os.environ.get("GROUPS", "200")), 25
+GROUPS = int(os.environ.get("GROUPS", "200"))
+MEMBERS = 25
 ROUNDS = 5
 
 CONFIG = """\

@@ -11,7 +11,8 @@ from tools.cluster.fleet import Fleet, FleetOptions, fleet
 from tools.cluster.plane import Cluster
 from tools.figures import Figure, report_figures
 
-NAMESPACES, WORKLOADS = 10, 3000
+NAMESPACES = 10
+WORKLOADS = 3000
 REPLICAS = (3, 3, 4)
 ROUNDS = 3
 
@@ -22,7 +23,8 @@ def create_workloads(cluster: Cluster) -> None:
     for number in range(NAMESPACES):
         cluster.namespace(f"crowd-{number}")
     for number in range(WORKLOADS):
-        namespace, name = f"crowd-{number % NAMESPACES}", f"web-{number}"
+        namespace = f"crowd-{number % NAMESPACES}"
+        name = f"web-{number}"
         deployment = world.deployment(name, REPLICAS[number % len(REPLICAS)], {}, {"simian-army/chaos": "enabled"})
         deployment["spec"]["template"]["spec"]["nodeName"] = nodes[number % len(nodes)]
         cluster.admin.create(f"/apis/apps/v1/namespaces/{namespace}/deployments", deployment)

@@ -25,7 +25,8 @@ from tools.cluster.process import Part
 from tools.cluster.waiting import pause, until
 from tools.figures import Figure, report_figures
 
-PODS, SECONDS = 100, 30
+PODS = 100
+SECONDS = 30
 CONFIG = """\
 fleet: bench
 dry_run: false
@@ -42,7 +43,8 @@ def running_agent(more: str) -> Iterator[tuple[int, str]]:
     """Yield the process ID and log output of an agent that has injected one fault."""
     simian = str(Path(sys.executable).with_name("simian"))
     with TemporaryDirectory(prefix="simian-bench-") as name:
-        config, log = Path(name) / "simian.yaml", Path(name) / "run.log"
+        config = Path(name) / "simian.yaml"
+        log = Path(name) / "run.log"
         config.write_text(CONFIG + more)
         agent = Part([simian, "run", "-c", str(config)], log)
         try:
@@ -80,7 +82,8 @@ def main() -> int:
     with server_process("pods", PODS) as server:
         os.environ[EMBEDDED_URLS] = json.dumps({"kubernetes": server.url})
         with running_agent("") as (plain, _), running_agent('console: {listen: "127.0.0.1:0"}') as (served, log):
-            (url,), pids = re.findall(r"the console is at (http://[0-9.:]+)", log), (plain, served)
+            (url,) = re.findall(r"the console is at (http://[0-9.:]+)", log)
+            pids = (plain, served)
             idle = compare("idle, never opened", pids, seconds)
             (run,) = set(re.findall(r"/report\?run=\w+", urlopen(url, timeout=60).read().decode()))
             namespace = re.findall(r"on pod ([\w-]+)/", urlopen(url, timeout=60).read().decode())[0]

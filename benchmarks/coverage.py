@@ -21,9 +21,12 @@ from tools.cluster.plane import Cluster
 from tools.figures import Figure, report_figures
 from tools.simulations.ledger_history import NAMESPACES, PERIOD, append_all, fault_events, resilience_events
 
-WORKLOADS, EVENTS = 4_000, 1_000_000
-RUNS, TEST_EVERY = 149_000, 7
-"""Every seventh run is a resilience test of 11 events, and the others are evictions of 6."""
+WORKLOADS = 4_000
+EVENTS = 1_000_000
+
+# Every seventh run is a resilience test of 11 events, and the others are evictions of 6.
+RUNS = 149_000
+TEST_EVERY = 7
 ROUNDS = 5
 
 

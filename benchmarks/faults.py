@@ -27,9 +27,13 @@ from tools.figures import Figure, report_figures
 if TYPE_CHECKING:
     from tools.cluster.audit import Call
 
-PODS, NODES, ZONES = int(os.environ.get("PODS", "10000")), 40, 3
-PODS_EACH, NAMESPACES = 100, 10
-ROUNDS, BESIDE = int(os.environ.get("ROUNDS", "1")), os.environ.get("BESIDE", "")
+PODS = int(os.environ.get("PODS", "10000"))
+NODES = 40
+ZONES = 3
+PODS_EACH = 100
+NAMESPACES = 10
+ROUNDS = int(os.environ.get("ROUNDS", "1"))
+BESIDE = os.environ.get("BESIDE", "")
 EVICTING = frozenset({"node-drain", "zone-outage"})
 HOLDS = {"node-drain": 40, "zone-outage": 180, "network-partition": 10}
 """Seconds for which each fault is held. A fault that ends before its evictions do is inconclusive."""
@@ -134,7 +138,8 @@ def write_config(cluster: Cluster, folder: Path, name: str, node: int) -> Fleet:
 def run_once(cluster: Cluster, name: str, node: int, checkout: str) -> tuple[list[Call], Cost]:
     """Inject a fault with `simian once`, from another checkout if one is given. Return its requests and its cost."""
     with TemporaryDirectory(prefix="simian-bench-") as folder:
-        fleet, position = write_config(cluster, Path(folder), name, node), cluster.audit_mark()
+        fleet = write_config(cluster, Path(folder), name, node)
+        position = cluster.audit_mark()
         program, *arguments = fleet.command("once", name)
         cost = run_process(
             [f"{checkout}/.venv/bin/simian" if checkout else program, *arguments], fleet.environment
@@ -150,7 +155,8 @@ def print_costs(name: str, calls: Sequence[Call], cost: Cost, checkout: str) -> 
     """
     writes = [call for call in calls if call.writes and call.resource in WRITTEN and call.code < 300]
     injection = [call for call in writes if call.resource == "pods/eviction"] or writes[:2]
-    title, reads = f"{name} ({checkout})" if checkout else name, sum(not call.writes for call in calls)
+    title = f"{name} ({checkout})" if checkout else name
+    reads = sum(not call.writes for call in calls)
     print(f"\n{title}: {len(calls):,} calls, {reads:,} of them reads")
     print(f"  peak {cost.megabytes:.0f} MB, {cost.cpu_seconds:.1f} s of CPU; load average {os.getloadavg()[0]:.1f}")
     preparing = (writes[0].at - calls[0].at).total_seconds()
@@ -188,8 +194,10 @@ def figures_of(name: str, calls: Sequence[Call], cost: Cost) -> list[Figure]:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("faults", nargs="*", choices=[[], *HOLDS], help="default: all")
-    names, checkouts = parser.parse_args().faults or HOLDS, (BESIDE, "") if BESIDE else ("",)
-    nodes, figures = {name: cycle(numbers) for name, numbers in TARGET_NODES.items()}, []
+    names = parser.parse_args().faults or HOLDS
+    checkouts = (BESIDE, "") if BESIDE else ("",)
+    nodes = {name: cycle(numbers) for name, numbers in TARGET_NODES.items()}
+    figures = []
     try:
         with Cluster(NODES, say=say) as cluster:
             create_pods(cluster)

@@ -17,7 +17,9 @@ from simian_army.core.targets import HALT
 from simian_army.embedded.kube.server import KubeServer
 from tools.figures import Figure, report_figures
 
-FLEETS, HANGING, RUNS = 30, 2, 3
+FLEETS = 30
+HANGING = 2
+RUNS = 3
 NAMESPACE = "simian-army"
 
 
@@ -25,7 +27,8 @@ def start_cluster(fleet: str, stack: ExitStack) -> KubeServer:
     """Start a cluster in which an agent holds the fleet's Lease."""
     server = stack.enter_context(KubeServer())
     server.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}})
-    metadata, spec = {"name": f"simian-army-{fleet}", "namespace": NAMESPACE}, {"holderIdentity": "agent/1/0"}
+    metadata = {"name": f"simian-army-{fleet}", "namespace": NAMESPACE}
+    spec = {"holderIdentity": "agent/1/0"}
     server.apply({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": spec})
     return server
 
@@ -48,7 +51,9 @@ def measure(urls: dict[str, str], reason: str) -> tuple[float, float, float]:
     with TemporaryDirectory(prefix="simian-bench-") as folder:
         write_fleets(Path(folder), urls)
         command = [sys.executable, "-m", "simian_army", "halt", "-c", ".", "--reason", reason]
-        start, cpu, reported = perf_counter(), cpu_of_children(), list[float]()
+        start = perf_counter()
+        cpu = cpu_of_children()
+        reported = list[float]()
         environment = {"KUBECONFIG": f"{folder}/kubeconfig"}
         with subprocess.Popen(command, cwd=folder, env=environment, stdout=subprocess.PIPE, text=True) as process:
             reported += (perf_counter() - start for line in process.stdout or () if " halted: " in line)

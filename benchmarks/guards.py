@@ -32,7 +32,8 @@ from simian_army.scheduler.working_days import Rate, WorkingWeek
 from simian_army.testing.fakes import NOW
 from tools.figures import Figure, report_figures
 
-CANDIDATES, WORKLOADS = 10_000, 500
+CANDIDATES = 10_000
+WORKLOADS = 500
 ROUNDS = 5
 EARLY_GUARDS: Sequence[Guard] = (
     OptInGuard(),
@@ -46,7 +47,8 @@ EARLY_GUARDS: Sequence[Guard] = (
 @cache
 def workload(number: int) -> tuple[Mapping[str, str], tuple[Level, ...]]:
     """Return the labels and levels shared by a workload's pods. Every other workload is opted in."""
-    owner, namespace = f"web-{number}", f"shop-{number % 50}"
+    owner = f"web-{number}"
+    namespace = f"shop-{number % 50}"
     labels = {"app": owner, "tier": "front", "pod-template-hash": "5d9c7b", "app.kubernetes.io/name": "web"}
     opt_in = {"simian-army/chaos": "enabled"} if number % 2 else {}
     return labels, (Level("Deployment", owner, {"app": owner} | opt_in), Level("Namespace", namespace, {"team": "a"}))

@@ -27,8 +27,11 @@ from simian_army.safety.halts.reader import HaltReader
 from simian_army.safety.halts.sources import LedgerSource
 from tools.figures import Figure, report_figures
 
-FAULTS, RUNS = 100, 5
-TEAM_NAMESPACE, OWN_NAMESPACE, CONFIGMAP = "shop", "simian", "simian-army-halt"
+FAULTS = 100
+RUNS = 5
+TEAM_NAMESPACE = "shop"
+OWN_NAMESPACE = "simian"
+CONFIGMAP = "simian-army-halt"
 
 
 @dataclass(frozen=True, slots=True)

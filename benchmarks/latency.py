@@ -26,7 +26,9 @@ from tools.cluster.toxi import Toxi
 from tools.cluster.waiting import CLOCK, until
 from tools.figures import Figure, report_figures
 
-SECONDS, MANY, OPEN = 3.0, 50, 1000
+SECONDS = 3.0
+MANY = 50
+OPEN = 1000
 REQUEST = b"x" * 200
 ECHO = """
 import asyncio, sys
@@ -101,7 +103,8 @@ def processor_seconds(pid: int) -> float:
 def measure_load(processes: Mapping[str, int], port: int) -> None:
     """Print these processes' resource usage with many open connections that each send one request per second."""
     memory = {name: megabytes(pid) for name, pid in processes.items()}
-    used, start = {name: processor_seconds(pid) for name, pid in processes.items()}, perf_counter()
+    used = {name: processor_seconds(pid) for name, pid in processes.items()}
+    start = perf_counter()
     times = asyncio.run(ask_all(OPEN, port, pause=1.0))
     taken = perf_counter() - start
     print(f"{OPEN:,} connections, {len(times) / SECONDS:,.0f} requests per second: p50 {percentile(times, 0.5):.1f} ms")
@@ -129,7 +132,8 @@ def accepts(port: int) -> bool:
 
 
 def main() -> int:
-    direct, proxied = free_port(), free_port()
+    direct = free_port()
+    proxied = free_port()
     spec = SidecarSpec((ProxiedPort("echo", proxied, f"127.0.0.1:{direct}"),), (), CLOCK.now(), 0)
     variables = {SPEC_VARIABLE: msgspec.json.encode(spec).decode()}
     (port,) = forwarded_ports(spec.ports)

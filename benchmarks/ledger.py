@@ -39,7 +39,8 @@ ROWS = 10_000
 SINGLE = 300
 BATCH = 100
 ROUNDS = 3
-PROCESSES, FAULTS_EACH = 8, 40
+PROCESSES = 8
+FAULTS_EACH = 40
 BUDGET = BudgetGuard(
     Limits(1000, per_day=Rate.parse(100_000), per_group=1000, max_percent=100), WorkingWeek(ZoneInfo("UTC"))
 )
@@ -78,7 +79,8 @@ def new_event(phase: Phase = Phase.OBSERVED) -> AuditEvent:
         "verdicts": verdicts,
     }
     at = NOW + timedelta(milliseconds=number)
-    run, target = f"run-{number // 4:07}", f"uid-{number:08}"
+    run = f"run-{number // 4:07}"
+    target = f"uid-{number:08}"
     return AuditEvent(at, run, phase, "bench@here", "pods", target, dry_run=False, config="0" * 64, data=data)
 
 
@@ -185,7 +187,8 @@ def print_row(what: str, seconds: float, compared_with: float, name: str, pieces
 
 def check_budget(intent: AuditEvent, recent: Sequence[Attempt], halt: Halt | None) -> Sequence[Verdict]:
     data = intent.data
-    name, scope = str(data["name"]), str(data["scope"])
+    name = str(data["name"])
+    scope = str(data["scope"])
     target = Target("kubernetes", "pod", intent.target, name, scope, str(data["group"]), NOW, {})
     scene = Scene(intent.at, "shop", "chaos", "pods", Fault("pod-evict", target), [target], recent, halt=halt)
     return [BUDGET(scene)]

@@ -22,7 +22,8 @@ from tools.cluster.process import Part
 from tools.cluster.waiting import pause, until
 from tools.figures import Figure, report_figures
 
-FAULTS, MARKS = 500, (100, 200, 500, 1000, 2000, 5000, 10_000, 20_000)
+FAULTS = 500
+MARKS = (100, 200, 500, 1000, 2000, 5000, 10_000, 20_000)
 PODS = 100
 KEY = "the key of this benchmark"
 CONFIG = """\
@@ -45,7 +46,8 @@ def count_faults(ledger: SqlLedger) -> Iterator[int]:
     count = last = 0
     while True:
         for event in ledger.query(phase=Phase.CLOSED, after=last):
-            count, last = count + 1, event.seq
+            count = count + 1
+            last = event.seq
         yield count
         pause(1)
 

@@ -134,8 +134,10 @@ def measure_halt(fleet: Fleet, server: Server, folder: Path) -> tuple[float | No
 
     The first value is None if the server does not report when it was last changed.
     """
-    ledger, count = fleet.context.ledger, len(fleet.targets)
-    before, start = ledger.last_seq(), CLOCK.now()
+    ledger = fleet.context.ledger
+    count = len(fleet.targets)
+    before = ledger.last_seq()
+    start = CLOCK.now()
     command = subprocess.Popen([*simian("halt"), "-c", str(folder / "simian.yaml")], stdout=subprocess.DEVNULL)
     until("all revert events", lambda: ledger.last_seq() > before + count, 120, 0.01)
     until("the last revert", lambda: fleet.count(Phase.REVERTED) >= count, 120, 0.01)
@@ -148,7 +150,8 @@ def measure_halt(fleet: Fleet, server: Server, folder: Path) -> tuple[float | No
 
 def measure_bare_client(place: Place, server: Server, fleet: Fleet) -> float:
     """Return how many seconds a bare client takes for the same changes, over one connection."""
-    connection, changes = server.connect(), place.undo(server, fleet.inject())
+    connection = server.connect()
+    changes = place.undo(server, fleet.inject())
     start = perf_counter()
     for method, path, headers, body in changes:
         connection.request(method, path, body, dict(headers))
@@ -172,7 +175,8 @@ def main() -> int:
     figures = []
     for name in options.places or [name for name in PLACES if not name.startswith("real")]:
         count = options.faults or min(FAULTS, PLACES[name].most)
-        limit, target = max(STARTUP, LIMITS[name] * count / FAULTS), 2 if count == FAULTS else None
+        limit = max(STARTUP, LIMITS[name] * count / FAULTS)
+        target = 2 if count == FAULTS else None
         figures.append(Figure(f"{count:,} {name}", measure(PLACES[name], count), "s", limit=limit, target=target))
     return report_figures(figures)
 

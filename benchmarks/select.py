@@ -156,7 +156,8 @@ def measure(cluster: Cluster, pods: int) -> list[Figure]:
 
 
 def _print(name: str, cost: Cost, peer: Cost) -> None:
-    time, memory = cost.seconds / peer.seconds, cost.megabytes / peer.megabytes
+    time = cost.seconds / peer.seconds
+    memory = cost.megabytes / peer.megabytes
     print(f"  {name:29} {cost.seconds:6.2f} s {time:6.2f}   {cost.megabytes:5.0f} MB {memory:6.2f}", flush=True)
 
 

@@ -74,7 +74,8 @@ def late_imports() -> None:
     with TemporaryDirectory(prefix="simian-bench-") as folder:
         environment = {**os.environ, **write_config(Path(folder))}
         for module, words in LATE.items():
-            command, variables = until_first_request(words.split()), {**environment, "IMPORT_AT_THE_END": module}
+            command = until_first_request(words.split())
+            variables = {**environment, "IMPORT_AT_THE_END": module}
             runs = (run(command, cwd=folder, env=variables, capture_output=True, text=True, check=True) for _ in "123")
             least = min(float(ended.stdout.rpartition("seconds:")[2].split()[0]) for ended in runs)
             print(f"  {least * 1000:5.0f}  {module}, for simian {words}")

@@ -80,7 +80,8 @@ class WindowTimer:
     _latest: Window | None = None
 
     def on_lease_check(self) -> None:
-        self._checked_at, self._requests = perf_counter(), 0
+        self._checked_at = perf_counter()
+        self._requests = 0
 
     def on_request(self) -> None:
         self._requests += 1
@@ -96,14 +97,16 @@ class WindowTimer:
         if self._latest is None:
             raise SystemExit(f"no request with {self.change!r} was sent")
         self.windows.append(self._latest)
-        self._checked_at, self._latest = 0.0, None
+        self._checked_at = 0.0
+        self._latest = None
 
 
 class ObservedLease:
     """Wraps the real lease, and notifies the timer of each check."""
 
     def __init__(self, lease: Any, timer: WindowTimer) -> None:
-        self._lease, self._timer = lease, timer
+        self._lease = lease
+        self._timer = timer
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._lease, name)
@@ -117,8 +120,10 @@ class ObservedLease:
 @contextmanager
 def observe_requests(timer: WindowTimer) -> Iterator[None]:
     """Notify the timer of every request in this thread. Both SDKs send requests through the standard library."""
-    connection, thread = http.client.HTTPConnection, threading.get_ident()
-    real_putrequest, real_send = connection.putrequest, connection.send
+    connection = http.client.HTTPConnection
+    thread = threading.get_ident()
+    real_putrequest = connection.putrequest
+    real_send = connection.send
 
     def putrequest(self: Any, *args: Any, **options: Any) -> None:
         if threading.get_ident() == thread:
@@ -192,7 +197,8 @@ def measure(setup: Setup, times: int) -> tuple[list[Window], float]:
     timer = WindowTimer(setup.change)
     with TemporaryDirectory(prefix="simian-bench-") as folder, leading_app(setup, Path(folder)) as app:
         context = replace(app.engine.context, lease=ObservedLease(app.engine.context.lease, timer))
-        engine, fault_holder = replace(app.engine, context=context), app.fault_holder
+        engine = replace(app.engine, context=context)
+        fault_holder = app.fault_holder
         for number in range(times):
             with observe_requests(timer):
                 outcome = engine.fire(app.entries["a"], FIRST_RUN + timedelta(hours=number))
@@ -210,8 +216,11 @@ def measure(setup: Setup, times: int) -> tuple[list[Window], float]:
 def row(setup: Setup, windows: list[Window], lease_seconds: float) -> str:
     """Return a row of the table. The percentages are relative to the lease duration."""
     times = sorted(window.seconds for window in windows)
-    count, requests = len(times), max(window.requests for window in windows)
-    p50, p99, longest = times[count // 2], times[min(count * 99 // 100, count - 1)], times[-1]
+    count = len(times)
+    requests = max(window.requests for window in windows)
+    p50 = times[count // 2]
+    p99 = times[min(count * 99 // 100, count - 1)]
+    longest = times[-1]
     cells = " ".join(f"{seconds * 1000:6.1f} ms" for seconds in (p50, p99, longest))
     shares = f"{p50 / lease_seconds:8.3%} {longest / lease_seconds:8.3%}"
     return f"{setup.title:46} {count:5} {requests:5} {cells} {lease_seconds:5.0f} s {shares}"

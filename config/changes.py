@@ -74,7 +74,8 @@ class ConfigWatcher:
 
         Secrets that only ``safety.probes`` uses are ignored, because probes reload their own secrets.
         """
-        before, last = self._secrets.loaded, self.loaded.settings
+        before = self._secrets.loaded
+        last = self.loaded.settings
         changed = self._secrets.read()
         if changed is before:
             return

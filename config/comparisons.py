@@ -63,7 +63,8 @@ class ComparisonSection(JudgeSection):
 
     def _missing_keys(self, kind: str) -> Iterator[tuple[str, str, str]]:
         yield from super()._missing_keys(kind)
-        secret, every = self.secret.get_secret_value(), self.interval
+        secret = self.secret.get_secret_value()
+        every = self.interval
         if secret and not re.fullmatch(f"[A-Za-z0-9_-]{{{SHORTEST_TOKEN},200}}", secret):
             why = f"must consist of {SHORTEST_TOKEN} to 200 letters, digits, hyphens or underscores (value redacted)"
             yield "secret", why, "generate one with `openssl rand -hex 32`"
@@ -81,7 +82,8 @@ class ComparisonSection(JudgeSection):
 
 def wrong_names(comparisons: Mapping[str, ComparisonSection]) -> list[tuple[str, str, str]]:
     """Return (key, message, suggestion) for each canary comparison whose name cannot be used in a URL."""
-    why, hint = "this name cannot be used in a URL", "use up to 63 lower-case letters, digits and hyphens"
+    why = "this name cannot be used in a URL"
+    hint = "use up to 63 lower-case letters, digits and hyphens"
     return [
         (f"comparisons.{name}", why, hint) for name in comparisons if not re.fullmatch("[a-z0-9][a-z0-9-]{0,62}", name)
     ]

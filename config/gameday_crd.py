@@ -81,7 +81,8 @@ def team_rules() -> dict[str, list[dict[str, Any]]]:
 
 def _schema(kind: Any) -> dict[str, Any]:
     """Return a type's OpenAPI schema. Values that need parsing, such as durations, are declared as strings."""
-    origin, parts = get_origin(kind), get_args(kind)
+    origin = get_origin(kind)
+    parts = get_args(kind)
     if origin is Annotated:
         return _schema(parts[0]) | {key: value for part in parts[1:] for key, value in _notes(part, {}).items()}
     if origin in (Union, UnionType):

@@ -21,7 +21,8 @@ from simian_army.core.text import quoted, span, suggest_or_list
 from simian_army.gameday.steps import Step
 from simian_army.results.model import REFUSED
 
-MOST_STEPS, MOST_PROBES = 20, 5
+MOST_STEPS = 20
+MOST_PROBES = 5
 SHORTEST_INTERVAL = timedelta(minutes=10)
 
 Name = Annotated[str, Field(min_length=1, max_length=63)]
@@ -126,7 +127,8 @@ class GameDaySpec(Section):
 
     @model_validator(mode="after")
     def _check_keys(self) -> GameDaySpec:
-        wrong, schedule = [], self.schedule
+        wrong = []
+        schedule = self.schedule
         if not self.steps:
             wrong.append(("steps", "there are no steps", "add at least one step"))
         elif self.first > len(self.steps):

@@ -70,7 +70,8 @@ def _check_exclusions(patterns: Names) -> Names:
 
 def _anywhere(pattern: str) -> str:
     """Add a wildcard account to a pattern that names only a region: ``eu-west-1`` becomes ``*/eu-west-1``."""
-    exclusion, name = "!" * pattern.startswith("!"), pattern.removeprefix("!")
+    exclusion = "!" * pattern.startswith("!")
+    name = pattern.removeprefix("!")
     return f"{exclusion}*/{name}" if name[:1].isalpha() and "/" not in name else pattern
 
 

@@ -168,7 +168,9 @@ class _Document(Value):
     sends_notices: bool = True
 
     def validate(self) -> LoadedConfig:
-        path, lines, mistakes = self.path, self.lines, list[Mistake]()
+        path = self.path
+        lines = self.lines
+        mistakes = list[Mistake]()
         resolved = _ReferenceResolver(path, lines, mistakes, self.sends_notices).insert(self.values)
         try:
             settings = read_section(Settings, resolved, self.vet)

@@ -312,7 +312,8 @@ class Platforms(Section):
         if platform == "toxiproxy" and self.toxiproxy:
             known = [split_url(url).netloc for url in self.toxiproxy.endpoints]
         for number, pattern in enumerate(patterns if known else ()):
-            name, last = pattern.removeprefix("!"), pattern.rpartition("/")[2]
+            name = pattern.removeprefix("!")
+            last = pattern.rpartition("/")[2]
             if any(fnmatchcase(scope, name) or fnmatchcase(name, scope) for scope in known):
                 continue
             if name == pattern or "*" not in last:  # excluding all of a kind is valid even if none exists yet

@@ -229,7 +229,8 @@ def _wrong_params(arguments: Mapping[str, Any]) -> Iterator[Problem]:
     """Check the fault parameters in a monkey's ``with`` section, and yield a problem for each invalid name or value."""
     faults = [(f"faults[{number}].", entry) for number, entry in enumerate(_listed_faults(arguments))]
     for prefix, entry in [("", arguments), *faults]:
-        name, params = str(entry.get("fault")), entry.get("params")
+        name = str(entry.get("fault"))
+        params = entry.get("params")
         if name not in installed("fault") or not isinstance(params, Mapping):
             continue
         if name == TEST_POD and "successors" in params:  # even with `attended: true`, a monkey runs on a schedule

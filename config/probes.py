@@ -252,7 +252,8 @@ class ProbeSection(Section):
         return login_mistakes(kind, self.url, self.bearer, self.headers, self.sigv4)
 
     def _check_limits(self, key: str) -> Iterator[tuple[str, str, str]]:
-        low, high = self.min, self.max
+        low = self.min
+        high = self.max
         if low is None and high is None:
             yield key, "no limit is set, so any value would pass", "set `min` or `max`"
         elif low is not None and high is not None and low > high:

@@ -28,8 +28,9 @@ from simian_army.config.model import (
 )
 from simian_army.core.text import closest, counted, span, suggest, suggest_or_list
 
-TRUE, FALSE = (1, "1", "on", "t", "true", "y", "yes"), (0, "0", "off", "f", "false", "n", "no")
-"""The accepted spellings of ``true`` and ``false``. Words are case-insensitive."""
+# The accepted spellings of ``true`` and ``false``. Words are case-insensitive.
+TRUE = (1, "1", "on", "t", "true", "y", "yes")
+FALSE = (0, "0", "off", "f", "false", "n", "no")
 
 S = TypeVar("S", bound=Section)
 
@@ -69,7 +70,8 @@ def _read_keys(kind: type[Section], values: Mapping[str, Any], vet: Vet) -> dict
     """Return each key's validated value, or its default, by attribute name."""
     unknown = _unknown_keys(values, fields_of(kind).values())
     misspelled = {meant for meant, _ in unknown.values()}
-    read, found = dict[str, Any](), list[Found]()
+    read = dict[str, Any]()
+    found = list[Found]()
     for name, field in fields_of(kind).items():
         given = [key for key in field.keys if key in values]
         key = given[0] if given else field.alias
@@ -215,7 +217,8 @@ def _read_mapping(parts: Sequence[Any], value: Any, vet: Vet) -> dict[str, Any]:
 
 
 def _read_all(values: Mapping[str, Any], kind: Any, vet: Vet) -> dict[str, Any]:
-    read, found = dict[str, Any](), list[Found]()
+    read = dict[str, Any]()
+    found = list[Found]()
     for key, value in values.items():
         try:
             read[key] = _read_as(kind, value, vet)

@@ -25,8 +25,9 @@ from simian_army.core.plugins import CONFORMITY, pick
 from simian_army.core.text import suggest_or_list
 from simian_army.core.workload_facts import HISTORY
 
-OURS, CLUSTERS = "simian-army/", "kubernetes.io/"
-"""The prefixes of Simian Army's own label keys, and of the keys that Kubernetes sets."""
+# The prefixes of Simian Army's own label keys, and of the keys that Kubernetes sets.
+OURS = "simian-army/"
+CLUSTERS = "kubernetes.io/"
 
 POD_KILLS = ("pod-evict", "pod-delete")
 KUBE_MONKEY_PREFIX = "kube-monkey/"
@@ -107,10 +108,8 @@ class ForeignLabel(Section):
         tool = next((tool for start, tool in KILLERS.items() if self.key.startswith(start)), None)
         wider = [(number, fault) for number, fault in enumerate(self.faults) if fault not in POD_KILLS]
         if tool and wider:
-            message, hint = (
-                f"{self.key} belongs to {tool}, so it counts as an opt-in only for faults that kill pods",
-                f"use only {', '.join(POD_KILLS)}",
-            )
+            message = f"{self.key} belongs to {tool}, so it counts as an opt-in only for faults that kill pods"
+            hint = f"use only {', '.join(POD_KILLS)}"
             raise LocatedError([(f"faults[{number}]", f"{fault}: {message}", hint) for number, fault in wider])
 
 

@@ -447,7 +447,8 @@ class Settings(Section):
         probes = self.probes()
         mistakes += misplaced(probes, self.platforms.given, names)
         for number, monkey in enumerate(self.monkeys):
-            key, select = f"monkeys[{number}].select", monkey.select
+            key = f"monkeys[{number}].select"
+            select = monkey.select
             mistakes += self.platforms.unmatched("aws", f"{key}.regions", select.regions)
             mistakes += self.platforms.unmatched("toxiproxy", f"{key}.endpoints", select.endpoints)
         for key, probe in probes.items():
@@ -473,7 +474,8 @@ class Settings(Section):
     @model_validator(mode="after")
     def _check_reports(self) -> Settings:
         needed = {"observe.policy_reports": self.observe.policy_reports, "safety.policies": self.safety.policies}
-        why, hint = "policy reports require Kubernetes", "add `platforms.kubernetes`, or remove this key"
+        why = "policy reports require Kubernetes"
+        hint = "add `platforms.kubernetes`, or remove this key"
         mistakes = [(key, why, hint) for key, value in needed.items() if value and not self.platforms.kubernetes]
         if mistakes:
             raise LocatedError(mistakes)
@@ -481,7 +483,8 @@ class Settings(Section):
 
     @model_validator(mode="after")
     def _check_immune(self) -> Settings:
-        immune, has_steady_state = self.immune, any(monkey.steady_state for monkey in self.monkeys)
+        immune = self.immune
+        has_steady_state = any(monkey.steady_state for monkey in self.monkeys)
         if immune.after_rollout and not (immune.watch or has_steady_state):
             hint = 'add an entry such as watch: [{name: shop, steady_state: [{http: "https://shop.example/health"}]}]'
             raise LocatedError([("immune", "`after_rollout` is set, but no `steady_state` is defined", hint)])
@@ -511,7 +514,8 @@ class Settings(Section):
     @model_validator(mode="after")
     def _check_lease(self) -> Settings:
         request = self.platforms.timeout
-        needed, duration = self.leader.shortest(request), self.leader.duration
+        needed = self.leader.shortest(request)
+        duration = self.leader.duration
         mistakes = []
         if duration and duration.total_seconds() < needed:
             why = f"the leader lease could expire during a platform request, which may take up to {request:g}s"

@@ -31,7 +31,8 @@ NO_SCOPE = ""
 
 def _wrong_kinds(section: schema.MonkeyEntry, monkey: Monkey, kinds: FaultKinds) -> Iterator[tuple[str, str]]:
     """Yield ``(message, suggestion)`` for each error in ``select.kinds``."""
-    needs, selected = needs_of(monkey, section.on), section.select.kinds
+    needs = needs_of(monkey, section.on)
+    selected = section.select.kinds
     of_faults = {fault: kinds.options[fault].target_kinds for fault in needs.faults}
     possible = list(dict.fromkeys([kind for each in of_faults.values() for kind in each] or needs.kinds))
     unknown = [kind for kind in selected if kind not in possible]

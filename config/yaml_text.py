@@ -194,7 +194,8 @@ def _unreadable(path: Path, text: str, error: yaml.YAMLError) -> ConfigError:
         problem = f"invalid YAML: the file contains the control character {error.character:#x}"
         return _error(path, line, problem, "remove the character, or save the file as UTF-8")
     problem = str(getattr(error, "problem", None) or error)
-    mark, opened = getattr(error, "problem_mark", None), getattr(error, "context_mark", None)
+    mark = getattr(error, "problem_mark", None)
+    opened = getattr(error, "context_mark", None)
     if "end of stream" in problem or "stream end" in problem:  # the opening line is more helpful than the last line
         mark = opened or mark
     line = mark.line + 1 if mark else 0
@@ -210,7 +211,10 @@ class _Reader:
     """Collects the line number of each key in a document, and any YAML constructs that are not allowed."""
 
     def __init__(self, path: Path) -> None:
-        self.path, self.lines, self.mistakes, self.seen = path, Lines(), list[Mistake](), set[int]()
+        self.path = path
+        self.lines = Lines()
+        self.mistakes = list[Mistake]()
+        self.seen = set[int]()
 
     def read(self, node: yaml.Node, where: str = "") -> None:
         self.lines[where] = node.start_mark.line + 1

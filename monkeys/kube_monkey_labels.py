@@ -14,8 +14,10 @@ from simian_army.core.values import Value
 from simian_army.monkeys.random_draw import Mode
 
 KUBE_MONKEY = "kube-monkey"
-IDENTIFIER, MTBF = "kube-monkey/identifier", "kube-monkey/mtbf"
-MODE, VALUE = "kube-monkey/kill-mode", "kube-monkey/kill-value"
+IDENTIFIER = "kube-monkey/identifier"
+MTBF = "kube-monkey/mtbf"
+MODE = "kube-monkey/kill-mode"
+VALUE = "kube-monkey/kill-value"
 HIGHEST_VALUE = {"fixed": 99999, "fixed-percent": 100, "random-max-percent": 100}
 """The maximum ``kube-monkey/kill-value`` for each ``kube-monkey/kill-mode`` that takes a value."""
 KILL_ALL = "kill-all"

@@ -103,8 +103,10 @@ def _sorted_lazily(items: Sequence[Item], keys: Sequence[float]) -> Iterator[Ite
         return
     first = keys.index(min(keys))
     yield items[first]
-    low, high = 0.0, _FIRST_BATCH / len(items)
+    low = 0.0
+    high = _FIRST_BATCH / len(items)
     while low < 1.0:
         batch = [(key, index) for index, key in enumerate(keys) if low <= key < high and index != first]
         yield from (items[index] for _, index in sorted(batch))
-        low, high = high, high * 16
+        low = high
+        high = high * 16

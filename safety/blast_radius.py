@@ -64,7 +64,8 @@ class BlastRadiusGuard(Value):
         if not refusals:
             return Verdict(self.name, allowed=True, reason=f"all other affected targets ({len(harmed)}) have opted in")
         refusals.sort(key=lambda refusal: refusal[1].guard != "protected")  # protected first: no label can fix that
-        (first, verdict), rest = refusals[0], [other for other, _ in refusals[1:]]
+        first, verdict = refusals[0]
+        rest = [other for other, _ in refusals[1:]]
         count = (
             f"the fault also affects {counted(len(harmed), 'other target')}, {len(refusals)} of which did not opt in"
         )
@@ -90,10 +91,12 @@ def _fix_for(target: Target, refusals: Sequence[tuple[Target, Verdict]]) -> Fix:
     """
     fixes = {verdict.fix for _, verdict in refusals}
     workloads = {(other.scope, other.group) for other, _ in refusals}
-    (scope, group), fix = next(iter(workloads)), next(iter(fixes))
+    scope, group = next(iter(workloads))
+    fix = next(iter(fixes))
     kind, _, name = group.removeprefix(f"{scope}/").partition("/")
     if target.platform == "aws" and kind != "AutoScalingGroup" and fix:  # only an ASG can be tagged by group name
-        (other, _), is_instance = refusals[0], refusals[0][0].kind == "instance"
+        other, _ = refusals[0]
+        is_instance = refusals[0][0].kind == "instance"
         own = (other.kind, other.name if is_instance else other.id)
         is_level = any(fix.place == (level.kind, level.name) for level in other.levels)
         is_alone = len(refusals) == 1 and fix.change == "label"

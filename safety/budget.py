@@ -90,8 +90,10 @@ class BudgetGuard(Value):
             yield from BudgetCounter(own_limits, scene, own, self.week, f"{scene.entry}: ").counts()
 
     def _count_tests(self, scene: Scene) -> Count:
-        running, key = sum(attempt.open and attempt.is_test for attempt in scene.recent), "resilience.concurrent"
-        has_room, words = running < self.tests, f"{counted(running, 'test')} running; {key} allows {self.tests}"
+        running = sum(attempt.open and attempt.is_test for attempt in scene.recent)
+        key = "resilience.concurrent"
+        has_room = running < self.tests
+        words = f"{counted(running, 'test')} running; {key} allows {self.tests}"
         return Count(
             has_room, words, not has_room, Fix("setting", f"wait for a test to finish, or raise {key}", key), key
         )
@@ -201,7 +203,8 @@ class BudgetCounter(Value):
             yield self._count_begun("per_day", limits.per_day, "24 h" if days == 1 else f"{days} d")
 
     def _count_places(self) -> Iterator[Count]:
-        limits, target = self.limits, self.scene.fault.target
+        limits = self.limits
+        target = self.scene.fault.target
         if limits.per_group is not None:
             group = in_group(self.scene, self._open)
             yield self._count_open("per_group", f" {in_place(target)}", group, limits.per_group)
@@ -265,7 +268,8 @@ class BudgetCounter(Value):
         The count is conservative. If the target spans several zones, the zone with the most active faults is checked,
         and a fault whose zone is unknown counts against every zone. The same goes for nodes and regions.
         """
-        target, name = self.scene.fault.target, f"per_{kind}"
+        target = self.scene.fault.target
+        name = f"per_{kind}"
         places = places_of(target.facts).get(kind)
         if places is None:
             fix = f"remove {name}"
@@ -303,8 +307,11 @@ class BudgetCounter(Value):
         If the fault targets a whole workload, every pod that it stops counts towards the limit.
         ``scene.most_unavailable`` holds the number of those pods, or None if the fault stops all of them.
         """
-        scene, target, name = self.scene, self.scene.fault.target, "max_percent"
-        faults, where = in_group(scene, self._open), in_place(target)
+        scene = self.scene
+        target = self.scene.fault.target
+        name = "max_percent"
+        faults = in_group(scene, self._open)
+        where = in_place(target)
         if why := _why_no_share_on_aws(scene, percent):
             return self._result(name, f"not applicable: {why}", room=True)
         if not is_whole_group(target):
@@ -317,7 +324,8 @@ class BudgetCounter(Value):
         if not health.wanted:
             return self._result(name, f"not applicable: the desired number of pods {where} is 0", room=True)
         affected = health.wanted if scene.most_unavailable is None else scene.most_unavailable
-        others, most = {attempt.target for attempt in faults} - {target.id}, health.wanted * percent // 100
+        others = {attempt.target for attempt in faults} - {target.id}
+        most = health.wanted * percent // 100
         members = self._members(health.wanted, where)
         text = f"at most {most} of {members} may be stopped at a time ({percent}%); this fault would stop {affected}"
         count = self._result(name, f"{text}, and {_others(len(others))} active", room=len(others) + affected <= most)
@@ -347,7 +355,8 @@ class BudgetCounter(Value):
         if not percent:
             return Fix("setting", f"raise {name}: a limit of 0 allows no faults", name)
         # Ceiling division: the smallest group in which this percentage amounts to one member.
-        target, needed = self.scene.fault.target, -(-100 // percent)
+        target = self.scene.fault.target
+        needed = -(-100 // percent)
         if name == "max_percent" and _has_group(target):
             return more_members(target.group, plural(self._kind), size, needed)
         return Fix(
@@ -374,7 +383,8 @@ class BudgetCounter(Value):
         Any limit above 0% allows at least one to be stopped. Without this minimum, 25% of two replicas would round down
         to zero, and a node that runs either replica could never be drained.
         """
-        scene, health = self.scene, (self.scene.group_health or {}).get(group)
+        scene = self.scene
+        health = (self.scene.group_health or {}).get(group)
         size = None if health is None or health.whole is None else health.wanted
         stopped = len(members) if scene.most_unavailable is None else min(scene.most_unavailable, len(members))
         others = len({attempt.target for attempt in self._open if attempt.group == group} - members.keys())
@@ -398,7 +408,8 @@ class BudgetCounter(Value):
             yield Refusal(f"{stops}{open_faults}, but the {percent}% limit allows only {most}", fix)
 
     def _count_namespace_share(self, percent: int) -> Count:
-        target, name = self.scene.fault.target, "max_percent_namespace"
+        target = self.scene.fault.target
+        name = "max_percent_namespace"
         if not _has_namespace(target):
             return self._not_applicable(name, "namespace")
         in_scope = [attempt for attempt in self._open if attempt.scope == target.scope]
@@ -407,7 +418,8 @@ class BudgetCounter(Value):
         return self._count_share(name, percent, in_scope, where, size)
 
     def _check_cooldown(self, cooldown: Gap) -> Count:
-        target, now = self.scene.fault.target, self.scene.now
+        target = self.scene.fault.target
+        now = self.scene.now
         faults = in_group(self.scene, self.spent)
         if own_run := self.scene.fault.restart_for:
             faults = [attempt for attempt in faults if attempt.run != own_run]

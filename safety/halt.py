@@ -31,11 +31,13 @@ class HaltGuard(Value):
             return NOT_HALTED
         if halt.doubt:  # a halt source is unreadable
             fix = Fix("other", halt.ends)
-            code, reason = Code.HALT_UNKNOWN, halt.reason
+            code = Code.HALT_UNKNOWN
+            reason = halt.reason
         else:
             fix = Fix("other", f"once the issue that caused the halt is resolved, {halt.ends}")
             place = f" in {halt.scope}" if halt.scope else ""
-            code, reason = Code.HALTED, f"halted{place} by {halt.author} at {halt.at:%Y-%m-%d %H:%M} UTC: {halt.reason}"
+            code = Code.HALTED
+            reason = f"halted{place} by {halt.author} at {halt.at:%Y-%m-%d %H:%M} UTC: {halt.reason}"
         return Verdict(
             self.name, allowed=False, reason=reason, final=not halt.scope, fix=fix, code=code, scope=halt.scope
         )

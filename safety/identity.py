@@ -52,7 +52,8 @@ class IdentityGuard(Value):
         After a denial, the run tries no other targets, because they are all on the same platform. If only the region is
         wrong, the run continues, because other targets may be in an allowed region.
         """
-        identity, platform = scene.identity, scene.fault.target.platform
+        identity = scene.identity
+        platform = scene.fault.target.platform
         if identity is None:
             return self._denied(
                 f"cannot determine which {platform} {PLACES.get(platform, 'server')} Simian Army is connected to"
@@ -85,7 +86,8 @@ class IdentityGuard(Value):
         return Verdict(self.name, allowed=False, reason=reason, fix=fix)
 
     def _check_id(self, identity: Identity, platform: str) -> Verdict:
-        known, key = self.known.get(platform, frozenset()), f"platforms.{platform}.{KEYS.get(platform, 'id')}"
+        known = self.known.get(platform, frozenset())
+        key = f"platforms.{platform}.{KEYS.get(platform, 'id')}"
         if identity.id in known:
             return Verdict(
                 self.name, allowed=True, reason=f"{identity.endpoint} has ID {identity.id}, which matches {key}"

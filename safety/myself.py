@@ -58,7 +58,8 @@ class OwnTask(Struct):
     def _find(self) -> str:
         """Return the task's ARN or ID, trying the environment and the metadata file before making a request."""
         get = self.environment.get
-        file, url = get("ECS_CONTAINER_METADATA_FILE"), get("ECS_CONTAINER_METADATA_URI_V4")
+        file = get("ECS_CONTAINER_METADATA_FILE")
+        url = get("ECS_CONTAINER_METADATA_URI_V4")
         url = url or get("ECS_CONTAINER_METADATA_URI") or ""
         if known := get("SIMIAN_TASK", "").strip() or _task_in_url(url) or _task_in_file(file):
             return known

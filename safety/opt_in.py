@@ -169,7 +169,8 @@ def _find_objection(use: str, fault: str, target: Target) -> Verdict | None:
                 continue
             if key == annotation_key(HALT) and level.kind.lower() == "namespace":
                 continue  # valid on a namespace, where the `halt` guard handles it
-            plain, place = key.removeprefix("annotation:"), _where(level.kind, level.name)
+            plain = key.removeprefix("annotation:")
+            place = _where(level.kind, level.name)
             name = f"{'annotation ' if plain != key else ''}{maybe_quoted(plain)}"
             reason = f"{name}={maybe_quoted(value)} on {place} counts as {meant}"
             fix = _ask_owner(f"remove {name} from", level.kind, level.name)
@@ -262,7 +263,8 @@ def _consent_keys(use: str, fault: str, platform: str, also: tuple[ForeignLabel,
     relevant = [other for other in also if fault in other.faults and (platform == "kubernetes" or not other.annotation)]
     others = {annotation_key(other.key) if other.annotation else other.key: other for other in relevant}
     anywhere = {key: other for key, other in others.items() if not other.on_workload}
-    word, key = "tag" if platform == "aws" else "label", f"simian-army/{use}"
+    word = "tag" if platform == "aws" else "label"
+    key = f"simian-army/{use}"
 
     def name(other: ForeignLabel) -> str:
         return f"{other.key} {'annotation' if other.annotation else word}"
@@ -270,7 +272,8 @@ def _consent_keys(use: str, fault: str, platform: str, also: tuple[ForeignLabel,
     names = (f"{key} {word}", *map(name, anywhere.values()))
     workload_names = tuple(name(other) for other in others.values() if other.on_workload)
     if own:
-        names, workload_names = (f"{key}.{fault} {word}",), ()
+        names = (f"{key}.{fault} {word}",)
+        workload_names = ()
     return ConsentKeys(key, f"{key}.{fault}", f"{key}.", others, anywhere, names, workload_names, own)
 
 
@@ -356,7 +359,8 @@ class OptInGuard(Value):
         Indirectly affected objects, such as the pods on a drained node, are checked by the ``blast-radius`` guard.
         """
         fault = scene.fault
-        patterns, own = self.by_name.get(fault.target.platform), self.own.get(fault.kind, False)
+        patterns = self.by_name.get(fault.target.platform)
+        own = self.own.get(fault.kind, False)
         if fault.is_test:
             return _consent_to_tests(fault.kind, fault.target)
         if patterns is None:
@@ -370,7 +374,8 @@ def _consent_to_tests(kind: str, workload: Target) -> Verdict:
     A test starts an extra pod, and only the workload's owners know whether that is safe. A label on the namespace
     therefore does not count.
     """
-    verdict, key = consent(RESILIENCE, kind, workload), f"simian-army/{RESILIENCE}"
+    verdict = consent(RESILIENCE, kind, workload)
+    key = f"simian-army/{RESILIENCE}"
     if key in workload.labels or find_opt_out(workload):
         return verdict
     reason = f"the {workload.kind} itself has no {key} label; a label on its namespace or pods does not count"

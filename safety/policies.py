@@ -67,7 +67,9 @@ def _about(harmed: Sequence[Target], violations: Sequence[PolicyViolation]) -> I
     workloads = {(scope, name) for scope, kind, name in objects if kind not in MADE}
     scopes = {target.scope for target in harmed}
     for violation in violations:
-        scope, kind, name = violation.scope, violation.kind.lower(), violation.name
+        scope = violation.scope
+        kind = violation.kind.lower()
+        name = violation.name
         makers = _possible_makers(name) if kind in MADE else ()
         if (
             (scope, kind, name) in objects

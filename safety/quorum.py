@@ -157,7 +157,8 @@ class QuorumGuard(Value):
 
         The denial lists each violated rule, with the actual count and the limit.
         """
-        kind, target = scene.fault.kind, scene.fault.target
+        kind = scene.fault.kind
+        target = scene.fault.target
         stops_by = self.stops_by.get(kind)
         stopped = stops_by(scene.fault) if stops_by else self.stops.get(kind)
         if stopped == NOBODY:
@@ -282,7 +283,8 @@ class QuorumGuard(Value):
 
     def _size_fix(self, group: _Group, count: MemberCount) -> Fix:
         """Suggest a fix, such as adding replicas, when a fault would leave too few pods or instances ready."""
-        wanted, going = count.health.wanted, len(count.going)
+        wanted = count.health.wanted
+        going = len(count.going)
         if going > 1:
             return group.fewer_at_once(going)
         if self.keep.percent and self.keep.number == 100:
@@ -321,7 +323,8 @@ def _worst_case(most: int, count: MemberCount) -> MemberCount:
     We cannot know which ones the fault will stop, so we assume the worst case: it stops those that are ready and not
     already affected by another fault.
     """
-    still_ready, ready = count.still_ready, count.health.up
+    still_ready = count.still_ready
+    ready = count.health.up
     going = sorted(count.going, key=lambda uid: (uid in still_ready, uid not in ready, uid))
     return replace(count, going=frozenset(going[:most]))
 
@@ -339,7 +342,8 @@ def _lack_of_room(floor: Floor, count: MemberCount) -> str:
     """Explain why ``floor``, a limit such as a PodDisruptionBudget, does not allow the fault."""
     if floor.room is None:
         return floor.detail
-    still_ready, going = len(count.still_ready - count.going), len(count.going)
+    still_ready = len(count.still_ready - count.going)
+    going = len(count.going)
     stops = f"; this fault would stop {going} replicas at the same time" if going > 1 else ""
     return f"{floor.detail}{stops}{f'; earlier faults are about to stop {still_ready}' if still_ready else ''}"
 

@@ -17,7 +17,8 @@ from simian_army.core.targets import places_of
 from simian_army.core.text import maybe_quoted
 from simian_army.core.values import Value
 
-NAME, ZONE = "segment", "zone"
+NAME = "segment"
+ZONE = "zone"
 BITS = 53  # a float's precision; more bits could round a position up to 100
 FIX = Fix("setting", "change the monkey's `segment` setting to include the target", "monkeys.segment")
 
@@ -127,7 +128,8 @@ def _check_version(value: str | None, label: str, pattern: str) -> Verdict:
 
 @lru_cache(maxsize=16384)
 def _check_share(segment: Segment, fleet: str, group: str) -> Verdict:
-    position, percent = share(fleet, segment.salt, group), segment.percent
+    position = share(fleet, segment.salt, group)
+    percent = segment.percent
     salt = f", salt {segment.salt}" if segment.salt else ""
     if position < percent:
         return Verdict(
@@ -146,7 +148,8 @@ def _check_share(segment: Segment, fleet: str, group: str) -> Verdict:
 
 
 def _check_zones(target: Target, patterns: tuple[str, ...]) -> Verdict:
-    segment, zones = f"segment.zones ({', '.join(patterns)})", places_of(target.facts).get("zone")
+    segment = f"segment.zones ({', '.join(patterns)})"
+    zones = places_of(target.facts).get("zone")
     if not zones:
         state = "the target's zone is unknown" if zones is None else "the target has no zone"
         return Verdict(ZONE, allowed=False, reason=f"{state}, so the target is not in {segment}", fix=FIX)

@@ -33,7 +33,8 @@ class SkewGuard(Value):
 
         Deny the fault if the skew exceeds the limit or the server's time is unknown.
         """
-        identity, platform = scene.identity, scene.fault.target.platform
+        identity = scene.identity
+        platform = scene.fault.target.platform
         if identity is None or identity.clock is None:
             why = f"{identity.endpoint} sent no Date header" if identity else f"the {platform} server's time is unknown"
             return self._denied(platform, f"cannot check the clock skew: {why}", ANSWER)

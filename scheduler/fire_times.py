@@ -78,7 +78,8 @@ class IntervalSchedule(Value):
     def fires(self, day: date, zone: ZoneInfo, rng: Random) -> Iterator[datetime]:
         if (day - FIRST_DAY) % max(self.period, DAY):
             return
-        moment, end_of_day = midnight(day, zone), midnight(day + DAY, zone)
+        moment = midnight(day, zone)
+        end_of_day = midnight(day + DAY, zone)
         if self.between and self.period >= DAY and not _is_in_window(moment, zone, self.between):
             yield add_jitter(to_utc(day, self.between.start, zone), end_of_day, self, zone, rng)
             return
@@ -126,7 +127,8 @@ class MtbfSchedule(Value):
     def fires(self, day: date, zone: ZoneInfo, rng: Random) -> Iterator[datetime]:
         if not self.is_working_day(day) or rng.random() >= DAY / self.mean:
             return
-        start, end = to_utc(day, self.between.start, zone), to_utc(day, self.between.end, zone)
+        start = to_utc(day, self.between.start, zone)
+        end = to_utc(day, self.between.end, zone)
         minutes = (end - start) / timedelta(minutes=1)
         moment = start + timedelta(minutes=int(rng.random() * minutes))
         yield add_jitter(moment, end, self, zone, rng)

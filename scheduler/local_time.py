@@ -64,7 +64,8 @@ def clock_change(day: date, zone: ZoneInfo) -> datetime | None:
     def offset(seconds: int) -> timedelta | None:
         return (start + timedelta(seconds=seconds)).astimezone(zone).utcoffset()
 
-    before, after = 0, int(DAY.total_seconds())
+    before = 0
+    after = int(DAY.total_seconds())
     old_offset = offset(before)
     if offset(after) == old_offset:
         return None

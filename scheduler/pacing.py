@@ -179,7 +179,8 @@ class FiringDays(Value):
         """
         # Run through the sample twice and count only the second pass, once the initial state no longer matters.
         firing_days = (*self.fires, *(day + self.days for day in self.fires))
-        blocked, faults = 0.0, 0.0
+        blocked = 0.0
+        faults = 0.0
         unblocked_at = [0.0] * (len(firing_days) + 1)
         for number, day in enumerate(firing_days):
             blocked -= unblocked_at[number]
@@ -194,7 +195,8 @@ class FiringDays(Value):
 
         ``least`` is the minimum number of days between two faults.
         """
-        low, high = 0.0, 1.0
+        low = 0.0
+        high = 1.0
         for _ in range(HALVINGS):
             middle = (low + high) / 2
             low, high = (middle, high) if self.mean_gap(middle, least) > mean else (low, middle)

@@ -47,7 +47,8 @@ def parse_weekdays(text: str) -> frozenset[int]:
         ValueError: the text is not a weekday or a range of weekdays.
     """
     ends = [parse_weekday(end) for end in ends_of(text, "-")]
-    start, count = ends[0], (ends[-1] - ends[0]) % len(WEEKDAYS) + 1
+    start = ends[0]
+    count = (ends[-1] - ends[0]) % len(WEEKDAYS) + 1
     return frozenset((start + number) % len(WEEKDAYS) for number in range(count))
 
 

@@ -188,10 +188,12 @@ class WorkingWeek(Value):
         if isinstance(gap, WholeDays) and not gap.working:
             return now - (gap.count + 1) * DAY
         day = now.astimezone(self.zone).date()
-        days_left, days_off = gap.count + 1, 0
+        days_left = gap.count + 1
+        days_off = 0
         while days_left and days_off < MAX_DAYS_OFF:
             if self._is_surely_working_day(day):
-                days_left, days_off = days_left - 1, 0
+                days_left = days_left - 1
+                days_off = 0
             else:
                 days_off += 1
             day -= DAY

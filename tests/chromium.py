@@ -15,7 +15,8 @@ from playwright.sync_api import Browser, Page, expect, sync_playwright
 from tests.cluster import debian, policy
 from tools.cluster.waiting import BUSY
 
-DESKTOP, PHONE = (1280, 800), (390, 844)
+DESKTOP = (1280, 800)
+PHONE = (390, 844)
 OTHER_SITE = "other.example"
 """A name that leads to this machine, as that of a site which has changed its DNS record."""
 

@@ -84,7 +84,8 @@ def nothing_leaves_the_machine() -> Iterator[None]:
 @pytest.fixture(autouse=True)
 def watchdogs_are_threads(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """Run the watchdog of an agent in this process in a thread, which starts at once."""
-    over, threads = threading.Event(), list[threading.Thread]()
+    over = threading.Event()
+    threads = list[threading.Thread]()
     start = WatchdogStarter.__call__
 
     def begin(starter: WatchdogStarter) -> None:

@@ -28,7 +28,9 @@ class Done:
 
 def run_simian(*words: str, cwd: Path, typed: str = "", **env: str) -> Done:
     """Run ``simian`` with these arguments in a folder, with extra environment variables and ``typed`` as input."""
-    out, err, code = io.StringIO(), io.StringIO(), 0
+    out = io.StringIO()
+    err = io.StringIO()
+    code = 0
     with (
         chdir(cwd),
         _environment(env),

@@ -38,7 +38,8 @@ from simian_army.safety.halts.reader import HaltReader
 from simian_army.safety.halts.sources import LedgerSource
 
 HOLD = timedelta(hours=1)
-KEY, FLEET = b"the key of this benchmark", "bench"
+KEY = b"the key of this benchmark"
+FLEET = "bench"
 EVENTS = EventFactory(CLOCK, "bench@here")
 
 
@@ -123,7 +124,8 @@ def seconds_until_reverted(agent: HoldingAgent, end: Callable[[], object]) -> fl
     while agent.fault_holder.open():
         CLOCK.wait(threading.Event(), 0.005)
     seconds = perf_counter() - start
-    left, damage = len(agent.ledger.open_faults()) + len(agent.records.all()), agent.ledger.verify()
+    left = len(agent.ledger.open_faults()) + len(agent.records.all())
+    damage = agent.ledger.verify()
     if left or damage:
         raise SystemExit(f"not all faults were reverted and recorded: {left} remaining, {damage}")
     return seconds

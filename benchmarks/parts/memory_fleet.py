@@ -123,7 +123,8 @@ def open_fleet(folder: Path, targets: Sequence[Target], limits: Limits) -> Itera
             event_factory=event_factory,
             guards=[OptInGuard(), MinAgeGuard(timedelta(0)), BlackoutGuard((), BERLIN), *counting],
         )
-        platform, monkey = cast(Platform, MemoryPlatform(targets)), ChaosMonkey(FAULT, {"fixed": 1})
+        platform = cast(Platform, MemoryPlatform(targets))
+        monkey = ChaosMonkey(FAULT, {"fixed": 1})
         hold = timedelta(minutes=30)
         entry = ConfiguredMonkey("pods", "chaos", monkey, platform, (Selector("lever"),), hold, dry_run=False)
         yield MemoryFleet(context, entry)

@@ -27,7 +27,8 @@ def compare_with_lists(
     """
     run_process(command, environment)  # warm up the caches
     pairs = [(run_process(command, environment).cost, measure_lists(environment, *calls)) for _ in range(rounds)]
-    cost, baseline = summarise([ours for ours, _ in pairs]), summarise([theirs for _, theirs in pairs])
+    cost = summarise([ours for ours, _ in pairs])
+    baseline = summarise([theirs for _, theirs in pairs])
     for name, each in (("official client", baseline), ("simian", cost)):
         print(f"  {name:16} {each.seconds:6.2f} s {each.cpu_seconds:6.2f} s of CPU {each.megabytes:5.0f} MB")
     return cost, baseline

@@ -147,7 +147,8 @@ def delete_toxics(server: Server, faults: Sequence[HeldFault]) -> list[Change]:
 
 
 def uncordon_nodes(server: Server, faults: Sequence[HeldFault]) -> list[Change]:
-    headers, body = {"Content-Type": "application/merge-patch+json"}, b'{"spec": {"unschedulable": null}}'
+    headers = {"Content-Type": "application/merge-patch+json"}
+    body = b'{"spec": {"unschedulable": null}}'
     names = [held.fault.target.name for held in faults]
     return [("PATCH", f"/api/v1/nodes/{name}", {**server.headers, **headers}, body) for name in names]
 

@@ -38,7 +38,8 @@ def run_process(
 
     The peak memory that the kernel reports for the child is never below this process's own usage.
     """
-    start, begun = CLOCK.now(), CLOCK.monotonic()
+    start = CLOCK.now()
+    begun = CLOCK.monotonic()
     with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as child:
         if wait:
             try:

@@ -86,13 +86,15 @@ SERVERS: Mapping[str, Callable[[int], ToxiServer | KubeServer | CloudServer]] = 
 
 def main(platform: str, count: str) -> None:
     with SERVERS[platform](int(count)) as server:
-        last_write, answered = CLOCK.now(), len(server.writes)
+        last_write = CLOCK.now()
+        answered = len(server.writes)
 
         def look() -> None:
             nonlocal last_write, answered
             while True:
                 if len(server.writes) != answered:
-                    last_write, answered = CLOCK.now(), len(server.writes)
+                    last_write = CLOCK.now()
+                    answered = len(server.writes)
                 pause(LOOK_EVERY)
 
         threading.Thread(target=look, daemon=True).start()

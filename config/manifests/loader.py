@@ -91,10 +91,12 @@ def line_of(content: Any, path: str, default: int) -> int:
 
     If the field is missing, return the line of its closest parent, or ``default`` if no part of the path exists.
     """
-    line, found = default, _first_step(content, path)
+    line = default
+    found = _first_step(content, path)
     while found is not None:
         line = content.lines[found[0]]
-        content, path = content[found[0]], found[1]
+        content = content[found[0]]
+        path = found[1]
         found = _first_step(content, path)
     return line
 

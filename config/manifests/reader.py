@@ -78,7 +78,8 @@ def read_manifests(paths: Sequence[str]) -> Manifests:
     mistakes: list[Mistake] = []
     gaps: list[str] = []
     for path in paths:
-        files, before = _files(path), len(objects) + len(mistakes)
+        files = _files(path)
+        before = len(objects) + len(mistakes)
         changes = Changes() if path in files else find_changes(files)
         for file in files:
             if normpath(file) not in changes.patches:
@@ -144,7 +145,8 @@ def _read(file: str) -> Iterator[Manifest]:
 
 def _check_size(file: str, node: yaml.Node, content: Any) -> None:
     """Reject YAML aliases that would expand a small file to a huge or infinite size."""
-    left, count = [content], 0
+    left = [content]
+    count = 0
     while left:
         value = left.pop()
         count += 1
@@ -175,7 +177,8 @@ def _objects(file: str, line: int, content: Any) -> Iterator[Manifest]:
     """Yield the object in a document or, if it is a Kubernetes List, each of its items."""
     if not isinstance(content, dict):
         return
-    kind, items = content.get("kind"), content.get("items")
+    kind = content.get("kind")
+    items = content.get("items")
     if not isinstance(kind, str) or not kind.endswith(LIST) or items is None:
         yield Manifest(file, line, content)
         return

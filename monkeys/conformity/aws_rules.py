@@ -71,7 +71,8 @@ def check_group_health(target: Target) -> Problem | None:
     if not _texts(target, "TargetGroupARNs") or "ELB" in checks:
         return None
     wanted = ",".join([check for check in checks if check not in ("", "EC2")] + ["ELB"])  # EC2 checks are always on
-    options, grace = "--health-check-type {}", target.facts.get("HealthCheckGracePeriod")
+    options = "--health-check-type {}"
+    grace = target.facts.get("HealthCheckGracePeriod")
     if not isinstance(grace, int) or grace < GRACE:
         options += f" --health-check-grace-period {GRACE}"
     return Problem(

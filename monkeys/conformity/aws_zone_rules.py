@@ -19,7 +19,8 @@ def check_spread(target: Target) -> Problem | None:
     counts = Counter(str(each.get("AvailabilityZone")) for each in members if each.get("LifecycleState") == "InService")
     if len(zones) < 2 or counts.total() < 2:
         return None
-    ((zone, most),), total = counts.most_common(1), counts.total()
+    ((zone, most),) = counts.most_common(1)
+    total = counts.total()
     even_share = -(-total // len(zones))
     is_lopsided = most > even_share and 2 * most > total
     minimum = target.facts.get("minimum")

@@ -64,7 +64,8 @@ def _rule(key: str, validation: object) -> Rule:
         raise ParameterError(key, f"{validation!r} is not a mapping", f"use {{{': ..., '.join(KEYS[:3])}: ...}}")
     if unknown := next((name for name in validation if name not in KEYS), None):
         raise ParameterError(f"{key}.{unknown}", "unknown key", suggest_or_list(str(unknown), KEYS))
-    name, severity = validation.get("name"), validation.get("severity", "warning")
+    name = validation.get("name")
+    severity = validation.get("severity", "warning")
     if not isinstance(name, str) or not NAME.fullmatch(name):
         raise ParameterError(f"{key}.name", f"{name!r} is not a valid rule name", "use a name such as team-label")
     if severity not in SEVERITIES:

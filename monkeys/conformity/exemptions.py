@@ -194,7 +194,8 @@ def _parse(key: str, text: str, rules: Collection[str]) -> Exemption:
         until = date.fromisoformat(found[1])
     except ValueError as error:
         raise ValueError(f"{found[1]} is not a valid date; use the format '{EXAMPLE}'") from error
-    before, after = text[: found.start()].rstrip(f"{_SEPARATORS}("), text[found.end() :].lstrip(f"{_SEPARATORS})")
+    before = text[: found.start()].rstrip(f"{_SEPARATORS}(")
+    after = text[found.end() :].lstrip(f"{_SEPARATORS})")
     reason = f"{before} {after}".strip()
     if not reason:
         raise ValueError(f"the reason is missing; use the format '{EXAMPLE}'")

@@ -71,7 +71,8 @@ def _subtract(quantity: object, other: object) -> Mapping[str, str]:
 
 
 def _compare(quantity: object, other: object) -> int:
-    first, second = _number(quantity), _number(other)
+    first = _number(quantity)
+    second = _number(other)
     return (first > second) - (first < second)
 
 

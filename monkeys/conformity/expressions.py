@@ -94,9 +94,11 @@ def compile_expression(key: str, expression: object) -> Callable[[Json], str | N
 def _evaluate(program: Any, manifest: Json) -> str | None:
     try:
         result = program.eval(data={OBJECT: manifest})
-        kind, value = result.type().name(), result.value()
+        kind = result.type().name()
+        value = result.value()
     except (RuntimeError, TypeError, ValueError) as error:  # too expensive to evaluate, or invalid text
-        kind, value = "ERROR", str(error)
+        kind = "ERROR"
+        value = str(error)
     if kind == "BOOL":
         return None if value else ""
     if kind != "ERROR":

@@ -15,18 +15,18 @@ from simian_army.monkeys.conformity.rule import ALL_WORKLOADS, Problem, Rule
 
 DEFAULT_DAYS = 30
 
-LATEST, BEFORE = 3, 4
-"""The sample sizes for detecting that a workload recovers more slowly than it used to.
+# The sample sizes for detecting that a workload recovers more slowly than it used to.
+#
+# The last three recovery times are compared with the median of all earlier times. At least four earlier times are
+# required.
+LATEST = 3
+BEFORE = 4
 
-The last three recovery times are compared with the median of all earlier times. At least four earlier times are
-required.
-"""
-
-SLOWER, SECONDS = 1.5, 5.0
-"""The thresholds for a slow recovery, relative to the median of the workload's earlier recovery times.
-
-A recovery is slow if it takes at least 1.5 times the median, and also exceeds the median by at least 5 seconds.
-"""
+# The thresholds for a slow recovery, relative to the median of the workload's earlier recovery times.
+#
+# A recovery is slow if it takes at least 1.5 times the median, and also exceeds the median by at least 5 seconds.
+SLOWER = 1.5
+SECONDS = 5.0
 
 
 def check_last_fault(target: Target) -> Problem | None:
@@ -61,7 +61,8 @@ def check_slower(target: Target) -> Problem | None:
 
 def _compare(kind: str, faults: Sequence[PastFault]) -> Problem | None:
     seconds = [fault.seconds or 0.0 for fault in faults]
-    latest, before = seconds[:LATEST], seconds[LATEST:]
+    latest = seconds[:LATEST]
+    before = seconds[LATEST:]
     if len(before) < BEFORE or min(latest) < max(SLOWER * median(before), median(before) + SECONDS):
         return None
     return Problem(

@@ -44,7 +44,8 @@ def check_readiness(target: Target) -> Problem | None:
 
     Init containers, including sidecars, are not checked.
     """
-    services, containers = services_of(target.facts), _containers(target.facts)
+    services = services_of(target.facts)
+    containers = _containers(target.facts)
     ports = {_name(container): _served_ports(container, services or ()) for container in containers}
     serving = [container for container in containers if ports[_name(container)]] or containers
     without = [container for container in serving if not container.get("readinessProbe")]
@@ -194,7 +195,8 @@ def _parts(target: Target, containers: Sequence[Mapping[str, Any]], field: str) 
 
 
 def _restarts_too_soon(container: Mapping[str, Any]) -> bool:
-    liveness, readiness = container.get("livenessProbe"), container.get("readinessProbe")
+    liveness = container.get("livenessProbe")
+    readiness = container.get("readinessProbe")
     if not isinstance(liveness, Mapping) or not isinstance(readiness, Mapping):
         return False
     numbers = {port.get("name"): port.get("containerPort") for port in _ports(container)}

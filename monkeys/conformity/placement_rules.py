@@ -83,7 +83,8 @@ def _spread(target: Target, place: str) -> Spread | None:
     if placement is None:
         return None
     ready = frozenset(pod for pods in placement.nodes.values() for pod in pods)
-    nodes, zones = (placement.nodes, placement.other_nodes), (placement.zones, placement.other_zones)
+    nodes = (placement.nodes, placement.other_nodes)
+    zones = (placement.zones, placement.other_zones)
     pods, others = nodes if place == NODE else zones
     spread = Spread(place, pods, ready, others)
     least = least_pods(target) if autoscalers_of(target.facts) else None
@@ -109,10 +110,12 @@ def _check_loss(target: Target, place: str) -> Problem | None:
     Evenly spread workloads are exempt from that second check, to avoid false positives. A PodDisruptionBudget may exist
     only to slow down evictions, and a workload that is scaled down to its minimum never has pods to spare.
     """
-    spread, limits = _spread(target, place), limits_of(target.facts)
+    spread = _spread(target, place)
+    limits = limits_of(target.facts)
     if spread is None or limits is None:
         return None
-    lost, ready = frozenset(spread.pods[spread.fullest]), len(spread.ready)
+    lost = frozenset(spread.pods[spread.fullest])
+    ready = len(spread.ready)
     count = MemberCount(Health(None, ready, ready, "", up=spread.ready), frozenset(), lost)
     reasons = [] if count.leaves(limits.must_stay) else [f"{limits.must_stay} must stay ready (safety.quorum.keep)"]
     if spread.is_uneven:

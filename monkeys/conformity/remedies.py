@@ -34,7 +34,8 @@ def change_pods(target: Target, detail: str, change: Json, parts: tuple[str, ...
     Applying the patch triggers a rollout. The command is omitted if that rollout would replace the only pod, or all
     pods simultaneously, because that causes downtime and may lose data.
     """
-    pods, at_once = replicas_of(target), target.facts.get(AT_ONCE)
+    pods = replicas_of(target)
+    at_once = target.facts.get(AT_ONCE)
     if target.kind != "daemonset" and pods and pods in (1, at_once):
         replaced = "the workload's only pod" if pods == 1 else "all of the workload's pods at the same time"
         return Problem(f"{detail}; this change replaces {replaced}, so plan for downtime", parts=parts)

@@ -15,14 +15,16 @@ WORKLOADS = ("deployment", "statefulset")
 ALL_WORKLOADS = (*WORKLOADS, "daemonset")
 """All workload kinds. Many rules use ``WORKLOADS`` instead, because DaemonSets cannot be scaled, moved or drained."""
 
-POD, NODE, ZONE = "pod", "node", "zone"
+POD = "pod"
+NODE = "node"
+ZONE = "zone"
 
-REPLICAS, AT_ONCE = "replicas", "at_once"
-"""Keys in ``Target.facts``.
-
-``REPLICAS`` holds the desired replica count. ``AT_ONCE`` holds the number of pods that a rollout removes before their
-replacements are ready.
-"""
+# Keys in ``Target.facts``.
+#
+# ``REPLICAS`` holds the desired replica count. ``AT_ONCE`` holds the number of pods that a rollout removes before their
+# replacements are ready.
+REPLICAS = "replicas"
+AT_ONCE = "at_once"
 
 
 class Problem(Value):

@@ -76,7 +76,9 @@ class HaltReader(Struct):
         If a source of halts, such as the halt file, has been unreadable for ``max_wait`` seconds, assume that a halt is
         set.
         """
-        now, halts, unknown = self.clock.monotonic(), list[Halt](), list[Halt]()
+        now = self.clock.monotonic()
+        halts = list[Halt]()
+        unknown = list[Halt]()
         with self._lock:
             for state in self._states:
                 wanted = _wanted_scopes(state, platform, scopes)

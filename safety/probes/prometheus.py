@@ -112,7 +112,8 @@ def _single_value(data: _Data) -> tuple[float, float, str]:
         )
     pair = data.result if data.result_type == "scalar" else _pair(data.result[0])
     try:
-        at, value = float(pair[0]), float(pair[1])
+        at = float(pair[0])
+        value = float(pair[1])
     except (TypeError, ValueError, IndexError):
         return 0.0, 0.0, "the query returned a value that is not a number"
     return at, value, "" if math.isfinite(value) and math.isfinite(at) else f"the value {value} is not finite"

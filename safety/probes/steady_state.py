@@ -51,7 +51,8 @@ class SteadyState(Value):
         A probe that depends on the target, such as one with placeholders in its URL, returns one result per target.
         Targets that produce the same request share a result. Any other probe returns a single result.
         """
-        checks, at = self._checks(targets), round(self.clock.now().timestamp(), 1)
+        checks = self._checks(targets)
+        at = round(self.clock.now().timestamp(), 1)
         requests = [check for _, check in checks.values() if isinstance(check, ProbeRequest)]
         results = iter(self.prober.run_again(requests))
         return [
@@ -86,7 +87,8 @@ class SteadyState(Value):
         for probe, check in checks.values():
             name = probe.name or (check.where if isinstance(check, ProbeRequest) else probe.configured.name)
             # Names collide because they omit details, such as a URL's path. No check may replace another.
-            base, number = name, 0
+            base = name
+            number = 0
             while name in named:
                 number += 1
                 name = f"{base} ({probe.configured.name}{f', {number}' if number > 1 else ''})"

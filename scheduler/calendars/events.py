@@ -29,7 +29,8 @@ MAX_OCCURRENCES = 10_000
 """The maximum number of event occurrences in one month. Expanding more would take several seconds."""
 MAX_TEXT = 80
 """Event summaries and error messages are truncated to this many characters."""
-MINUTE, QUARTER = timedelta(minutes=1), timedelta(minutes=15)
+MINUTE = timedelta(minutes=1)
+QUARTER = timedelta(minutes=15)
 ZONE_MARGIN = timedelta(days=2)  # longer than the difference between any two time zones
 
 
@@ -135,7 +136,8 @@ class CalendarEvents(Value):
         except Exception as error:  # the libraries raise many exception types for an invalid file
             raise CalendarError(f"cannot list the events in {month_start:%B %Y}: {_describe(error)}") from error
         for occurrence in occurrences:
-            start, end = _to_utc(occurrence.start, zone), _to_utc(occurrence.end, zone)
+            start = _to_utc(occurrence.start, zone)
+            end = _to_utc(occurrence.end, zone)
             if start == end:  # no duration is given, so cover the rest of the local day
                 end = _to_utc(start.astimezone(zone).date() + timedelta(days=1), zone)
             is_cancelled = str(occurrence.get("STATUS", "")).upper() == "CANCELLED"
@@ -162,7 +164,8 @@ def _join(events: Iterable[Event]) -> Iterator[tuple[datetime, datetime]]:
         if start is None or end is None or event.start > end:
             if start and end:
                 yield start, end
-            start, end = event.start, event.end
+            start = event.start
+            end = event.end
         end = max(end, event.end)
     if start and end:
         yield start, end
@@ -223,7 +226,8 @@ def _check_end(event: Any) -> None:
     """
     if "DTEND" not in event:
         return
-    start, end = event["DTSTART"].dt, event["DTEND"].dt
+    start = event["DTSTART"].dt
+    end = event["DTEND"].dt
     if isinstance(start, datetime) is not isinstance(end, datetime) or _has_zone(start) is not _has_zone(end):
         return  # they cannot be compared
     if end < start:

@@ -153,7 +153,8 @@ class CalendarFeed(Struct, eq=False):
 
     def _start_fetch(self) -> Fetch:
         """Start a fetch and return it, or return the previous fetch if it is still running or has just failed."""
-        now, last = self.clock.monotonic(), self._last_fetch
+        now = self.clock.monotonic()
+        last = self._last_fetch
         if last is not None and now - last.started < last.blocks_others_for:
             return last
         self._last_fetch = fetch = Fetch(now)
@@ -163,7 +164,8 @@ class CalendarFeed(Struct, eq=False):
     def _run_fetch(self, fetch: Fetch) -> None:
         try:
             # Read the clocks first: changes published during the fetch may be missing from the response.
-            at, at_monotonic = self.clock.now(), self.clock.monotonic()
+            at = self.clock.now()
+            at_monotonic = self.clock.monotonic()
             text = self.fetch()
             fetch.received.set()
             fetched = self._parse(text, at, at_monotonic)

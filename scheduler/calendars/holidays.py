@@ -86,9 +86,11 @@ class YearlyDays(Value):
 def _parse_month_and_day(text: str, whole_text: str) -> tuple[int, int]:
     month = day = 0
     if match := _MONTH_AND_DAY.fullmatch(text):
-        month, day = int(match[1]), int(match[2])
+        month = int(match[1])
+        day = int(match[2])
     elif match := _NAMED_MONTH.fullmatch(text):
-        month, day = parse_month(match[1] or match[4]), int(match[2] or match[3])
+        month = parse_month(match[1] or match[4])
+        day = int(match[2] or match[3])
     try:
         date(LEAP_YEAR, month, day)
     except ValueError:

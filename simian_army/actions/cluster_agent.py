@@ -42,7 +42,8 @@ def halt_cluster_agent(loaded: LoadedConfig, reason: str) -> ClusterHalt:
     Nothing is changed if the cluster's UID differs from the configured ``cluster_uid``. If we lack permission to read
     the UID, the halt goes ahead.
     """
-    halt, expected = loaded.settings.halt, loaded.settings.platforms.cluster_uid
+    halt = loaded.settings.halt
+    expected = loaded.settings.platforms.cluster_uid
     configmap = f"{halt.namespace}/{halt.configmap}"
     try:
         with closing(_connect(loaded)) as port:

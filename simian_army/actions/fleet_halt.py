@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 
 def describe_fleet_guards(loaded: LoadedConfig) -> Iterator[str]:
     """Yield sentences on what applies, and on whether each halt ConfigMap can be read. Yield none for a fleet."""
-    personal, name = loaded.settings.personal, loaded.settings.halt.configmap
+    personal = loaded.settings.personal
+    name = loaded.settings.halt.configmap
     if personal is None:
         return
     yield "This test has no configuration, so a fleet's blackouts, probes and protected namespaces do not apply."

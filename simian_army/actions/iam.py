@@ -19,10 +19,13 @@ if TYPE_CHECKING:
     from simian_army.config.schema import Settings
 
 AWS = "aws"
-AGENT, ROLE, SCHEDULER = "agent", "role", "scheduler-role"
+AGENT = "agent"
+ROLE = "role"
+SCHEDULER = "scheduler-role"
 
 _SIGNED = {"prometheus": "aps:QueryMetrics", "alertmanager": "aps:ListAlertManagerAlerts"}
-_START, _PASS_ROLE = "ec2:StartInstances", "iam:PassRole"
+_START = "ec2:StartInstances"
+_PASS_ROLE = "iam:PassRole"  # noqa: S105 - an action, not a password
 
 
 def statements_by_identity(settings: Settings, faults: Sequence[str] = ()) -> Mapping[str, list[Statement]]:

@@ -41,7 +41,8 @@ def leading(app: App, why_reverted: str, *, scan_marks: bool = True) -> Iterator
         LeaseTaken: an agent has just taken the lease.
         ConfigError: `ledger` points to a new, empty ledger, but the previous one still has halts or active faults.
     """
-    context, leadership = app.context, Leadership()
+    context = app.context
+    leadership = Leadership()
     if app.engine.context.dry_run:
         yield leadership
         return

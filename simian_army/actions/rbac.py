@@ -51,7 +51,8 @@ def manifests(loaded: LoadedConfig, request: RbacRequest, accounts: Sequence[Acc
         UsageError: no cluster is configured.
         PluginError: a requested fault is not installed.
     """
-    needs, defaults = permission_needs(loaded, request), cluster_settings(loaded, home=request.home).own_defaults
+    needs = permission_needs(loaded, request)
+    defaults = cluster_settings(loaded, home=request.home).own_defaults
     objects = [obj for account in accounts for obj in account_objects(account, permissions_for(account.program, needs))]
     if needs.game_days:
         prefix = "-".join(filter(None, (request.home, "simian-army-gamedays")))

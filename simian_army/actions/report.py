@@ -24,7 +24,8 @@ from simian_army.report.model import PeriodReport, Report
 
 def read_report(context: Context, events: Sequence[AuditEvent]) -> Report:
     """Return the report for the run or game day that these events belong to."""
-    log, fleet = GameDayLog(context.ledger, context.event_factory), context.loaded.settings.fleet
+    log = GameDayLog(context.ledger, context.event_factory)
+    fleet = context.loaded.settings.fleet
     read = read_game_day if events[0].phase is Phase.GAMEDAY else read_run_or_step
     return read(log, events, fleet)
 

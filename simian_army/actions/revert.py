@@ -87,7 +87,8 @@ def _revert_here(context: Context, run: str, why: str) -> Reverted:
     This includes faults that are missing from the ledger but appear in the watchdog's records, or in a target's
     annotations or tags.
     """
-    start, open_before = context.ledger.last_seq(), _open_faults(context, run)
+    start = context.ledger.last_seq()
+    open_before = _open_faults(context, run)
     with build_app(context) as app:
         holder = app.fault_holder
         holder.start()
@@ -136,7 +137,8 @@ def _ask_agent(context: Context, run: str, reason: str) -> Reverted:
     ]
     if not run and not answers and agent_runs(context):  # it may hold faults that this ledger does not have
         doubts.append(str(no_answer(LAST_REVERTS)))
-    held, ended = _still_held(context, run, request), ends_after(context, run, request.seq)
+    held = _still_held(context, run, request)
+    ended = ends_after(context, run, request.seq)
     return Reverted(held, ended, doubts, elsewhere=stuck_elsewhere(context.ledger, run))
 
 

@@ -72,14 +72,16 @@ def held_elsewhere(loaded: LoadedConfig) -> list[str]:
 
 
 def _out_of_reach(platforms: Mapping[str, Platform], intents: list[AuditEvent]) -> Iterator[str]:
-    platforms, reached = dict(platforms), set[tuple[object, ...]]()
+    platforms = dict(platforms)
+    reached = set[tuple[object, ...]]()
     for intent in intents:
         try:
             fault, _ = fault_of(intent)
         except (KeyError, TypeError, ValueError):
             continue  # `simian revert` reports an unreadable intent
         target = fault.target
-        platform, place = platforms.get(target.platform), (target.platform, fault.origin or target.scope)
+        platform = platforms.get(target.platform)
+        place = (target.platform, fault.origin or target.scope)
         if platform is None or place in reached:
             continue
         try:

@@ -125,7 +125,8 @@ class AfterRollouts(Struct):
 
     def _await_runs(self, revision: Revision, groups: Callable[[str], Collection[str]]) -> None:
         """Schedule a run of each monkey that targets this workload, at most once per revision."""
-        workload, context = revision.workload, self._context
+        workload = revision.workload
+        context = self._context
         name, is_newest = name_revision(self.workloads.cluster, revision)
         for monkey in self.schedules:
             key = key_for(context.ledger, monkey, workload, name, is_newest=is_newest)
@@ -150,14 +151,17 @@ class AfterRollouts(Struct):
         The required duration is the schedule's ``rest`` setting. If the schedule has a ``between`` window, the
         current time must also be within it.
         """
-        run, uid, clock = awaited.run, awaited.workload.id, self._context.clock
+        run = awaited.run
+        uid = awaited.workload.id
+        clock = self._context.clock
         if revision is None:
             self._give_up(awaited, "the workload no longer exists")
             return
         if not revision.rests:
             self._rests_since.pop(uid, None)
             return
-        schedule, since = self.schedules[run.entry], self._rests_since.setdefault(uid, clock.monotonic())
+        schedule = self.schedules[run.entry]
+        since = self._rests_since.setdefault(uid, clock.monotonic())
         if clock.monotonic() - since < schedule.rest.total_seconds() or not schedule.may_fire(clock.now(), self.zone):
             return
         del self._awaited[run.id]

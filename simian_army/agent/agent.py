@@ -160,7 +160,8 @@ class Agent(Struct):
 
         Return the time at which the successful attempt began, or None if the agent is stopped first.
         """
-        context, logged = self.context, set[bool]()
+        context = self.context
+        logged = set[bool]()
         # Read first: commands may see us as the leader, and send requests, before try_acquire() returns.
         tried_at = context.clock.now()
         while not context.lease.try_acquire():
@@ -183,7 +184,8 @@ class Agent(Struct):
 
     def _lead(self, leader_since: datetime) -> None:
         """Run as the leader until ``stopping`` is set or the lease is lost."""
-        clock, lease = self.context.clock, self.context.lease
+        clock = self.context.clock
+        lease = self.context.lease
         with ExitStack() as closing:
             requests = RequestReader(self._request_handler, self._begin_run, self._workers.submit)
             if not self._recover(requests, leader_since):
@@ -259,7 +261,8 @@ class Agent(Struct):
         if halt:
             self.skip(name, at, str(halt), Code.HALT_UNKNOWN if halt.doubt else Code.HALTED)
             return
-        entry, found = self.entries[name], None if group else self.search_ahead.found(name, at)
+        entry = self.entries[name]
+        found = None if group else self.search_ahead.found(name, at)
         if entry.announce:
             announced = self._announced(name, at)
             if announced is None:
@@ -275,7 +278,8 @@ class Agent(Struct):
 
         If no fault was announced, skip the run and return None.
         """
-        ledger, run = self.context.ledger, self.engine.new_run(self.entries[name], at)
+        ledger = self.context.ledger
+        run = self.engine.new_run(self.entries[name], at)
         if announcements := announced_for(ledger, run):
             return AnnouncementGuard.of(announcements)
         self.skip(name, at, "the targets' owners were not notified in advance")

@@ -119,7 +119,8 @@ class Announcer(Struct):
 
     def _decide(self, name: str, at: datetime, now: datetime) -> bool:
         """Announce a run or skip it. Return False if the next ``run_once`` call should try again."""
-        length, run = self._lengths()[name], self.agent.engine.new_run(self.agent.entries[name], at)
+        length = self._lengths()[name]
+        run = self.agent.engine.new_run(self.agent.entries[name], at)
         ledger = self._context.ledger
         if announced_for(ledger, run) or any(event.phase in BEGUN for event in ledger.query(run=run.id)):
             return True
@@ -156,9 +157,11 @@ class Announcer(Struct):
         Raises:
             PlatformError, LedgerError: the targets or the ledger could not be read.
         """
-        platform, entries = self.agent.entries[name].platform, self.agent.entries
+        platform = self.agent.entries[name].platform
+        entries = self.agent.entries
         announcing = {other: entries[other] for other in self._lengths() if entries[other].platform is platform}
-        context, now = self._context, self._context.clock.now()
+        context = self._context
+        now = self._context.clock.now()
         context = replace(context, guards=Guards([*context.guards, AudienceGuard(self.agent.audience)]))
         coming = FireList(self.upcoming, max(now, at - COUNTED), at + timedelta.resolution)
         for forecast in Simulation.of(context, announcing, now).fires(coming):
@@ -192,7 +195,8 @@ class Announcer(Struct):
                 for place, target in owned.harmed.items()
             ],
         )
-        when, hold = f"{local:%a %Y-%m-%d %H:%M %Z}", announcement.hold
+        when = f"{local:%a %Y-%m-%d %H:%M %Z}"
+        hold = announcement.hold
         details = [f"{announcement.kind} at {when}", *([f"for {span(hold)}"] if hold else [])]
         if others:
             details.append(f"also on {join_first([str(other) for other in others], NAMED)}")

@@ -136,7 +136,8 @@ class ApprovalWatcher(Struct):
         self._deny(pending, f"approved by {approval}, but {reasons}", checked_fault.verdicts)
 
     def _check_and_inject(self, entry: ConfiguredMonkey, pending: PendingApproval, approved: str) -> CheckedFault:
-        context, fault = self.engine.context, pending.fault
+        context = self.engine.context
+        fault = pending.fault
         targets, _ = find_targets(entry)
         target = next((target for target in targets if target.id == fault.target.id), None)
         if target is None:

@@ -28,11 +28,11 @@ Older agents ignore fields that they do not know, and would keep the fault activ
 do refuse an unknown verb, and quote it to the user.
 """
 
-LOOK_EVERY, MISSED = 5.0, 30.0
-"""While a CLI command waits for the agent, it checks every ``LOOK_EVERY`` seconds that an agent is still running.
-
-The command gives up after ``MISSED`` seconds without an agent, which is long enough for a restart or a failover.
-"""
+# While a CLI command waits for the agent, it checks every ``LOOK_EVERY`` seconds that an agent is still running.
+#
+# The command gives up after ``MISSED`` seconds without an agent, which is long enough for a restart or a failover.
+LOOK_EVERY = 5.0
+MISSED = 30.0
 
 
 class AgentWatch(Struct):

@@ -152,7 +152,10 @@ def config_in_force(fleet: FleetAccess, holder: Mapping[str, Any]) -> ConfigInFo
     Raises:
         LedgerError: the ledger cannot be read.
     """
-    refused, decided, actor, pid = "", None, str(holder.get("actor")), str(holder.get("pid"))
+    refused = ""
+    decided = None
+    actor = str(holder.get("actor"))
+    pid = str(holder.get("pid"))
     for event in fleet.ledger.read({"phase": Phase.CONFIGURED}, newest_first=True):
         data = ConfigData.of(event)
         # Skip other processes' events. Compare by prefix, because PostgreSQL truncates a long holder name.
@@ -202,7 +205,8 @@ def agent_for_run(fleet: FleetAccess) -> AgentClient | None:
     agent = find_leader(fleet)
     if agent is None:
         return None
-    settings, config = fleet.settings, agent.config
+    settings = fleet.settings
+    config = agent.config
     if config and config.different and config.file == settings.file and not config.by_command:
         config = _after_takeover(fleet, agent.holder)
     if config is None:

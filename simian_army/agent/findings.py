@@ -94,7 +94,8 @@ def changed_findings(
         if found.state == "fix"
     ]
     before = _previous_problems(ledger, run, event_factory.clock.now())
-    new, gone = _missing_in(before, now), _missing_in(now, before)
+    new = _missing_in(before, now)
+    gone = _missing_in(now, before)
     for owners in sorted({problem.owners for problem in (*new, *gone)}):
         appeared = _worst_first(problem for problem in new if problem.owners == owners)
         ended = _worst_first(problem for problem in gone if problem.owners == owners)

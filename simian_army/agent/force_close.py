@@ -57,7 +57,8 @@ class ForceClose(Value):
 
     def _closed(self, event: AuditEvent, phase: Phase, details: EndData) -> AuditEvent:
         """Return the CLOSED event for a fault, given its INTENDED event and its latest ``phase``."""
-        run, intent = Run(event.run, event.entry, event.at, ""), IntentData.of(event)
+        run = Run(event.run, event.entry, event.at, "")
+        intent = IntentData.of(event)
         left = list(self._left(event))
         data = EndData(fault=intent.fault, is_test=intent.is_test, was=str(phase), left=left, target=intent.target)
         closed = self.fault_holder.context.event_factory.create(Phase.CLOSED, run, payload=data | details)
@@ -86,7 +87,8 @@ class ForceClose(Value):
             fault, deadline = fault_of(event)
         except (KeyError, TypeError, ValueError):
             return  # the fault holder never took over a fault that cannot be read
-        run, unsigned = Run(event.run, event.entry, event.at, ""), Mark("", event.run, fault.kind, deadline, {}, "")
+        run = Run(event.run, event.entry, event.at, "")
+        unsigned = Mark("", event.run, fault.kind, deadline, {}, "")
         self.fault_holder.drop(HeldFault(run, fault, unsigned, deadline, 0.0))
 
 

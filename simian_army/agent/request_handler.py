@@ -87,7 +87,8 @@ class RequestHandler(Value):
         Raises:
             LedgerError: the response could not be written.
         """
-        context, run = self.recovery.context, Run("", request.entry, request.at, "")
+        context = self.recovery.context
+        run = Run("", request.entry, request.at, "")
         refusal = SkipData(reason=str(error), exit_code=error.exit_code, request=request.seq)
         context.ledger.append(context.event_factory.create(Phase.SKIPPED, run, payload=refusal))
 
@@ -122,7 +123,8 @@ class RequestReader(Struct):
         Raises:
             LedgerError: the ledger cannot be read.
         """
-        ledger, now = self.handler.ledger, self.handler.recovery.context.clock.now()
+        ledger = self.handler.ledger
+        now = self.handler.recovery.context.clock.now()
         self._last = ledger.last_seq()
         recent = list(ledger.query(phase=Phase.REQUESTED, since=min(leader_since, now - TOO_OLD)))
         for request in recent:
@@ -144,7 +146,8 @@ class RequestReader(Struct):
 
     def _reverts_of_held_faults(self) -> list[AuditEvent]:
         """Return the revert requests that were written after the oldest active fault began."""
-        ledger, held = self.handler.ledger, {fault.key for fault in self.handler.recovery.fault_holder.held()}
+        ledger = self.handler.ledger
+        held = {fault.key for fault in self.handler.recovery.fault_holder.held()}
         first = next((event.seq for event, _ in ledger.open_faults() if (event.run, event.target) in held), None)
         return [] if first is None else list(filter(_is_revert, ledger.query(phase=Phase.REQUESTED, after=first)))
 

@@ -22,7 +22,10 @@ from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at, images_of
 from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT, find_kind
 from simian_army.platforms.kubernetes.platform import Kubernetes
 
-DEPLOYMENT, STATEFULSET, DAEMONSET, ARGO = "deployment", "statefulset", "daemonset", "rollout"
+DEPLOYMENT = "deployment"
+STATEFULSET = "statefulset"
+DAEMONSET = "daemonset"
+ARGO = "rollout"
 
 ALWAYS = (DEPLOYMENT, STATEFULSET)
 """The workload kinds whose revisions are always read. A failure to list one of these kinds is an error."""
@@ -176,9 +179,11 @@ class RevisionReader(Struct):
         This is needed for the workload kinds that do not reliably report their current revision in ``status``.
         """
         listed: Callable[[str], Mapping[str, Kept]] = cache(partial(_kept_by_owner, self.cluster, kind))
-        earlier, found = self._releases.get(kind, {}), {}
+        earlier = self._releases.get(kind, {})
+        found = {}
         for workload in workloads:
-            status, annotations = workload.facts["status"] or {}, workload.facts[ANNOTATIONS] or {}
+            status = workload.facts["status"] or {}
+            annotations = workload.facts[ANNOTATIONS] or {}
             is_argo = kind == ARGO
             state = (status.get("currentPodHash"), annotations.get(NUMBERS[ARGO])) if is_argo else _seen(status)
             known = earlier.get(workload.id)
@@ -192,7 +197,8 @@ class RevisionReader(Struct):
     def _revision(self, workload: Target, kept: Sequence[Release]) -> Revision | None:
         """Return the workload's revision, or None if the controller has not assigned one yet."""
         # Drop the facts, because the result stays in memory until the next listing.
-        facts, small = workload.facts, replace(workload, facts={})
+        facts = workload.facts
+        small = replace(workload, facts={})
         status = facts["status"] or {}
         if workload.kind == ARGO:
             return _argo_revision(small, status, facts["spec.workloadRef"] or {}, kept)
@@ -203,7 +209,8 @@ class RevisionReader(Struct):
         }[workload.kind]
         if not (number and _NAME.fullmatch(number)):
             return None
-        generation, spec = facts["metadata.generation"], {key: facts[f"spec.{key}"] for key in _SPEC}
+        generation = facts["metadata.generation"]
+        spec = {key: facts[f"spec.{key}"] for key in _SPEC}
         obj = {"metadata": {"generation": generation}, "spec": spec, "status": status}
         progress = progress_of(find_kind(workload.kind).name, obj)
         rolls_out = bool(progress.unfinished)
@@ -232,7 +239,8 @@ def _valid(images: Mapping[str, str]) -> dict[str, str]:
 def _argo_revision(workload: Target, status: Json, reference: Json, kept: Sequence[Release]) -> Revision | None:
     """Return an Argo Rollout's revision, by matching the hashes in its status with its ReplicaSets (``kept``)."""
     by_hash = {release.pod_hash: release for release in kept}
-    current, stable = by_hash.get(str(status.get("currentPodHash"))), by_hash.get(str(status.get("stableRS")))
+    current = by_hash.get(str(status.get("currentPodHash")))
+    stable = by_hash.get(str(status.get("stableRS")))
     source = f"{workload.scope}/{reference.get('name')}" if reference.get("kind") == "Deployment" else ""
     if current is None:  # the Rollout is paused, or may not create its ReplicaSet
         return Revision(workload, stable, step=ABORTED, template_from=source) if stable else None

@@ -98,7 +98,8 @@ def search_ahead(entries: Mapping[str, ConfiguredMonkey], context: EngineContext
 
 
 def _search(entry: ConfiguredMonkey, context: EngineContext, copies: Copies) -> Search:
-    cluster, lists = cast("Kubernetes", entry.platform), CopiedLists.of(copies)
+    cluster = cast("Kubernetes", entry.platform)
+    lists = CopiedLists.of(copies)
     with_copies = replace(entry, platform=replace(cluster, finder=replace(cluster.finder, lists=lists)))
 
     def search(at: datetime) -> FoundCandidates:

@@ -31,7 +31,9 @@ if TYPE_CHECKING:
 def build_agent(app: App) -> Agent:
     """Build an agent from the components in ``app``."""
     app.kinds.load_all()
-    loaded, monkeys, workloads = app.context.loaded, app.monkeys, revision_reader(app)
+    loaded = app.context.loaded
+    monkeys = app.monkeys
+    workloads = revision_reader(app)
     announces = any(entry.announce for entry in app.entries.values())
     return Agent(
         entries=app.entries,

@@ -53,7 +53,9 @@ def connect_aws(loaded: LoadedConfig, section: sections.Aws, clock: Clock, embed
 
 def aws_probe(section: ProbeSection, platforms: Mapping[str, Platform], clock: Clock) -> Probe:
     """Return a probe that reads CloudWatch alarms or a CloudWatch metric."""
-    lists, regions, seconds = _lists(platforms), section.regions, section.seconds
+    lists = _lists(platforms)
+    regions = section.regions
+    seconds = section.seconds
     if section.cloudwatch:
         return CloudWatchProbe(AlarmReader(lists), section.cloudwatch, regions, section.insufficient_data, seconds)
     section = cast("SteadyStateSection", section)

@@ -29,7 +29,8 @@ if TYPE_CHECKING:
 
 def blackout_guard(loaded: LoadedConfig, clock: Clock) -> BlackoutGuard:
     """Return the blackout guard. Calendars are downloaded lazily, when the guard checks its first fault."""
-    settings, file = loaded.settings, local_ledger_path(loaded)
+    settings = loaded.settings
+    file = local_ledger_path(loaded)
     builder = _WindowBuilder(loaded.file.parent, beside(file, "calendars"), clock)
     for name, sections in settings.calendars.items():
         builder.calendars[name] = NamedCalendar(name, builder.windows(sections))

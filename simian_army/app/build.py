@@ -85,7 +85,10 @@ def add_engine(fleet: Fleet, start_watchdog: Callable[[], None] | None = None) -
     Raises:
         ConfigError: there is nowhere to store the watchdog's records.
     """
-    context, platforms, engine_context, monkeys = fleet.context, fleet.platforms, fleet.engine_context, fleet.monkeys
+    context = fleet.context
+    platforms = fleet.platforms
+    engine_context = fleet.engine_context
+    monkeys = fleet.monkeys
     with ExitStack() as closing:
         if kubernetes := kubernetes_of(platforms):
             telling = kubernetes_events(
@@ -114,7 +117,8 @@ def add_engine(fleet: Fleet, start_watchdog: Callable[[], None] | None = None) -
 
 def _recovery(key: bytes, engine: Engine, platforms: Mapping[str, Platform], records: RecordStore) -> Recovery:
     """Return the crash recovery component, which finds the faults that a dead process left active."""
-    context, fault_holder = engine.context, engine.fault_holder
+    context = engine.context
+    fault_holder = engine.fault_holder
     orphans = Orphans(context, fault_holder, WarningWriter(context.ledger, context.event_factory, context.clock))
     record_scan = RecordScan(SignedRecords(key, context.fleet, records, context.clock), orphans)
     return Recovery(context, fault_holder, engine.in_flight, record_scan, MarkScan(platforms, orphans))

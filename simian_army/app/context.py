@@ -70,7 +70,8 @@ class Context(Value):
     @property
     def day_locks(self) -> DayLocks:
         """The game day locks. A process holds a game day's lock for as long as it is running that game day."""
-        settings, file = self.loaded.settings, local_ledger_path(self.loaded)
+        settings = self.loaded.settings
+        file = local_ledger_path(self.loaded)
         url = settings.ledger.get_secret_value()
         return day_locks_of(settings.fleet, url, file, self.event_factory.actor, self.clock)
 
@@ -152,7 +153,9 @@ def open_context(
     Raises:
         LedgerError: the ledger cannot be opened.
     """
-    settings, clock, acting = loaded.settings, clock or SystemClock(), acting or actor()
+    settings = loaded.settings
+    clock = clock or SystemClock()
+    acting = acting or actor()
     listeners = [listener] if listener else []
     url, file = _ledger_place(loaded)
     head = beside(file, "head")

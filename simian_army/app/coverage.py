@@ -41,11 +41,11 @@ from simian_army.safety.protected import protection
 
 TESTABLE_KINDS = ("deployment", "rollout")
 
-ANY_FAULT, ANY_TEST = (DEFAULT_USE, DEFAULT_FAULT), (RESILIENCE, TEST_POD)
-"""The faults that game days and `simian test` can inject without a configured monkey, as (monkey type, fault) pairs.
-
-The coverage table always checks whether a Kubernetes workload has opted in to those that apply to its kind.
-"""
+# The faults that game days and `simian test` can inject without a configured monkey, as (monkey type, fault) pairs.
+#
+# The coverage table always checks whether a Kubernetes workload has opted in to those that apply to its kind.
+ANY_FAULT = (DEFAULT_USE, DEFAULT_FAULT)
+ANY_TEST = (RESILIENCE, TEST_POD)
 
 UNKNOWN_DEPENDENCIES = "no dependency is known, but none is ruled out; test with --request or --dependency"
 NO_LABEL = f"`simian test` requires the label simian-army/{RESILIENCE}=enabled; a queue consumer can lose real jobs"
@@ -64,8 +64,11 @@ def read_coverage(fleet: Fleet) -> Coverage:
         PlatformError: no platform could be read.
         LedgerError: the ledger cannot be read.
     """
-    context, ledger = fleet.engine_context, fleet.context.ledger
-    now, embedded, cluster = context.clock.now(), context.event_factory.embedded, cluster_uid(fleet)
+    context = fleet.engine_context
+    ledger = fleet.context.ledger
+    now = context.clock.now()
+    embedded = context.event_factory.embedded
+    cluster = cluster_uid(fleet)
     # The database groups the outcomes while the platforms list their workloads.
     results = in_background(lambda: read_fault_results(ledger, cluster, embedded=embedded))
     tests = in_background(lambda: read_test_results(ledger, cluster, embedded=embedded))
@@ -75,10 +78,12 @@ def read_coverage(fleet: Fleet) -> Coverage:
     finally:
         for reading in (results, tests):
             reading.exception()  # wait in any case, because the caller closes the ledger next
-    kubernetes, protected = kubernetes_of(fleet.platforms), tuple(fleet.context.loaded.settings.safety.protected)
+    kubernetes = kubernetes_of(fleet.platforms)
+    protected = tuple(fleet.context.loaded.settings.safety.protected)
     current = reassess(kubernetes, workloads, tests.result(), now.date()) if kubernetes else {}
     exemptions = fleet.context.loaded.settings.resilience.exemptions
-    faults, budget = _configured_faults(fleet), ReplicaBudget(context)
+    faults = _configured_faults(fleet)
+    budget = ReplicaBudget(context)
     table = _Table(context, now, faults, results.result(), current, denials, protected, exemptions, budget)
     rows = _with_unique_names([table.row(workload) for workload in workloads])
     rows.sort(key=lambda row: (not row.weaknesses, not row.is_counted, row.name))
@@ -104,7 +109,8 @@ def _find_workloads(fleet: Fleet) -> tuple[Collection[Target], list[str]]:
     if cluster := kubernetes_of(fleet.platforms):
         searches.append(lambda: search_cluster(cluster))
     found: dict[str, Target] = {}
-    gaps, errors = list[str](), list[PlatformError]()
+    gaps = list[str]()
+    errors = list[PlatformError]()
     for search in searches:
         try:
             targets, missing = search()
@@ -206,7 +212,8 @@ class _Table(Value):
     budget: ReplicaBudget
 
     def row(self, workload: Target) -> WorkloadCoverage:
-        group, is_in_cluster = group_label(workload), workload.platform == KUBERNETES
+        group = group_label(workload)
+        is_in_cluster = workload.platform == KUBERNETES
         candidate = _Candidate(workload, pod_of(workload) if is_in_cluster else workload)
         faults = [fault for fault in self.faults if fault.applies_to(candidate)]
         is_testable = is_in_cluster and workload.kind in TESTABLE_KINDS
@@ -219,7 +226,8 @@ class _Table(Value):
             each for each in faults if consents[each.entry.use, each.kind].allowed and each.may_select(candidate)
         ]
 
-        results, tests = self.results.get(group, {}), self.tests.get(group)
+        results = self.results.get(group, {})
+        tests = self.tests.get(group)
         cells = {kind: cell_of(kind, found, workload, self.now) for kind, found in results.items()}
         if opted_in and is_testable and not is_protected:
             cells |= dict.fromkeys(TESTS, Cell("never run", "" if consents[ANY_TEST].allowed else NO_LABEL))
@@ -234,10 +242,8 @@ class _Table(Value):
             cells |= {test: _with_reason(cells[test], waiting) for test in TESTS if test in cells}
         for fault in faults if opted_in else ():
             if fault.kind not in cells and not self.context.kinds.is_test(fault.kind):
-                same_kind, consent = (
-                    [each for each in selecting if each.kind == fault.kind],
-                    consents[fault.entry.use, fault.kind],
-                )
+                same_kind = [each for each in selecting if each.kind == fault.kind]
+                consent = consents[fault.entry.use, fault.kind]
                 cells[fault.kind] = self._cell_without_result(same_kind, consent, candidate)
         weaknesses = list(unresolved_weaknesses(tests, results))
         return WorkloadCoverage(
@@ -285,7 +291,8 @@ class _Table(Value):
         return next((cell for cell in cells if cell.state != "denied"), cells[0])
 
     def _why_not_run(self, fault: _ConfiguredFault, candidate: _Candidate) -> Cell:
-        entry, target = fault.entry, fault.target_in(candidate)
+        entry = fault.entry
+        target = fault.target_in(candidate)
         if target and (verdict := self._lasting_denial(fault, target)):
             return Cell("denied", f"{verdict.guard}: {explain(verdict)}")
         if denial := self.denials.get((group_label(candidate.workload), entry.name)):
@@ -297,7 +304,8 @@ class _Table(Value):
 
         Such a denial lasts until the configuration or the workload's manifest is changed.
         """
-        scene, guards = self._scene(fault.entry.use, fault.entry.name, fault.kind, target), self.context.guards
+        scene = self._scene(fault.entry.use, fault.entry.name, fault.kind, target)
+        guards = self.context.guards
         verdicts = (ask_guard(guard, scene) for guard in guards.early if guard.name not in guards.temporary)
         denial = next((verdict for verdict in verdicts if not verdict.allowed), None)
         return denial or (self.budget.denial(scene) if target.kind == "pod" else None)

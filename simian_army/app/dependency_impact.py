@@ -29,7 +29,8 @@ from simian_army.results.latest_results import read_test_results
 from simian_army.results.published import PublishedTest
 from simian_army.results.resilience_history import PastTest, WorkloadTests
 
-DECLARED, MENTIONED = "an annotation lists it as a dependency", "its manifest mentions the Service"
+DECLARED = "an annotation lists it as a dependency"
+MENTIONED = "its manifest mentions the Service"
 
 
 def read_impact(fleet: Fleet, name: str, *, must_exist: bool = True) -> Impact:
@@ -39,13 +40,18 @@ def read_impact(fleet: Fleet, name: str, *, must_exist: bool = True) -> Impact:
         UsageError: the name is invalid, or it is unknown and ``must_exist``, or no cluster is configured.
         LedgerError, PlatformError: the ledger or the cluster cannot be read.
     """
-    host, cluster, now = parse_dependency(name), _cluster(fleet), fleet.context.clock.now()
+    host = parse_dependency(name)
+    cluster = _cluster(fleet)
+    now = fleet.context.clock.now()
     workloads, gaps = _read_workloads(fleet, cluster, now)
     service = _read_service(cluster, host, gaps)
     callers = _find_callers(cluster, service, workloads, gaps) if service else set()
-    measured, reported, untested = list[Dependent](), list[Dependent](), list[Dependent]()
+    measured = list[Dependent]()
+    reported = list[Dependent]()
+    untested = list[Dependent]()
     for workload in workloads:
-        stored, published = workload.measured(host, now), workload.self_reported(host, now)
+        stored = workload.measured(host, now)
+        published = workload.self_reported(host, now)
         measured += filter(None, [stored])
         reported += filter(None, [published])
         if not (stored or published) and (evidence := workload.evidence(host, callers)):
@@ -80,7 +86,8 @@ class _Workload(Value):
 
     @classmethod
     def of(cls, target: Target, results: WorkloadTests, now: datetime) -> _Workload:
-        scope, report = target.scope, self_report_of(target, results, (), now)
+        scope = target.scope
+        report = self_report_of(target, results, (), now)
         stored = (past for past in results.latest.values() if past.test.dependency)
         return cls(
             target,
@@ -127,7 +134,8 @@ def _cluster(fleet: Fleet) -> Kubernetes:
 
 def _read_workloads(fleet: Fleet, cluster: Kubernetes, now: datetime) -> tuple[list[_Workload], list[str]]:
     found, gaps = search_cluster(cluster)
-    targets, embedded = {each.group: each for each in found}.values(), fleet.engine_context.event_factory.embedded
+    targets = {each.group: each for each in found}.values()
+    embedded = fleet.engine_context.event_factory.embedded
     stored = read_test_results(fleet.context.ledger, cluster_uid(fleet), embedded=embedded)
     results = reassess(cluster, targets, stored, now.date())
     return [_Workload.of(each, results.get(each.group) or WorkloadTests(), now) for each in targets], gaps
@@ -154,7 +162,8 @@ def _find_callers(cluster: Kubernetes, service: Json, workloads: Sequence[_Workl
 
 
 def _count_users(workloads: Sequence[_Workload]) -> dict[str, int]:
-    namespaces, counts = {each.target.scope for each in workloads}, defaultdict[str, int](int)
+    namespaces = {each.target.scope for each in workloads}
+    counts = defaultdict[str, int](int)
     for host in _hosts(workloads):
         name, _, rest = host.partition(".")
         counts[f"{rest}/{name}" if rest in namespaces else host] += 1

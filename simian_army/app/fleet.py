@@ -91,7 +91,9 @@ def build_fleet(context: Context, *, dry_run: bool = False, stopping: threading.
     Raises:
         ConfigError, PluginError: a platform, monkey or other component cannot be used as configured.
     """
-    loaded, clock, settings = context.loaded, context.clock, context.loaded.settings
+    loaded = context.loaded
+    clock = context.clock
+    settings = context.loaded.settings
     with ExitStack() as closing:
         blackouts = blackout_guard(loaded, clock)
         stopping = stopping or threading.Event()

@@ -67,7 +67,9 @@ def open_steady_states(
     Raises:
         ConfigError: the file is invalid, or names a platform that is not configured.
     """
-    loaded, clock, found = context.loaded, context.clock, steady_states_of(plan)
+    loaded = context.loaded
+    clock = context.clock
+    found = steady_states_of(plan)
     sections = {name: section for probes in found.values() for name, section in probes.items()}
     if wrong := misplaced_probes(plan, sections, loaded.settings.platforms.given):
         raise wrong
@@ -89,14 +91,16 @@ def open_monitors(context: Context, build: Callable[[ProbeRunner], Mapping[int, 
 
     ``build`` returns the probes to run, keyed by step number. Key 0 holds the probes for the whole game day.
     """
-    clock, outbox = context.clock, Outbox(context.ledger, context.spool)
+    clock = context.clock
+    outbox = Outbox(context.ledger, context.spool)
     with closing(ProbeRunner(clock)) as runner:
         measures = build(runner)
 
         def monitor(day: str, number: int) -> SteadyStateMonitor | None:
             if number not in measures:
                 return None
-            run, about = Run(day, "", clock.now(), ""), SteadyStateData(step=number)
+            run = Run(day, "", clock.now(), "")
+            about = SteadyStateData(step=number)
             record = SteadyStateRecord(run, context.event_factory, measures[number], about)
             return SteadyStateMonitor(record, clock, outbox.write)
 

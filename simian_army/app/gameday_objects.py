@@ -42,11 +42,13 @@ def game_day_controller(app: App) -> Controller | None:
 
     Return None if no cluster is configured, or if ``game_day_objects.monkeys`` is empty.
     """
-    context, cluster = app.context, kubernetes_of(app.platforms)
+    context = app.context
+    cluster = kubernetes_of(app.platforms)
     section = context.loaded.settings.game_day_objects
     if not (section.monkeys and cluster):
         return None
-    starts, log = Starts(context.ledger, context.event_factory), GameDayLog(context.ledger, context.event_factory)
+    starts = Starts(context.ledger, context.event_factory)
+    log = GameDayLog(context.ledger, context.event_factory)
     locks = context.day_locks
     leader = _Leader(app, DayLeader(replace(log, dry_run=app.engine.context.dry_run), locks))
     days = Days(leader, app.monkeys, starts, log, locks, app.engine.context.halts)
@@ -80,7 +82,8 @@ class _Leader(Value):
     leader: DayLeader
 
     def lead(self, plan: GameDayPlan, day: RunningDay, spec: Spec, due: DueDay) -> None:
-        context, namespace = self.app.context, day.obj.namespace
+        context = self.app.context
+        namespace = day.obj.namespace
         patience = DEFAULT_PATIENCE if due.is_attended else None
         options = DayOptions(due.first, patience=patience, on_begin=day.begin)
 
@@ -114,6 +117,7 @@ class _Leader(Value):
         loaded = self.app.context.loaded
         factory = ProbeFactory(SecretReader(loaded), self.app.context.clock, self.app.connected)
         sections = {f"{KEY}.probes.{name}": loaded.settings.game_day_objects.probes[name] for name in names}
-        measure, place = factory.steady_state(sections, runner), Target(KUBERNETES, "", "", "", namespace, "", None, {})
+        measure = factory.steady_state(sections, runner)
+        place = Target(KUBERNETES, "", "", "", namespace, "", None, {})
         probes = tuple(replace(probe, name=name) for name, probe in zip(names, measure.probes, strict=True))
         return replace(measure, probes=probes, default_target=place)

@@ -193,7 +193,8 @@ def _myself_guard(settings: Settings) -> MyselfGuard:
 
 def _irreversible_guard(safety: Safety, kinds: FaultKinds) -> IrreversibleGuard:
     def reversibility(name: str) -> Reversibility:
-        kind, options = kinds[name], kinds.options[name]
+        kind = kinds[name]
+        options = kinds.options[name]
         recreates = options.target_replaces is True
         return Reversibility(kind.reversible, kind.replaces, recreates, options.irreversible_because)
 
@@ -201,7 +202,8 @@ def _irreversible_guard(safety: Safety, kinds: FaultKinds) -> IrreversibleGuard:
 
 
 def _identity_guard(settings: Settings) -> IdentityGuard:
-    kubernetes, aws = settings.platforms.kubernetes, settings.platforms.aws
+    kubernetes = settings.platforms.kubernetes
+    aws = settings.platforms.aws
     servers = {"kubernetes": kubernetes.server} if kubernetes and kubernetes.server else {}
     regions = {"aws": frozenset(aws.regions)} if aws else {}
     return IdentityGuard(configured_identities(settings), servers, regions)

@@ -36,7 +36,9 @@ def halt_reader(context: Context, platforms: Mapping[str, Platform]) -> HaltRead
 
     The reader reuses the existing connections. Newly detected halts are recorded in the ledger.
     """
-    loaded, ledger, event_factory = context.loaded, context.ledger, context.event_factory
+    loaded = context.loaded
+    ledger = context.ledger
+    event_factory = context.event_factory
     sources: list[HaltSource] = [
         LedgerSource(ledger, event_factory),
         halt_file(loaded),
@@ -105,7 +107,8 @@ def _connect_cluster_sources(loaded: LoadedConfig, clock: Clock, closing: ExitSt
 def _cluster_sources(loaded: LoadedConfig, port: HaltAnnotations | None) -> list[HaltSource]:
     if port is None or loaded.settings.platforms.kubernetes is None:
         return []
-    namespaces, halt = NamespaceSource(port, KUBERNETES), loaded.settings.halt
+    namespaces = NamespaceSource(port, KUBERNETES)
+    halt = loaded.settings.halt
     if not _uses_configmap(loaded):
         fleets = loaded.settings.personal.halt_namespaces if loaded.settings.personal else ()
         return [*(FleetHaltSource(port, each, halt.configmap) for each in fleets), namespaces]

@@ -27,7 +27,8 @@ from simian_army.safety.probes.runner import ProbeRunner
 
 def revision_reader(app: App) -> RevisionReader | None:
     """Return the workload reader that all rollout watchers share, or None if no cluster is configured."""
-    cluster, section = kubernetes_of(app.platforms), app.context.loaded.settings.immune
+    cluster = kubernetes_of(app.platforms)
+    section = app.context.loaded.settings.immune
     optional = OPTIONAL if section.after_rollout else ()
     return RevisionReader(cluster, optional, section.commit_annotations) if cluster else None
 
@@ -47,8 +48,10 @@ def immune_system(app: App, workloads: RevisionReader | None) -> Callable[[], Im
 
 def rollout_settings(app: App, workloads: RevisionReader | None) -> RolloutSettings | None:
     """Return the settings for rollout monitoring, or None if rollout monitoring is disabled."""
-    settings, context = app.context.loaded.settings, app.engine.context
-    section, kubernetes = settings.immune, settings.platforms.kubernetes
+    settings = app.context.loaded.settings
+    context = app.engine.context
+    section = settings.immune
+    kubernetes = settings.platforms.kubernetes
     if not (section.after_rollout and workloads and kubernetes):
         return None
     monkeys = [entry for entry in app.entries.values() if entry.name in context.steady_states]
@@ -69,12 +72,16 @@ def rollout_settings(app: App, workloads: RevisionReader | None) -> RolloutSetti
 
 def _own_steady_states(app: App) -> Iterator[RolloutSteadyState]:
     """Yield a steady-state check for each entry in the ``immune.watch`` setting, in order."""
-    loaded, clock = app.context.loaded, app.context.clock
-    section, protected = loaded.settings.immune, loaded.settings.safety.protected
-    factory, runner = ProbeFactory(SecretReader(loaded), clock, app.connected), ProbeRunner(clock)
+    loaded = app.context.loaded
+    clock = app.context.clock
+    section = loaded.settings.immune
+    protected = loaded.settings.safety.protected
+    factory = ProbeFactory(SecretReader(loaded), clock, app.connected)
+    runner = ProbeRunner(clock)
     for number, entry in enumerate(section.watch):
         selector = Selector("", entry.select.namespaces, entry.select.labels, names=entry.select.names)
-        measure, selects = factory.steady_state(section.probes(number), runner), selecting(selector, protected)
+        measure = factory.steady_state(section.probes(number), runner)
+        selects = selecting(selector, protected)
         yield RolloutSteadyState(f"immune/{entry.name}", measure, selects, app.engine.context.dry_run)
 
 

@@ -36,7 +36,8 @@ def probes_and_judges(
     2. Each monkey's steady-state monitor, keyed by monkey name.
     3. Each monkey's settings for comparing metrics (its ``judge`` section), keyed by monkey name.
     """
-    runner, factory = ProbeRunner(context.clock), ProbeFactory(SecretReader(context.loaded), context.clock, connected)
+    runner = ProbeRunner(context.clock)
+    factory = ProbeFactory(SecretReader(context.loaded), context.clock, connected)
     closing.callback(runner.close)
     judges = comparisons(factory)
     return with_judges(probes_guard(factory, runner), judges, kinds), steady_states(factory, runner), judges

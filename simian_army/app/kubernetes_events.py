@@ -85,9 +85,11 @@ def telling_reverts(loaded: LoadedConfig, platforms: Mapping[str, Platform], clo
 
         def tell(run: Run, fault: Fault, deadline: datetime, why: Reason | RevertFailure) -> None:
             if isinstance(why, RevertFailure):
-                phase, data = Phase.STUCK, why.as_data()
+                phase = Phase.STUCK
+                data = why.as_data()
             else:
-                phase, data = Phase.REVERTED, EndData(why=why, detail=why.text)
+                phase = Phase.REVERTED
+                data = EndData(why=why, detail=why.text)
             listener(event_factory.create(Phase.INTENDED, run, fault.target, intent_data(fault, deadline)))
             listener(event_factory.create(phase, run, fault.target, data))
 

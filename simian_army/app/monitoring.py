@@ -43,7 +43,8 @@ def start_monitoring(loaded: LoadedConfig, log: Listener, clock: Clock | None = 
     Raises:
         ConfigError: a notifier's parameters are invalid.
     """
-    settings, clock = loaded.settings, clock or SystemClock()
+    settings = loaded.settings
+    clock = clock or SystemClock()
     metrics = Metrics(settings.fleet, version("simian-army"), OpenFaultCounts(clock))
     ledger_password = _find_password(settings.ledger.get_secret_value())
     secrets = [settings.key.get_secret_value(), settings.observe.token.get_secret_value(), ledger_password]
@@ -130,7 +131,9 @@ class Monitoring:
         Raises:
             ConfigError: the server cannot listen on the configured address.
         """
-        lease, halts, ledger = agent.context.lease, agent.context.halts, agent.context.ledger
+        lease = agent.context.lease
+        halts = agent.context.halts
+        ledger = agent.context.ledger
         self.metrics.begin(
             {name: monkey.monkey.needs.faults for name, monkey in agent.entries.items()},
             (guard.name for guard in agent.context.guards),

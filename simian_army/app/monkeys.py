@@ -107,7 +107,9 @@ def selectors_of(
     Raises:
         PluginError: the monkey or one of its faults is not installed.
     """
-    monkey, select, affected = monkey_of(section), section.select, set[str]()
+    monkey = monkey_of(section)
+    select = section.select
+    affected = set[str]()
     needs = needs_of(monkey, section.on)
     for other in () if needs.faults else fleet:
         with suppress(PluginError):  # only that monkey is disabled
@@ -131,7 +133,8 @@ def _pace(section: schema.MonkeyEntry) -> Pace | None:
     """Return how often the monkey should target each workload, or None if it has no ``each_group`` setting."""
     if section.each_group is None:
         return None
-    mean, least = section.each_group.mean, section.each_group.least
+    mean = section.each_group.mean
+    least = section.each_group.least
     return Pace(mean.count, least.count, working=mean.working, steady=True)
 
 
@@ -196,8 +199,11 @@ def next_runs(context: Context) -> Mapping[str, datetime]:
     The times are derived from the configuration and the fleet's secret key, so an agent with the same monkeys and
     blackouts computes the same times.
     """
-    settings, now = context.loaded.settings, context.clock.now()
-    zone, seed, week = ZoneInfo(settings.timezone), fleet_seed(context.loaded), working_week(settings)
+    settings = context.loaded.settings
+    now = context.clock.now()
+    zone = ZoneInfo(settings.timezone)
+    seed = fleet_seed(context.loaded)
+    week = working_week(settings)
     blackouts: Sequence[BlackoutWindow] = ()
     if settings.safety.blackouts:
         blackouts = fixed_windows(context.loaded, context.clock)

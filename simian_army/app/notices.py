@@ -34,7 +34,8 @@ def subscriptions_of(loaded: LoadedConfig, count: Callable[[str], None], clock: 
     subscriptions = []
     for section in loaded.settings.notices:
         notifier = _load_notifier(section.use, section.with_)
-        mask, timeout = secret_masker(section.with_), section.timeout.total_seconds()
+        mask = secret_masker(section.with_)
+        timeout = section.timeout.total_seconds()
         channel = Channel(section.use, notifier, clock, count, mask, timeout)
         subscriptions.append(Subscription(channel, frozenset(section.on), section.owners))
     return subscriptions
@@ -58,7 +59,8 @@ def check_notifiers(loaded: LoadedConfig, subscriptions: Sequence[Subscription])
 @contextmanager
 def sending_notices(context: Context) -> Iterator[None]:
     """Send notifications for new ledger events while a command injects faults without an agent."""
-    loaded, clock = context.loaded, context.clock
+    loaded = context.loaded
+    clock = context.clock
     # the notifiers' own validation takes a second, so leave it to the agent and to failed notifications
     subscriptions = subscriptions_of(loaded, lambda _result: None, clock)
     notifications = Notifications(loaded.settings.fleet, subscriptions)

@@ -120,7 +120,8 @@ class _Connector(Value):
             from simian_army.embedded.demo_cluster import demo_cluster
 
             server = self.closing.enter_context(demo_cluster())
-            self.connected.servers["kubernetes"], url = server, server.url
+            self.connected.servers["kubernetes"] = server
+            url = server.url
         platform = Kubernetes.connect(cluster_settings(self.loaded, url), self.clock, self.time_left, self.interruption)
         self.closing.callback(platform.close)
         if section.server and not is_same_server(platform.client.host, section.server):
@@ -137,7 +138,8 @@ class _Connector(Value):
             from simian_army.embedded.demo_cloud import demo_cloud_server
 
             server = self.closing.enter_context(demo_cloud_server())
-            self.connected.servers["aws"], url = server, server.url
+            self.connected.servers["aws"] = server
+            url = server.url
         platform = connect_aws(self.loaded, section, self.clock, url)
         self.closing.callback(platform.close)
         return platform
@@ -151,7 +153,8 @@ class _Connector(Value):
             from simian_army.embedded.demo_proxies import demo_proxies
 
             server = self.closing.enter_context(demo_proxies())
-            self.connected.servers["toxiproxy"], endpoints = server, (server.url,)
+            self.connected.servers["toxiproxy"] = server
+            endpoints = (server.url,)
         toxiproxy_settings = ToxiproxySettings(
             endpoints=endpoints,
             embedded=section.embedded,
@@ -172,7 +175,8 @@ def command_builder(settings: Settings) -> CommandBuilder:
 
 def describe_unsearched(settings: Settings) -> str:
     """Describe which platforms and namespaces are not searched, to explain why a target was not found."""
-    platforms, used = settings.platforms, {monkey.on for monkey in settings.monkeys}
+    platforms = settings.platforms
+    used = {monkey.on for monkey in settings.monkeys}
     reasons = [f"no monkey is configured for the {name} platform" for name in platforms.given if name not in used]
     if "kubernetes" in used:
         namespaces = tuple(platforms.kubernetes.namespaces) if platforms.kubernetes else ("*",)

@@ -91,7 +91,8 @@ class ProbeFactory(Value):
         return WorkloadProbe(WorkloadReader(cluster).health, section.workload, section.ready, section.seconds, within)
 
     def _web_page(self, name: str) -> Probe:
-        section, server = self._section(name), self.server(name)
+        section = self._section(name)
+        server = self.server(name)
         if not isinstance(section, SteadyStateSection):
             return WebPageProbe(server, section.status, section.contains)
         within = section.within.total_seconds() * 1000 if section.within else None

@@ -82,11 +82,13 @@ def find_self_reports(fleet: Fleet, namespace: str = "") -> list[tuple[Target, S
     Raises:
         LedgerError, PlatformError: the ledger or the workloads cannot be read.
     """
-    context, cluster = fleet.engine_context, kubernetes_of(fleet.platforms)
+    context = fleet.engine_context
+    cluster = kubernetes_of(fleet.platforms)
     workloads = list(_with_summaries(cluster, namespace)) if cluster else []
     if not (cluster and workloads):
         return []
-    stored, exemptions = read_tests(context.ledger, context.cluster_uid), cluster.resilience_settings().exemptions
+    stored = read_tests(context.ledger, context.cluster_uid)
+    exemptions = cluster.resilience_settings().exemptions
     reports = (
         (each, self_report_of(each, stored.get(each.group), exemptions, context.clock.now())) for each in workloads
     )

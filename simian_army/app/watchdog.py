@@ -66,7 +66,8 @@ def record_store(loaded: LoadedConfig, platforms: Mapping[str, Platform]) -> Sec
     Raises:
         ConfigError: this process runs in a cluster, and its namespace is unknown.
     """
-    kubernetes, in_cluster = kubernetes_of(platforms), _is_in_cluster(loaded)
+    kubernetes = kubernetes_of(platforms)
+    in_cluster = _is_in_cluster(loaded)
     namespace = loaded.settings.watchdog.namespace or (own_namespace() if in_cluster else "")
     if kubernetes and namespace:
         return SecretRecordStore(kubernetes.secrets(), namespace, loaded.settings.fleet)

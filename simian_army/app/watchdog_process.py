@@ -32,7 +32,8 @@ def run_watchdog(loaded: LoadedConfig, *, until_idle: bool, clock: Clock | None 
             if not records.lock():
                 raise UsageError(f"another watchdog is already using {records.place}")
             closing.callback(records.unlock)
-        fleet, kinds = loaded.settings.fleet, load_faults(platforms).load_all()
+        fleet = loaded.settings.fleet
+        kinds = load_faults(platforms).load_all()
         watchdog = WatchdogService(fleet, fleet_key(loaded), records, kinds, clock, keep_running=not until_idle)
         tell = closing.enter_context(telling_reverts(loaded, platforms, clock))
         watchdog.on_reverted = lambda held, proof: tell(held.run, held.fault, held.end, reverted_by_watchdog(proof))

@@ -57,7 +57,9 @@ def _sections(loaded: LoadedConfig) -> Mapping[str, ComparisonSection]:
 
 def open_agents_server(fleet: Fleet) -> AbstractContextManager[str]:
     """Return a context manager that runs the agent's HTTP API. Standby agents serve the API too."""
-    loaded, ledger, clock = fleet.context.loaded, fleet.context.ledger, fleet.context.clock
+    loaded = fleet.context.loaded
+    ledger = fleet.context.ledger
+    clock = fleet.context.clock
 
     def check(name: str, allow_new: bool) -> Readiness:  # noqa: FBT001 - as the route calls it
         records = read_records(loaded, ledger, clock, fleet.platforms)
@@ -79,7 +81,8 @@ def open_web_server(
     Raises:
         ConfigError: the server cannot listen on the ``serve.listen`` address.
     """
-    settings, section = loaded.settings, loaded.settings.serve
+    settings = loaded.settings
+    section = loaded.settings.serve
     if section.at is None:
         yield ""
         return

@@ -58,7 +58,8 @@ class LedgerlessContext(Value):
 
         Return an error message, or an empty string on success.
         """
-        fault, why = reverted.orphan.fault, Reason(Code.REQUESTED, reason)
+        fault = reverted.orphan.fault
+        why = Reason(Code.REQUESTED, reason)
         self.tell(reverted.orphan.run, fault, reverted.orphan.mark.deadline, why)
         if self.spool is None:
             return "the revert was not recorded: the `ledger` setting is not a valid database URL"
@@ -100,7 +101,8 @@ def open_uninstaller(loaded: LoadedConfig, clock: Clock | None = None) -> Iterat
     clock = clock or SystemClock()
     with ExitStack() as closing:
         platforms = connect(loaded, clock, closing).platforms
-        kubernetes, records = kubernetes_of(platforms), record_store(loaded, platforms)
+        kubernetes = kubernetes_of(platforms)
+        records = record_store(loaded, platforms)
         if kubernetes is None or not isinstance(records, SecretRecordStore):
             hint = f"stop the agent, then run `{simian('revert --all')}`"
             problem = "nothing to remove: this installation has no Kubernetes objects"

@@ -142,7 +142,8 @@ def verify(
         raise UsageError(f"{quoted(wrong)} is not a valid hash: expected 64 hexadecimal digits")
     # trust=False: open the ledger even if it was changed, to find where
     with open_context(read_config_for_reading(config), trust=False) as context:
-        problems, count = list(context.ledger.verify()), context.ledger.last_seq()
+        problems = list(context.ledger.verify())
+        count = context.ledger.last_seq()
         missing = [text for text in kept if not context.ledger.has_hash(text)]
         problems += [
             f"hash {text} was not found: either it is from another ledger, or events were deleted" for text in missing
@@ -263,7 +264,8 @@ def _has_affected(event: AuditEvent, name: str) -> bool:
 
 
 def _row(event: AuditEvent) -> tuple[object, ...]:
-    target, text = _target_name(event), _text(event).replace(event.actor, audit_name(event.actor))
+    target = _target_name(event)
+    text = _text(event).replace(event.actor, audit_name(event.actor))
     would_be_injected = event.phase is Phase.SKIPPED and event.target  # its text already mentions the dry run
     dry_run = " (dry run)" if event.dry_run and event.run and not would_be_injected else ""
     what = f"{target}{': ' if target and text else ''}{text}{dry_run}"
@@ -312,7 +314,9 @@ def _tests_text(event: AuditEvent) -> str:
 def _request_text(event: AuditEvent) -> str:
     """Describe a request that was sent to the agent, including who sent it and why."""
     data = RequestData.of(event)
-    verb, only, which = data.verb, data.only, data.run or "everything"
+    verb = data.verb
+    only = data.only
+    which = data.run or "everything"
     run_once = f"run once on {only}" if only else "run once"
     what = {
         "test": f"test {only}",
@@ -328,7 +332,8 @@ def _request_text(event: AuditEvent) -> str:
 
 def _halt_text(event: AuditEvent) -> str:
     """Describe who set or lifted a halt, and why."""
-    author, reason = HaltData.of(event).author or event.actor, detail_of(event)
+    author = HaltData.of(event).author or event.actor
+    reason = detail_of(event)
     return f"by {author}: {reason}" if reason else f"by {author}"
 
 
@@ -346,7 +351,8 @@ def _end_text(event: AuditEvent) -> str:
 
 def _answer_text(event: AuditEvent) -> str:
     """Describe the agent's response to a request: how many faults were injected, or are still being reverted."""
-    data, held = SummaryData.of(event), RevertResponseData.of(event).held
+    data = SummaryData.of(event)
+    held = RevertResponseData.of(event).held
     if data.is_summary:
         result = f"{data.taken} {'would be injected' if event.dry_run else 'injected'}"
     else:
@@ -357,7 +363,8 @@ def _answer_text(event: AuditEvent) -> str:
 def _measured_text(event: AuditEvent) -> str:
     if why := SteadyStateData.of(event).unmeasured:
         return f"the impact on clients was not measured: {why}"
-    found, subject = measurement_of(event.data), SteadyStateData.of(event).subject or "fault"
+    found = measurement_of(event.data)
+    subject = SteadyStateData.of(event).subject or "fault"
     return f"{found.probe}: {values_in([found], found.stage)} {found.stage} the {subject}"
 
 

@@ -35,7 +35,8 @@ def copy(
     """
     loaded = read_config(config)
     with open_earlier(loaded, source) as earlier, open_context(loaded) as context:
-        old, new = earlier.ledger, context.ledger
+        old = earlier.ledger
+        new = context.ledger
         count = old.last_seq()
         if not count:
             raise UsageError(f"{old.database.label} has no events to copy: check that --from points to the old ledger")
@@ -45,7 +46,9 @@ def copy(
                 output.note(f"copying {count} events from {old.database.label} to {new.database.label} ...")
             problems = copy_ledger(old, new, partial(_show_progress, count))
             write_waiting(context, earlier)
-        head, open_faults, stopped = old.head(), len(new.open_faults()), len(new.stopped_groups())
+        head = old.head()
+        open_faults = len(new.open_faults())
+        stopped = len(new.stopped_groups())
     if as_json:
         about = {"events": head.seq, "hash": head.hash, "open": open_faults, "stopped": stopped}
         output.dump({"copied": not is_there, **about, "faults": problems})
@@ -76,5 +79,6 @@ def _print_result(head: Head, open_faults: int, stopped: int, problems: Sequence
         "The hash chain is intact, and every copied event's hash matches the original. Both ledgers end with event "
         f"{head.seq} (hash {head.hash})."
     )
-    faults, groups = output.count(open_faults, "active fault"), output.count(stopped, "blocked group")
+    faults = output.count(open_faults, "active fault")
+    groups = output.count(stopped, "blocked group")
     output.say(f"The new ledger has {faults} and {groups}. The old ledger is unchanged.")

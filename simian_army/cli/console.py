@@ -65,7 +65,9 @@ def serve_console(
                 open_in_browser(f"{url}/")
             while not changed and not context.clock.wait(stop, EVERY):
                 watcher.run_once()
-        loaded, port, is_first = changed[0] if changed else loaded, urlsplit(url).port, False
+        loaded = changed[0] if changed else loaded
+        port = urlsplit(url).port
+        is_first = False
 
 
 def open_in_browser(url: str) -> None:

@@ -29,7 +29,8 @@ from simian_army.results.coverage import Coverage
 from simian_army.results.dependency_impact import parse_dependency
 from simian_army.results.model import EXIT_CODES
 
-HTML, MARKDOWN = (".html", ".htm"), (".md",)
+HTML = (".html", ".htm")
+MARKDOWN = (".md",)
 
 
 def coverage(
@@ -117,7 +118,8 @@ def _cover_fleets(
         is_filtered_out = bool(owner or namespace) and not found.workloads and not found.gaps
         return FleetResult(found.summary, 0 if is_filtered_out else exit_code(found, fail_under))
 
-    code, files = for_each_fleet(paths, cover, "coverage unknown or too low", as_json=as_json), config_files(paths)
+    code = for_each_fleet(paths, cover, "coverage unknown or too low", as_json=as_json)
+    files = config_files(paths)
     now = SystemClock().now()
     fleets = [read.get(each) or Coverage(each.name, now, (), (), [f"the fleet in {each}"]) for each in files]
     check_filters(fleets, owner, namespace)

@@ -21,7 +21,8 @@ from simian_army.gameday.log import GameDayLog
 from simian_army.gameday.open_days import open_days
 from simian_army.gameday.progress import GO_ON, ORDERS, order_text
 
-CONTINUE, WATCH = "continue", "watch"
+CONTINUE = "continue"
+WATCH = "watch"
 COMMANDS = [*(CONTINUE if order == GO_ON else order for order in ORDERS), WATCH]
 
 

@@ -215,7 +215,8 @@ def _print_line(word: str, text: str) -> None:
 
 
 def _write_config(folder: Path, *, aws: bool) -> Path:
-    config, key = folder / "simian.yaml", folder / "simian.key"
+    config = folder / "simian.yaml"
+    key = folder / "simian.key"
     text = CONFIG.replace("platforms:\n", "platforms:\n  aws: {embedded: true}\n") + CLOUD if aws else CONFIG
     config.write_text(text)
     key.touch(mode=0o600)

@@ -88,7 +88,8 @@ def gameday(
     with open_context(loaded) as context, stop_on_signals() as stop:
         cause = "Ctrl-C or a lost connection" if remote_user() else "Ctrl-C or a signal"
         options = replace(options, stopped_by=f"{context.event_factory.actor} ({cause})")
-        screen, tests = Screen(context, stop, as_json, reports), [(step.monkey, step.target) for step in plan.steps]
+        screen = Screen(context, stop, as_json, reports)
+        tests = [(step.monkey, step.target) for step in plan.steps]
         return run_test(context, lambda: _lead_or_watch(screen, plan, options), fail_on, tests)
 
 

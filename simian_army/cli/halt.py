@@ -40,10 +40,13 @@ def halt(
     expect_config_for_halt(paths)
     if is_several(paths):
         code = for_each_fleet(paths, partial(_halt, reason=reason, as_json=as_json), "not halted", as_json=as_json)
-        revert, resume = for_all("revert --all", paths), for_all("resume --reason TEXT", paths)
+        revert = for_all("revert --all", paths)
+        resume = for_all("resume --reason TEXT", paths)
     else:
         result = _halt(paths[0], reason, as_json=as_json)
-        code, revert, resume = result.exit_code, simian("revert --all"), simian("resume --reason TEXT")
+        code = result.exit_code
+        revert = simian("revert --all")
+        resume = simian("resume --reason TEXT")
         if not as_json:
             output.say(result.summary, "bold" if result.summary == HALTED else "red")
         elif code:

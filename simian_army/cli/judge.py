@@ -187,13 +187,15 @@ def judge(
     """  # noqa: D301 - the backslash is for click: it keeps the lines as they are
     if query and cloudwatch:
         raise UsageError("--query and --cloudwatch cannot be combined: run `simian judge` once for each")
-    releases, naming = (affected, unaffected), Naming(release, previous, good)
+    releases = (affected, unaffected)
+    naming = Naming(release, previous, good)
     if query or cloudwatch:
         _check_names(affected, unaffected)
     _check_report(report, [*([history] if history else []), *(() if query or cloudwatch else map(Path, releases))])
     store = _open_history(history, naming, kayenta=kayenta)
     if query:
-        queries, buckets = _named(query, releases), _buckets(last, every)
+        queries = _named(query, releases)
+        buckets = _buckets(last, every)
         measured = from_prometheus(
             server_of(prometheus, SystemClock(), header or (), sigv4), queries, releases, buckets
         )
@@ -271,7 +273,8 @@ def _open_history(file: Path | None, naming: Naming, *, kayenta: bool) -> Histor
 
 
 def _buckets(last: str, every: str, delay: float = 0.0) -> Buckets:
-    total, length = _seconds("--last", last), _seconds("--every", every)
+    total = _seconds("--last", last)
+    length = _seconds("--every", every)
     if not 2 * length <= total <= MOST_SAMPLES * length:
         raise UsageError(f"--last {last} with --every {every} gives {total / length:.0f} samples; expected 2 to 11,000")
     return Buckets.until(SystemClock().now().timestamp() - delay, length, int(total // length))
@@ -310,7 +313,8 @@ def _by_metric(option: str, texts: Sequence[str], measured: Measured, parse: Cal
     ``NAME`` can be a single metric, or a query that returns several. Without a name, the value applies to all metrics.
     The most specific match wins.
     """
-    queries, names = measured.queries, list(measured.affected)
+    queries = measured.queries
+    names = list(measured.affected)
     known = [*dict.fromkeys([*queries.values(), *names])]
     found: dict[str, T] = {}
     for text in texts:

@@ -109,10 +109,13 @@ class UpcomingRuns(Value):
 
 def _look_ahead(fleet: Fleet, length: timedelta) -> UpcomingRuns:
     clock = fleet.context.clock
-    start, deadline = clock.now(), clock.monotonic() + LONGEST_SEARCH
+    start = clock.now()
+    deadline = clock.monotonic() + LONGEST_SEARCH
     temporary = fleet.engine_context.guards.temporary | {HeldTargetGuard.name}
     fire_times = FireList(fleet.monkeys.upcoming, start, start + length)
-    runs, estimate, is_complete = list[Forecast](), FrequencyEstimate(temporary), False
+    runs = list[Forecast]()
+    estimate = FrequencyEstimate(temporary)
+    is_complete = False
     simulation = Simulation.of(fleet.engine_context, fleet.entries, start)
     for run in simulation.fires(fire_times):
         runs.append(run)
@@ -252,7 +255,8 @@ def _print_warnings(runs: Sequence[Forecast]) -> None:
 
 def _print_eligible(run: Forecast, selects: str, monkey: str, explained: dict[str, str]) -> None:
     """Print how many of a monkey's targets are eligible, and why the others are not."""
-    found, eligible = len(run.candidates.found), len(run.candidates.eligible)
+    found = len(run.candidates.found)
+    eligible = len(run.candidates.eligible)
     if run.exposure.limit is not None:
         output.say(f"  {run.exposure}")
     if not found:
@@ -303,7 +307,8 @@ def refusals(runs: Sequence[Forecast], schedule_fix: str = "", *, by_key: bool =
     A row has the number of denied faults, the number of runs affected, and one example. With ``by_key``, a guard that
     enforces several settings gets one row per setting, so that the user can see every limit that was hit.
     """
-    in_runs, counts = Counter[tuple[str, str]](), Counter[tuple[str, str]]()
+    in_runs = Counter[tuple[str, str]]()
+    counts = Counter[tuple[str, str]]()
     examples: dict[tuple[str, str], dict[str, str]] = {}
     for run in runs:
         rows = []

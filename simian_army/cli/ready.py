@@ -78,8 +78,10 @@ def ready(
     recovered from one yet, or has a failed run that needs an analysis. Exit code 4 means that readiness is unknown: the
     workload is not in the ledger, or the ledger or the watchdog's records cannot be read.
     """
-    names, seconds = _names(workloads or (), namespace), _seconds(wait)
-    loaded, clock = read_config_leniently(config), SystemClock()
+    names = _names(workloads or (), namespace)
+    seconds = _seconds(wait)
+    loaded = read_config_leniently(config)
+    clock = SystemClock()
     answers: list[Readiness] = []
 
     def is_settled() -> bool:
@@ -137,7 +139,8 @@ def _add_weaknesses(loaded: LoadedConfig, answers: list[Readiness], clock: Clock
         return answers
     with suppress(LedgerError), open_to_read(loaded) as ledger, ExitStack() as closing:
         platforms = cache(lambda: connect(loaded, clock, closing).platforms)
-        cluster, today = loaded.settings.platforms.cluster_uid, clock.now().date()
+        cluster = loaded.settings.platforms.cluster_uid
+        today = clock.now().date()
         return [with_weaknesses(answer, ledger, cluster, platforms, today) for answer in answers]
     return answers
 

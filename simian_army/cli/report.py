@@ -68,7 +68,8 @@ def report(
 
 
 def _read_period(context: Context, since: str) -> PeriodReport:
-    start, now = moment_of(since, context.clock), context.clock.now()
+    start = moment_of(since, context.clock)
+    now = context.clock.now()
     settings = context.loaded.settings
     read = partial(read_period, context.ledger, start, now, settings.fleet, settings.platforms.cluster_uid)
     try:

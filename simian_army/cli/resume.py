@@ -45,7 +45,10 @@ def _resume(file: Path, reason: str, *, as_json: bool) -> FleetResult:
     expect_fleet(loaded)
     with open_halts(loaded) as halts, output.working("reading the halts ..."):
         resumed = resume_fleet(halts, reason)
-    lifted, failed, left, still = resumed.lifted, resumed.failed, resumed.left, resumed.is_still_halted
+    lifted = resumed.lifted
+    failed = resumed.failed
+    left = resumed.left
+    still = resumed.is_still_halted
     if as_json:
         output.dump({"resumed": not still, "cleared": lifted, "failed": failed, "left": list(halts_json(left))})
     else:

@@ -128,7 +128,8 @@ def _revert(loaded: LoadedConfig, options: _Options) -> FleetResult:
 
 def _result(options: _Options, reverted: Reverted) -> FleetResult:
     """Print the details of a revert, and return its summary."""
-    held, unreadable = reverted.held, reverted.doubts
+    held = reverted.held
+    unreadable = reverted.doubts
     for event in reverted.others:
         output.note(also_reverted(event))
     for message in reverted.elsewhere:
@@ -186,7 +187,8 @@ def _print_closed(event: AuditEvent, options: _Options) -> None:
     if options.as_json:
         output.dump(output.event_json(event))
         return
-    name, data = target_name(event), EndData.of(event)
+    name = target_name(event)
+    data = EndData.of(event)
     output.say(f"force-closed: {data.fault} on {name} (previous state: {data.was})", "bold")
     for line in data.left:
         output.say(f"  {line}")
@@ -221,7 +223,8 @@ def _revert_without_ledger(loaded: LoadedConfig, options: _Options, error: Ledge
 
 
 def _print_reverted(fault: RevertedFault, options: _Options) -> None:
-    orphan, proof = fault.orphan, fault.proof
+    orphan = fault.orphan
+    proof = fault.proof
     if options.as_json:
         about = {"run": orphan.run.id, "kind": orphan.fault.kind, "target": str(orphan.fault.target), "by": orphan.by}
         output.dump({**about, "reverted": proof.holds, "detail": proof.detail})

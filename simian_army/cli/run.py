@@ -85,7 +85,9 @@ class AgentProcess(Struct):
             except (ConfigError, PluginError) as error:
                 if self.last_good is None:
                     raise
-                self.loaded, self.last_good, self.refused = self.last_good, None, error
+                self.loaded = self.last_good
+                self.last_good = None
+                self.refused = error
                 continue
             if self.stop.is_set() or self.loaded is current:
                 return
@@ -112,7 +114,8 @@ class AgentProcess(Struct):
             describe_agent(app)
 
             def change(changed: LoadedConfig) -> None:
-                self.loaded, agent.why_stopping = changed, "the agent reloaded its configuration"
+                self.loaded = changed
+                agent.why_stopping = "the agent reloaded its configuration"
                 agent.stopping.set()
 
             take = partial(publish_config, context.fleet_access, agent.settings)
@@ -134,7 +137,8 @@ class AgentProcess(Struct):
                     publish_refusal(context.fleet_access, self.refused)
                 else:
                     take()
-                self.last_good, self.refused = self.loaded, None
+                self.last_good = self.loaded
+                self.refused = None
                 task.start()
                 collector.start()
                 self.left = agent.run()

@@ -38,7 +38,8 @@ def sandbox(
     """
     with output.working("starting ..."), open_sandbox() as files, files.log.open("a", encoding="utf-8") as stream:
         log.configure(stream)  # in the terminal, the log would scroll the instructions out of view
-        loaded, welcome = read_config(files.config), _Welcome(files, browser=not no_browser)
+        loaded = read_config(files.config)
+        welcome = _Welcome(files, browser=not no_browser)
         agent = AgentProcess(loaded, dry_run=False, on_console=welcome, start_watchdog=lambda: None)
         with watchdog_in_thread(loaded):
             agent.work()

@@ -34,7 +34,9 @@ def serve(*, config: ConfigFile = DEFAULT_CONFIG) -> None:
 
 def _serve(loaded: LoadedConfig, stop: threading.Event) -> LoadedConfig | None:
     """Serve until the configuration changes, and return the new one. Return None if ``stop`` is set first."""
-    settings, clock, changed = loaded.settings, SystemClock(), list[LoadedConfig]()
+    settings = loaded.settings
+    clock = SystemClock()
+    changed = list[LoadedConfig]()
     if settings.serve.at is None:
         raise ConfigError(
             [loaded.mistake("serve.listen", "is empty, so the server cannot start", "for example, use 127.0.0.1:9106")]

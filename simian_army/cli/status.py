@@ -34,7 +34,7 @@ from simian_army.cli.common.stops import (
 )
 from simian_army.core.approvals import PendingApproval, pending_approvals
 from simian_army.core.errors import SimianError
-from simian_army.core.events import AuditEvent, Phase, target_name
+from simian_army.core.events import Attempt, AuditEvent, Phase, target_name
 from simian_army.core.older_names import with_older_fields
 from simian_army.core.payloads import EndData, IntentData, RunData
 from simian_army.core.printed_commands import simian
@@ -81,11 +81,13 @@ def _status(file: Path, *, as_json: bool, brief: bool) -> FleetResult:
         if remote:  # that agent reads neither this ledger nor this machine's halt file
             answers = [answer for answer in answers if not isinstance(answer.source, LedgerSource | FileSource)]
         watchdog = read_records(loaded, context.ledger, context.clock)
-        now, zone = context.clock.now(), context.zone
+        now = context.clock.now()
+        zone = context.zone
         faults = list(known_faults(context.ledger.open_faults(), watchdog))
         stopped = [attempt for attempt in context.ledger.attempts(now) if attempt.stopped]
         exposures = _exposures(context, agent)
-        gaps, stuck = _gaps(context), list(_stuck_faults(context))
+        gaps = _gaps(context)
+        stuck = list(_stuck_faults(context))
         last_run = read_last_run(context, is_led=bool(agent or agent_error))
         last_rollout = read_last_rollout(context, is_led=bool(agent or agent_error))
         pending = pending_approvals(context.ledger, now)
@@ -128,11 +130,8 @@ def _status(file: Path, *, as_json: bool, brief: bool) -> FleetResult:
         section("config", [agent.config.text(zone)], "red" if agent.config.different or agent.config.refused else "")
     section("ledger", (f"{each}: {each.advice}" for each in forgotten), "red")
     section("halt", halt_lines(answers, zone))
-    for attempt in stopped:
-        section("stopped", [stopped_group_text(attempt)], "red")
-        print_next_steps(to_unblock(attempt), TITLE_WIDTH)
-    stages = (f"{name}: stage {each.stage} of {each.of}: {each.why}" for name, each in exposures.items())
-    section("stages", stages)
+    _print_stopped(stopped)
+    section("stages", (f"{name}: stage {stage.stage} of {stage.of}: {stage.why}" for name, stage in exposures.items()))
     section("gaps", (f"{name}: {gap}" for name, missing in gaps.items() for gap in missing), "red")
     section("last run", [str(last_run)] if last_run else [])
     section("rollout", [str(last_rollout)] if last_rollout else [])
@@ -194,6 +193,12 @@ def _gone_targets(context: Context, pending: Sequence[PendingApproval]) -> froze
     except SimianError:
         pass  # show the request as pending; the agent checks the target again before injecting
     return frozenset(gone)
+
+
+def _print_stopped(attempts: Sequence[Attempt]) -> None:
+    for attempt in attempts:
+        section("stopped", [stopped_group_text(attempt)], "red")
+        print_next_steps(to_unblock(attempt), TITLE_WIDTH)
 
 
 def _exposures(context: Context, agent: Leader | None) -> dict[str, Exposure]:
@@ -315,9 +320,11 @@ def _print_faults(
 
 
 def _row(fault: KnownFault, now: datetime, zone: tzinfo) -> Sequence[str]:
-    phase, end = str(fault.phase), output.with_distance(fault.deadline, now, zone)
+    phase = str(fault.phase)
+    end = output.with_distance(fault.deadline, now, zone)
     if fault.proof:
-        phase, end = "reverted", f"by the watchdog: {fault.proof}"
+        phase = "reverted"
+        end = f"by the watchdog: {fault.proof}"
     elif not fault.is_held:
         phase = "injected" if fault.phase == Phase.OBSERVED else phase
         end = f"waiting for {fault.group or 'the target'} to recover"
@@ -351,7 +358,8 @@ def _stuck_faults(context: Context) -> Iterator[tuple[AuditEvent, RevertFailure]
 
 def _print_stuck(intent: AuditEvent, failure: RevertFailure, indent: int) -> None:
     """Print a fault that could not be reverted, with commands for undoing it manually or giving up on the revert."""
-    data, margin = IntentData.of(intent), " " * indent
+    data = IntentData.of(intent)
+    margin = " " * indent
     output.say(f"{'left':<{indent}}{data.fault} on {target_name(intent)}: {failure.reason}", "red", hang=indent + 2)
     if data.platform == "kubernetes":
         _print_repair(*failure.repair(data.target_kind, data.scope, data.name))

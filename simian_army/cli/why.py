@@ -157,7 +157,8 @@ def _last_fault(context: Context, target: Target) -> AuditEvent | None:
 
 def _print_last_fault(last: AuditEvent | None, zone: tzinfo) -> None:
     if last:
-        intent, when = IntentData.of(last), output.local(last.at, zone)
+        intent = IntentData.of(last)
+        when = output.local(last.at, zone)
         output.say(f"Last fault: {intent.fault} on {intent.target.name}, {when}, injected by monkey {last.entry}")
         output.remedy(simian("audit --run {}", last.run), "To see what happened", 2)
 
@@ -231,7 +232,8 @@ class _Printer(Value):
             if not has_answers and (self.weaknesses or self.reported.reports):
                 output.dump({"place": scope, **self.weaknesses_json()})
             return
-        names, failed = defaultdict[str, list[str]](list), self.failed
+        names = defaultdict[str, list[str]](list)
+        failed = self.failed
         for each in self.weaknesses:
             names[each.target.group].append(f"{each.rule} (exempt)" if each.state == "exempt" else each.rule)
         if names:

@@ -90,7 +90,8 @@ class Asked(Value):
         return self._way_through_target(intent) or (AS_CALLER if self.is_among(callers.affected) else "")
 
     def _way_through_target(self, intent: AuditEvent) -> str:
-        data, groups = IntentData.of(intent), self.groups
+        data = IntentData.of(intent)
+        groups = self.groups
         if self.namespace:
             is_inside = data.scope == self.namespace
             return "directly" if is_inside else "indirectly" if self.namespace in namespaces_of(intent) else ""
@@ -292,7 +293,8 @@ def doubts_about(faults: Sequence[PastFault], asked: Asked, moment: datetime) ->
     ``asked`` holds the targets that the user looked up, and ``moment`` is the time of the incident.
     """
     for fault in faults:
-        about, is_near = f"{fault.what} (run {fault.intent.run})", fault.distance(moment) <= MARGIN
+        about = f"{fault.what} (run {fault.intent.run})"
+        is_near = fault.distance(moment) <= MARGIN
         if fault.way and is_near:
             yield f"{about} may have been injected: the ledger records the attempt but not its outcome"
         elif fault.way and fault.has_lasting_harm and fault.intent.at < moment:

@@ -60,8 +60,10 @@ class CoverageSource(Value):
 
 def table_values(source: CoverageSource, query: Mapping[str, str]) -> Mapping[str, object]:
     """Return the values for ``coverage_section.html``, filtered by the URL parameters ``q`` (search) and ``state``."""
-    (coverage, error), search = source.get(), one_line(query.get("q", ""), MAX_NAME)
-    state, words = query.get("state", ""), search.lower().split()
+    coverage, error = source.get()
+    search = one_line(query.get("q", ""), MAX_NAME)
+    state = query.get("state", "")
+    words = search.lower().split()
     workloads = coverage.workloads if coverage else ()
     matching = [row for row in workloads if state in ("", row.state) and _has_words(row, words)]
     return {

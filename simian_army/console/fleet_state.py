@@ -59,7 +59,8 @@ class SharedReading(Struct, Generic[T]):
         """
         with self._lock:
             if self._latest is None or (self._latest.done() and self.clock.monotonic() - self._begun >= FRESH):
-                self._latest, self._begun = in_background(self.read), self.clock.monotonic()
+                self._latest = in_background(self.read)
+                self._begun = self.clock.monotonic()
             return partial(self._wait, self._latest, self._begun + PATIENCE)
 
     def _wait(self, answer: Future[T], deadline: float) -> tuple[T | None, str]:
@@ -134,7 +135,8 @@ class Readings(Value):
 
         ``platforms`` are the agent's existing connections, if the console runs in an agent.
         """
-        loaded, clock = context.loaded, context.clock
+        loaded = context.loaded
+        clock = context.clock
         halts = cache(lambda: closing.enter_context(open_halts(loaded, context)))
         connected = cache(lambda: connect(loaded, clock, closing).platforms if uses_secrets(loaded) else {})
         return cls(
@@ -148,9 +150,13 @@ class Readings(Value):
 
     def get(self) -> FleetState:
         """Read each part of the fleet's state concurrently, and combine the results."""
-        leader, halts, records = self.leader.begin(), self.halts.begin(), self.watchdog.begin()
-        forgotten, days = self.forgotten.begin(), self.days.begin()
-        (watchdog, error), (answers, halts_error) = records(), halts()
+        leader = self.leader.begin()
+        halts = self.halts.begin()
+        records = self.watchdog.begin()
+        forgotten = self.forgotten.begin()
+        days = self.days.begin()
+        watchdog, error = records()
+        answers, halts_error = halts()
         watchdog = watchdog or WatchdogState({}, error=error)
         still_open = {key: each for key, each in watchdog.records.items() if not has_ended(self.context.ledger, *key)}
         watchdog = replace(watchdog, records=still_open)

@@ -108,7 +108,8 @@ def _read(
     console: Console, coverage: CoverageSource, verdict: Verdicts, query: Mapping[str, str]
 ) -> Mapping[str, object]:
     coverage.refresh()
-    context, around = console.context, console.readings.get()
+    context = console.context
+    around = console.readings.get()
     in_ledger = context.ledger.open_faults()
     faults = list(known_faults(in_ledger, around.watchdog))
     runs = list(_open_runs(context, [fault for fault in faults if not fault.proof], in_ledger))
@@ -194,7 +195,8 @@ def _open_runs(
     context: Context, faults: Sequence[KnownFault], in_ledger: Sequence[tuple[AuditEvent, Phase]]
 ) -> Iterator[OpenRun]:
     for run in dict.fromkeys(fault.run for fault in faults):
-        own, intents = [each for each in faults if each.run == run], [each for each, _ in in_ledger if each.run == run]
+        own = [each for each in faults if each.run == run]
+        intents = [each for each, _ in in_ledger if each.run == run]
         around = sorted({group for intent in intents for group in groups_around(intent)})
         namespaces = sorted({namespace for intent in intents for namespace in namespaces_of(intent)})
         is_known = any(fault.phase != BY_RECORD for fault in own)
@@ -203,7 +205,8 @@ def _open_runs(
 
 def _ended(context: Context, verdict: Verdicts) -> list[EndedFault]:
     """Return the faults that ended in the last hour, newest first."""
-    since, found = context.clock.now() - LATELY, list[AuditEvent]()
+    since = context.clock.now() - LATELY
+    found = list[AuditEvent]()
     for phase in (Phase.REVERTED, Phase.CLOSED, Phase.UNKNOWN):
         events = context.ledger.read({"phase": phase}, since=since, newest_first=True)
         found += islice((event for event in events if event.target), MOST)
@@ -212,10 +215,12 @@ def _ended(context: Context, verdict: Verdicts) -> list[EndedFault]:
 
 def _ending(event: AuditEvent, verdict: Verdicts) -> EndedFault:
     """Describe how a fault ended. Once a test pod is gone, what matters is the result of its tests."""
-    ending, is_test = ending_of(event), event.phase is Phase.REVERTED and EndData.of(event).fault == TEST_POD
+    ending = ending_of(event)
+    is_test = event.phase is Phase.REVERTED and EndData.of(event).fault == TEST_POD
     if not (is_test and (found := verdict(event.run, event.target))):
         return ending
-    what, status = f"Resilience tests of {target_name(event)}", STATUS_OF_WORD[found.tone]
+    what = f"Resilience tests of {target_name(event)}"
+    status = STATUS_OF_WORD[found.tone]
     why = "the test pod was deleted (verified)"
     return replace(ending, what=what, status=status, word=found.label.capitalize(), proof=found.reason, why=why)
 
@@ -236,7 +241,8 @@ def _overdue_tasks(overdue: Sequence[KnownFault]) -> Iterator[Task]:
 
 
 def _tasks(context: Context, in_ledger: Sequence[tuple[AuditEvent, Phase]]) -> Iterator[Task]:
-    now, ledger = context.clock.now(), context.ledger
+    now = context.clock.now()
+    ledger = context.ledger
     for run in dict.fromkeys(intent.run for intent, phase in in_ledger if phase is Phase.STUCK):
         why = detail_of(next(ledger.read({"run": run, "phase": Phase.STUCK}, newest_first=True), None))
         give_up = Advice(

@@ -51,7 +51,8 @@ class ResilienceButton(Struct):
         Raises:
             SimianError: the ID does not name a workload, or the console is shutting down.
         """
-        group, test = visit.values.get("id", ""), _StartedTest()
+        group = visit.values.get("id", "")
+        test = _StartedTest()
         if group.count("/") != 2 or not group.isprintable():
             raise UsageError(f"{quoted(group)} is not a valid workload ID; expected NAMESPACE/KIND/NAME")
         namespace, kind, name = group.split("/")
@@ -70,7 +71,8 @@ class ResilienceButton(Struct):
                 raise Refused("the console is shutting down, so nothing was started")
             if self.is_running(group):
                 return Answer("Already running:", f"the test of {namespace}/{name}.", "skipped")
-            test.thread, self._tests[group] = in_background(run), test
+            test.thread = in_background(run)
+            self._tests[group] = test
         return Answer("Started:", f"the test of {namespace}/{name}. The test stops if this console exits.")
 
     def is_running(self, group: str) -> bool:

@@ -79,11 +79,13 @@ async def _changes(pages: Pages, view: View, query: Mapping[str, str]) -> AsyncI
     The console may have restarted since the page was loaded. So the first event includes the current CSRF token, which
     the page's buttons need. It also includes the fleet's name, in case this address now serves a different fleet.
     """
-    shown, first = "", {"token": pages.token, "fleet": pages.console.context.loaded.settings.fleet}
+    shown = ""
+    first = {"token": pages.token, "fleet": pages.console.context.loaded.settings.fleet}
     while True:
         content = await _in_thread(partial(pages.content, view, query))
         yield f"retry: 1000\ndata: {json.dumps({} if content == shown else {**first, 'html': content})}\n\n"
-        shown, first = content, {}
+        shown = content
+        first = {}
         await asyncio.sleep(EVERY)
 
 
@@ -96,7 +98,8 @@ async def _act(pages: Pages, action: Action, request: Request) -> Response:
 
 
 async def _show_report(console: Console, request: Request) -> Response:
-    run, context = request.query_params.get("run", "").strip()[:MAX_NAME], console.context
+    run = request.query_params.get("run", "").strip()[:MAX_NAME]
+    context = console.context
     if not run or not run.isprintable():
         raise UsageError("specify a run or a game day: /report?run=ID")
     return HTMLResponse(await _in_thread(partial(_report_page, context, run)))
@@ -121,10 +124,12 @@ async def _send_copy_script(_request: Request) -> Response:
 async def _refuse(pages: Pages, _request: Request, error: Exception) -> Response:
     if isinstance(error, SimianError):
         known = {UsageError: HTTPStatus.BAD_REQUEST, Refused: HTTPStatus.FORBIDDEN}
-        status, text = int(known.get(type(error), HTTPStatus.SERVICE_UNAVAILABLE)), str(error)
+        status = int(known.get(type(error), HTTPStatus.SERVICE_UNAVAILABLE))
+        text = str(error)
     else:
         refusal = cast("HTTPException", error)
-        status, text = refusal.status_code, refusal.detail
+        status = refusal.status_code
+        text = refusal.detail
     word = "Failed:" if status == HTTPStatus.SERVICE_UNAVAILABLE else "Not done:"
     return HTMLResponse(pages.answer(Answer(word, text, "failed")), status)
 

@@ -36,7 +36,8 @@ def open_console(
     Raises:
         ConfigError: the console cannot listen on the configured address.
     """
-    loaded, section = context.loaded, context.loaded.settings.console
+    loaded = context.loaded
+    section = context.loaded.settings.console
     files = [*game_days, *(loaded.file.parent / name for name in section.game_days)]
     closing = ExitStack()
     readings = Readings.of(context, agents_fleet.platforms if agents_fleet else None, closing)

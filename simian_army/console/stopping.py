@@ -111,7 +111,8 @@ def _stop_everything(visit: Visit) -> Answer:
     visit.console.readings.halts.forget()
     left = _result_of(partial(_revert, visit, "", halted.event.seq if halted.event else 0))
     answer = _answer([left], "the fleet")
-    lines, result = [*answer.lines], f"{answer.word} {answer.text}"
+    lines = [*answer.lines]
+    result = f"{answer.word} {answer.text}"
     leader, error = visit.console.readings.leader.begin()()
     if halted.event and leader and leader.config is None:
         text = f"{leader.name} may be using a different ledger. To halt that agent, use its own console. {result}"
@@ -147,7 +148,8 @@ def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
             found.held + given_up, found.doubts, list(map(str, endings)), list(map(also_reverted, found.others))
         )
     except LedgerError as error:
-        done, loaded = list[RevertedFault](), visit.console.context.loaded
+        done = list[RevertedFault]()
+        loaded = visit.console.context.loaded
         rest = revert_without_ledger(loaded, run, reverted_by(visit.actor, reason), done.append)
         ended = [f"{each.orphan.fault.target}: reverted. Verified: {each.proof.detail}" for each in done]
         note = (
@@ -170,7 +172,8 @@ def _result_of(revert: Callable[[], _Left]) -> _Left:
 
 
 def _answer(results: Sequence[_Left], of: str) -> Answer:
-    held, doubts = sum(each.held for each in results), [doubt for each in results for doubt in each.doubts]
+    held = sum(each.held for each in results)
+    doubts = [doubt for each in results for doubt in each.doubts]
     ended = [line for each in results for line in each.ended]
     more = [f"and {len(ended) - MOST_LINES} more"] if len(ended) > MOST_LINES else []
     lines = [*(f"Unconfirmed: {doubt}" for doubt in doubts), *ended[:MOST_LINES], *more]
@@ -185,7 +188,8 @@ def _answer(results: Sequence[_Left], of: str) -> Answer:
 
 
 def _resume(visit: Visit) -> Answer:
-    reason, context = visit.values.get("reason", "").strip(), visit.context
+    reason = visit.values.get("reason", "").strip()
+    context = visit.context
     if not reason:
         raise UsageError("enter a reason for lifting the halt; it is recorded in the ledger")
     with open_halts(context.loaded, context) as halts:

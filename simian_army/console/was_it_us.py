@@ -84,7 +84,8 @@ def was_it_us_view(console: Console) -> View:
 
 
 def _read(console: Console, turn: threading.Lock, query: Mapping[str, str]) -> Mapping[str, object]:
-    name, when = typed(query.get("workload", ""))[:LONGEST_NAME], typed(query.get("time", ""))[:LONGEST_NAME]
+    name = typed(query.get("workload", ""))[:LONGEST_NAME]
+    when = typed(query.get("time", ""))[:LONGEST_NAME]
     form = {"workload": name, "time": when, "margin": span(MARGIN), "verdict": None, "prospect": None}
     if not name:
         return form
@@ -139,7 +140,9 @@ def _read_time(text: str, now: datetime) -> datetime:
 
 
 def _answer(console: Console, name: str, moment: datetime) -> Mapping[str, object]:
-    context, ledger, around = console.context, console.context.ledger, console.readings.get()
+    context = console.context
+    ledger = console.context.ledger
+    around = console.readings.get()
     intents = read_intents(ledger, moment)
     outcomes = read_outcomes(ledger, intents)
     recent = [intent for intent in intents if was_planned_for(intent, moment) or not outcomes[intent.seq]]
@@ -185,7 +188,8 @@ def _verdict(
 ) -> Answer:
     at = f"{moment:%a %Y-%m-%d %H:%M:%S %Z}"
     if found := next((fault for fault in affecting if fault.is_certain), None):
-        distance, side = found.distance(moment), "after" if found.intent.at > moment else "before"
+        distance = found.distance(moment)
+        side = "after" if found.intent.at > moment else "before"
         when = f"{span(distance)} {side} {at}" if distance >= timedelta(seconds=1) else f"at {at}"
         how = " The fault was on a dependency that it calls." if found.way == AS_CALLER else ""
         return Answer("Yes.", f"{found.what} affected {label}, {when}.{how}", "failed")
@@ -271,7 +275,8 @@ def _answers(report: why.WhyReport, asked: Asked, live: Sequence[Target]) -> lis
     if asked.namespace:
         found = [answer for part in report.within(NamedScope(asked.namespace)) for answer in part.answers]
     else:
-        ids, groups = {target.id for target in asked.targets}, asked.groups
+        ids = {target.id for target in asked.targets}
+        groups = asked.groups
         meant = {(each.kind, each.group): each for each in live if each.id in ids or each.group in groups}
         found = [answer for target in meant.values() for answer in report.about(target)]
     selecting = {answer.entry for answer in found if answer.target}

@@ -77,7 +77,9 @@ def _read(
 ) -> Mapping[str, object]:
     console = button.console
     source.refresh()
-    around, (coverage, error), wanted = console.readings.get(), source.get(), query.get("id", "")
+    around = console.readings.get()
+    coverage, error = source.get()
+    wanted = query.get("id", "")
     if error:
         raise Refused(f"cannot read the workloads: {error}")
     if coverage is None:
@@ -146,7 +148,9 @@ def _runs_to_analyse(context: Context, workload: WorkloadCoverage) -> Iterator[s
 
 
 def _analyse(visit: Visit) -> Answer:
-    run, causes, notes = visit.values.get("run", ""), _causes_in(visit.values), list[str]()
+    run = visit.values.get("run", "")
+    causes = _causes_in(visit.values)
+    notes = list[str]()
     if not run or not run.isprintable():
         raise UsageError("the request does not specify a run")
     with visit.open_context() as context:

@@ -54,7 +54,8 @@ def latest_tests(workload: WorkloadCoverage, plots: Plots, today: date) -> Lates
         return ResilienceReport(workload.id, plots=plots(run, workload.id))
 
     labels = {each.test.title: each.test.label for each in workload.tests}
-    weaknesses, origins = [], {}
+    weaknesses = []
+    origins = {}
     for each in filter(is_from_test, (*workload.weaknesses, *workload.exempt_weaknesses)):
         found = Weakness(each.name, each.evidence, each.advice, each.patch, each.exempt)
         test = replace(_test_of(each), label=labels.get(each.test, ""))

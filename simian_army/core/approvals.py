@@ -89,7 +89,9 @@ def to_event_data(pending: PendingApproval) -> PendingData:
     JSON keys, even obscure ones such as ``strikes`` (the target's kind) or ``at`` (the run's time), because existing
     ledgers use them.
     """
-    run, fault, target = pending.run, pending.fault, pending.fault.target
+    run = pending.run
+    fault = pending.fault
+    target = pending.fault.target
     return PendingData(
         fault=fault.kind,
         platform=target.platform,

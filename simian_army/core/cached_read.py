@@ -36,7 +36,9 @@ class CachedRead(Struct, Generic[T]):
             now = self.clock.monotonic()
             is_stale = now - self._started >= max_age or version != self._version
             if self._reading is None or (self._reading.done() and is_stale):
-                self._reading, self._started, self._version = in_background(self._read), now, version
+                self._reading = in_background(self._read)
+                self._started = now
+                self._version = version
 
     def get(self, patience: float = 0.0) -> tuple[T | None, str]:
         """Return ``(result, "")`` from the latest read, or ``(None, error)`` if it failed.

@@ -47,7 +47,8 @@ class SystemClock:
 
 def wait_until(clock: Clock, condition: Callable[[], bool], seconds: float, every: float = 0.2) -> bool:
     """Poll the condition until it is true. Return False if ``seconds`` pass first."""
-    deadline, never = clock.monotonic() + seconds, threading.Event()
+    deadline = clock.monotonic() + seconds
+    never = threading.Event()
     while not condition():
         if clock.monotonic() > deadline:
             return False
@@ -98,7 +99,8 @@ def read_clocks(answer: ServerDate | None, clock: Clock) -> ClockReading | None:
     """
     if answer is None:
         return None
-    half_round_trip, at = (answer.got - answer.sent) / 2, clock.monotonic()
+    half_round_trip = (answer.got - answer.sent) / 2
+    at = clock.monotonic()
     passed = timedelta(seconds=at - answer.sent - half_round_trip)
     age = timedelta(seconds=at - answer.got)
     return ClockReading(answer.date + _HALF_SECOND + passed, clock.now(), timedelta(seconds=half_round_trip), age, at)

@@ -66,7 +66,8 @@ class ParameterError(ValueError):
 
     def __init__(self, key: str, message: str, suggestion: str = "") -> None:
         super().__init__(message)
-        self.key, self.suggestion = key, suggestion
+        self.key = key
+        self.suggestion = suggestion
 
 
 class UsageError(SimianError):

@@ -285,7 +285,8 @@ def finding_data(finding: Finding) -> FindingData:
 
 def intent_data(fault: Fault, deadline: datetime) -> IntentData:
     """Build the payload for a fault's INTENDED event, including its undo data."""
-    target, origin = fault.target, fault.origin
+    target = fault.target
+    origin = fault.origin
     data = IntentData(
         fault=fault.kind,
         is_test=fault.is_test,
@@ -410,12 +411,13 @@ def _plain(value: object) -> object:
     return dict(value) if isinstance(value, Mapping) else repr(value)
 
 
-CLEAN, BAD, INCONCLUSIVE = "clean", "bad", "inconclusive"
-"""The outcomes of a fault, as stored in the ledger.
-
-``CLEAN`` means that the affected workloads recovered in time, and ``BAD`` means that they did not. ``INCONCLUSIVE``
-means that there was not enough evidence to decide.
-"""
+# The outcomes of a fault, as stored in the ledger.
+#
+# ``CLEAN`` means that the affected workloads recovered in time, and ``BAD`` means that they did not. ``INCONCLUSIVE``
+# means that there was not enough evidence to decide.
+CLEAN = "clean"
+BAD = "bad"
+INCONCLUSIVE = "inconclusive"
 
 WITHOUT_EFFECT = "the fault had no effect"
 """The message to show if a fault's effect was never observed."""

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from simian_army.core.values import Value
 
-START, STOP = "start", "stop"
-"""The events that involve no failure. Every other event is the name of a file in ``resilience/failures/``."""
+# The events that involve no failure. Every other event is the name of a file in ``resilience/failures/``.
+START = "start"
+STOP = "stop"
 
 STOP_BUSY = "stop_busy"
 """The stop of a queue worker, whose failures are listed in ``resilience/workers/events.py`` instead."""

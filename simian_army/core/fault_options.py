@@ -24,11 +24,12 @@ from simian_army.core.values import LazyMapping, Value, replace
 
 _ANY_TARGET = Target("", "", "", "", "", "", None, {})
 
-TARGET, NOBODY, BLAST_RADIUS = "target", "nobody", "blast_radius"
-"""The values of ``FaultOptions.unavailable``, which declares what a fault makes unavailable.
-
-A fault may take down its target, nothing at all, or its blast radius (the other objects that it affects).
-"""
+# The values of ``FaultOptions.unavailable``, which declares what a fault makes unavailable.
+#
+# A fault may take down its target, nothing at all, or its blast radius (the other objects that it affects).
+TARGET = "target"
+NOBODY = "nobody"
+BLAST_RADIUS = "blast_radius"
 
 NOTHING_TO_REVERT = "nothing to revert, because the fault is a one-time action"
 """The default ``without_agent`` text for momentary faults, such as an eviction."""

@@ -113,8 +113,11 @@ class ThirdPartyGuard:
         self._history_error = ""
         self._looks_back_to: HistoryStart | None = None
         options = self._thread.do(self._read_options)
-        self.early, self.when_recorded, self.while_held = options.early, options.when_recorded, options.while_held
-        self.same_later, self.temporary = options.same_later, options.temporary
+        self.early = options.early
+        self.when_recorded = options.when_recorded
+        self.while_held = options.while_held
+        self.same_later = options.same_later
+        self.temporary = options.temporary
 
     def __call__(self, scene: Scene) -> Verdict:
         """Return the guard's verdict, or a denial if the guard fails or times out."""

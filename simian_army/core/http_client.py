@@ -49,7 +49,8 @@ class HttpError(OSError):
         self, message: str, code: Literal["timeout", "refused", "untrusted", "too large", "other"], *, sent: bool
     ) -> None:
         super().__init__(message)
-        self.code, self.sent = code, sent
+        self.code = code
+        self.sent = sent
 
 
 class HttpResponse(Value):
@@ -134,18 +135,22 @@ def download(url: str, accept: str, *, timeout: float, limit: int) -> HttpRespon
             ``timeout`` seconds, including redirects.
         ValueError: a redirect is unsafe, or there are too many.
     """
-    deadline, parts = _CLOCK.monotonic() + timeout, split_url(url)
+    deadline = _CLOCK.monotonic() + timeout
+    parts = split_url(url)
     login = _basic_auth("Authorization", parts)
     for _ in range(MAX_REDIRECTS + 1):
         proxy = "" if proxy_bypass(_host(parts)) else getproxies().get(parts.scheme, "")
         target = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
         with closing(HttpClient(parts.geturl(), proxy=proxy)) as client:
-            headers, left = {"Accept": accept, **login}, max(deadline - _CLOCK.monotonic(), 0.001)
+            headers = {"Accept": accept, **login}
+            left = max(deadline - _CLOCK.monotonic(), 0.001)
             response = client.request("GET", target, None, headers, timeout=left, limit=limit)
         if response.status not in REDIRECTS or "Location" not in response.headers:
             return response
         # Drop the credentials, because the redirect may lead to another host.
-        before, parts, login = parts.scheme, urlsplit(urljoin(parts.geturl(), response.headers["Location"])), {}
+        before = parts.scheme
+        parts = urlsplit(urljoin(parts.geturl(), response.headers["Location"]))
+        login = {}
         if parts.scheme not in DEFAULT_PORTS or (before, parts.scheme) == ("https", "http"):
             raise ValueError(f"the server redirected from {before} to {parts.scheme}, which is not allowed")
     raise ValueError(f"the server redirected more than {MAX_REDIRECTS} times")

@@ -53,7 +53,8 @@ def tolerated_seconds(tolerations: Sequence[Mapping[str, Any]] | None, taint: Ma
 
 
 def _matches(toleration: Mapping[str, Any], taint: Mapping[str, Any]) -> bool:
-    key, operator = toleration.get("key") or "", toleration.get("operator") or "Equal"
+    key = toleration.get("key") or ""
+    operator = toleration.get("operator") or "Equal"
     if (toleration.get("effect") or taint["effect"]) != taint["effect"]:
         return False
     # In Kubernetes, an empty key with the operator Exists tolerates every taint key.

@@ -204,7 +204,8 @@ def signed_target_id(mark: Mark, uid: str, place: str) -> str:
     too. If ``mark.undo`` lists this object, by ``uid`` or by ``place`` (``kind/namespace/name``), return the target ID
     stored in ``mark.undo`` instead.
     """
-    target, objects = mark.undo.get(SIGNED_FOR), mark.undo.get(MARKED_OBJECTS)
+    target = mark.undo.get(SIGNED_FOR)
+    objects = mark.undo.get(MARKED_OBJECTS)
     if isinstance(target, Mapping) and isinstance(objects, list) and (uid in objects or place in objects):
         return str(target.get("id", ""))
     return uid

@@ -351,12 +351,13 @@ It is used, for example, when an optional configuration section is missing.
 """
 
 
-COMPLETED, ABORTED, BROKEN = "completed", "aborted", "broken"
-"""The ways in which an active fault can end on its own, before the agent reverts it.
-
-``COMPLETED``: it ran to completion. ``ABORTED``: it did not go as planned, so the run proves nothing. ``BROKEN``: the
-platform detected that the steady state was violated.
-"""
+# The ways in which an active fault can end on its own, before the agent reverts it.
+#
+# ``COMPLETED``: it ran to completion. ``ABORTED``: it did not go as planned, so the run proves nothing. ``BROKEN``: the
+# platform detected that the steady state was violated.
+COMPLETED = "completed"
+ABORTED = "aborted"
+BROKEN = "broken"
 
 STEPS = "platform_steps"
 """The key in ``Evidence.facts`` under which a revert lists what the platform did during the fault.

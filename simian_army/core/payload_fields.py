@@ -77,7 +77,8 @@ class Payload:
         ``ValueError`` if the value is invalid.
         """
         payload = object.__new__(cls)
-        payload.data, payload._is_strict = data, strict
+        payload.data = data
+        payload._is_strict = strict
         return payload
 
     def __or__(self, other: Payload) -> Self:

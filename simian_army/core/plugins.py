@@ -280,7 +280,8 @@ def _load(kind: str, name: str, points: Sequence[EntryPoint]) -> Plugin:
     if len(origins) > 1:
         error = f"multiple packages provide this plug-in: {' and '.join(origins)}; uninstall all but one"
         return Plugin(kind, name, ", ".join(origins), error=error)
-    point, origin = points[-1], origins[0]
+    point = points[-1]
+    origin = origins[0]
     try:
         make = point.load() if origin.startswith(f"{OURS} ") else TimeLimited(IMPORT).do(point.load)
     except KeyboardInterrupt:

@@ -132,7 +132,8 @@ def simian(template: str, *values: CommandValue) -> str:
     result is empty if a value looks like an option or is not printable. The other command builders in this module treat
     values in the same way.
     """
-    command, destination = _fill(template, values), current_destination()
+    command = _fill(template, values)
+    destination = current_destination()
     if destination.is_personal and command.partition(" ")[0] in _ACCEPT_CONTEXT:
         return f"simian {command} --context {quote(destination.context)}"
     return with_plugin(f"simian {command}{config_option()}") if command else ""
@@ -214,7 +215,8 @@ def for_others(command: str) -> str:
 
 def installation(*packages: str) -> str:
     """Return the command that installs packages into the current Python environment."""
-    names, python = " ".join(map(quote, packages)), quote(sys.executable)
+    names = " ".join(map(quote, packages))
+    python = quote(sys.executable)
     # Environments created by `uv tool install` have no pip.
     return f"{python} -m pip install {names}" if find_spec("pip") else f"uv pip install --python {python} {names}"
 

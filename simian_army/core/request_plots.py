@@ -6,8 +6,10 @@ from collections.abc import Iterable
 
 from simian_army.core.values import Value
 
-MAX_BUCKETS, MAX_LANES, MAX_PLOTS = 60, 6, 48
-"""The most buckets in a lane, lanes in a plot, and plots in a report."""
+# The most buckets in a lane, lanes in a plot, and plots in a report.
+MAX_BUCKETS = 60
+MAX_LANES = 6
+MAX_PLOTS = 48
 
 
 class Mark(Value, array_like=True):

@@ -30,8 +30,10 @@ CONSUMERS_OFF = f"Switch off consumers and cron jobs when {TEST_VARIABLE}=1 is s
 LOST_JOBS = f"A test pod that consumes from a queue can lose real jobs. {CONSUMERS_OFF}"
 """The warning that accompanies instructions for opting in."""
 
-STARTUP, SHUTDOWN, DEPENDENCY = "startup", "shutdown", "dependency"
-"""The names of the three resilience tests."""
+# The names of the three resilience tests.
+STARTUP = "startup"
+SHUTDOWN = "shutdown"
+DEPENDENCY = "dependency"
 
 BURST_DELAY = 0.2
 """The seconds by which a burst delays replies: enough for its requests to overlap, but below usual timeouts."""

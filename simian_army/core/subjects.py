@@ -8,11 +8,11 @@ from simian_army.core.model import Identity, Target
 from simian_army.core.targets import group_label
 from simian_army.core.values import Value
 
-IMAGES, REVISION = "images", "revision"
-"""The keys in ``Target.facts`` for a target's images and revision (see ``Subject``).
-
-These entries are filled in when the target's full definition is fetched from the platform.
-"""
+# The keys in ``Target.facts`` for a target's images and revision (see ``Subject``).
+#
+# These entries are filled in when the target's full definition is fetched from the platform.
+IMAGES = "images"
+REVISION = "revision"
 
 
 class Subject(Value):

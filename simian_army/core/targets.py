@@ -56,12 +56,13 @@ that they use. The DaemonSet must then have opted in, because a node may rely on
 STAYS_UP = "staysUp"
 """The key in ``Target.facts`` that flags a resource as remaining available even though a fault affects it."""
 
-FILE, LINE, LINES = "file", "line", "lines"
-"""The keys in ``Target.facts`` that give the source location of a target that was read from a manifest file.
-
-``FILE`` is the file name, ``LINE`` is the line on which the object starts, and ``LINES`` lists the lines that a finding
-refers to.
-"""
+# The keys in ``Target.facts`` that give the source location of a target that was read from a manifest file.
+#
+# ``FILE`` is the file name, ``LINE`` is the line on which the object starts, and ``LINES`` lists the lines that a
+# finding refers to.
+FILE = "file"
+LINE = "line"
+LINES = "lines"
 
 STDIN = "-"
 """The file name that means standard input."""
@@ -139,11 +140,11 @@ def is_harmed(other: Any) -> bool:
 OPT_OUT = "simian-army/opt-out"
 """The label that excludes an object from faults. It also excludes everything that belongs to that object."""
 
-OPTED_IN, OPTED_OUT = "opted-in", "opted-out"
-"""The ``rule`` values for the FOUND events that record when a group opts in or out.
-
-The event's unique key also starts with this value, as in ``opted-in/shop/Deployment/web``.
-"""
+# The ``rule`` values for the FOUND events that record when a group opts in or out.
+#
+# The event's unique key also starts with this value, as in ``opted-in/shop/Deployment/web``.
+OPTED_IN = "opted-in"
+OPTED_OUT = "opted-out"
 
 CALENDAR = "simian-army/calendar"
 """The label that selects one of the configured calendars. Teams set it on a target, workload or namespace."""
@@ -198,8 +199,9 @@ class NamedScope(Value):
     scope: str
 
 
-ALL_MONKEYS, THIS_MONKEY = "the configured monkeys", "this monkey"
-"""Phrases that start an error message about a failed target lookup, as in "this monkey found no targets"."""
+# Phrases that start an error message about a failed target lookup, as in "this monkey found no targets".
+ALL_MONKEYS = "the configured monkeys"
+THIS_MONKEY = "this monkey"
 
 
 def resolve(name: str, found: Sequence[Target], finder: str = ALL_MONKEYS) -> Target | NamedScope:
@@ -266,7 +268,8 @@ def is_whole_group(target: Target) -> bool:
 
 def group_names(target: Target) -> tuple[str, ...]:
     """Return all names of the target's group, such as ``shop/Deployment/web`` and ``shop/web``."""
-    scope, group = target.scope, target.group
+    scope = target.scope
+    group = target.group
     if not group:
         return ()
     kind, _, name = group.removeprefix(f"{scope}/").partition("/")

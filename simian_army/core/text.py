@@ -90,7 +90,8 @@ def suggest_or_list(name: str, known: Iterable[str]) -> str:
 
 
 def _same_words(name: str, match: str) -> bool:
-    words, others = name.split("-"), match.split("-")
+    words = name.split("-")
+    others = match.split("-")
     if len(words) != len(others):
         return "-" not in name or "-" not in match
     return all(_is_typo(word, other) for word, other in zip(words, others, strict=True))

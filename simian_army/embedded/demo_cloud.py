@@ -32,7 +32,8 @@ def demo_cloud(url: str) -> None:
     These are an Auto Scaling group and two EC2 instances: ``till``, which is opted in to faults, and ``ledger-db``,
     which is opted out.
     """
-    session, config = Session(), Config(user_agent_extra=SEEDING, proxies={}, retries={"total_max_attempts": 1})
+    session = Session()
+    config = Config(user_agent_extra=SEEDING, proxies={}, retries={"total_max_attempts": 1})
     session.set_credentials("embedded", "embedded")
     ec2, scaling = (
         session.create_client(name, region_name=REGION, endpoint_url=url, config=config)

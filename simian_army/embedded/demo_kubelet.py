@@ -39,7 +39,8 @@ class DemoKubelet:
     """
 
     def __init__(self, cluster: Cluster) -> None:
-        self.cluster, self.is_stopped = cluster, False
+        self.cluster = cluster
+        self.is_stopped = False
         self._logs: dict[str, deque[str]] = {}
 
     def take(self, key: Key, pod: Json) -> bool:
@@ -54,7 +55,8 @@ class DemoKubelet:
 
     def log(self, pod: Json, query: Mapping[str, str]) -> str | None:
         """Return the log of a test pod's sidecar; None for any other container."""
-        lines, tail = self._logs.get(uid_of(pod)), query.get("tailLines", "")
+        lines = self._logs.get(uid_of(pod))
+        tail = query.get("tailLines", "")
         if lines is None or query.get("container") != SIDECAR:
             return None
         return "".join(f"{line}\n" for line in list(lines)[-int(tail) if tail.isdecimal() else 0 :])
@@ -71,7 +73,8 @@ class DemoKubelet:
         def read_step() -> str:
             return str((at(current(), "metadata.annotations") or {}).get(STEP))
 
-        server, clock = DemoServer(), self.cluster.clock
+        server = DemoServer()
+        clock = self.cluster.clock
         # Anyone on this machine can create a pod here, so its spec never chooses where connections go.
         spec = _requests_of(pod)._replace(port=await server.start(), timeout=5)
         sidecar = Sidecar("127.0.0.1", spec, read_step, self._logs[uid_of(pod)].append)

@@ -84,7 +84,8 @@ def request_seconds(url: str) -> float:
     Raises:
         OSError, http.client.HTTPException: there was no response.
     """
-    clock, parts = SystemClock(), urlsplit(url)
+    clock = SystemClock()
+    parts = urlsplit(url)
     began = clock.monotonic()
     connection = HTTPConnection(parts.netloc, timeout=_TIMEOUT)
     try:

@@ -68,7 +68,8 @@ def check_namespace(entry: ConfiguredMonkey, scene: Scene) -> Sequence[Verdict]:
     Objects in other namespaces are off limits even if they have opted in. The denial message does not name them,
     because that would leak their names to users of the monkey's namespace.
     """
-    namespace, target = entry.only_in, scene.fault.target
+    namespace = entry.only_in
+    target = scene.fault.target
     if not namespace:
         return ()
     if (target.platform, target.scope) != ("kubernetes", namespace):
@@ -115,7 +116,9 @@ def scene_of(
         PlatformError: the platform could not be read.
         LedgerError: the ledger could not be read.
     """
-    options, now, reach = context.kinds.options[fault.kind], context.clock.now(), find_reach(context, entry, fault)
+    options = context.kinds.options[fault.kind]
+    now = context.clock.now()
+    reach = find_reach(context, entry, fault)
     stopped = options.stopped_by(fault)
     reach_health = _reach_health(entry, reach) if stopped == BLAST_RADIUS else None
     callers = read_callers(context, entry, fault, reach)

@@ -188,7 +188,8 @@ class OptInHistory(Struct):
 
     def _apply(self, event: AuditEvent) -> None:
         data = FindingData.of(event)
-        rule, group = data.rule, data.group
+        rule = data.rule
+        group = data.group
         known = self._last_events.get(group)
         if rule == OPTED_IN and (known is None or known.since is None):
             self._last_events[group] = _LastEvent(event.at, event.entry, event.seq)

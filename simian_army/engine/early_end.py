@@ -123,7 +123,8 @@ def consent_objection(context: CheckContext, entry: ConfiguredMonkey, fault: Fau
     callers = reread_callers(entry, fault)
     fault = replace(fault, target=target)
     reach = find_reach(context, entry, fault)
-    now, halts = context.clock.now(), context.halts.last_read(target.platform, scopes_of(fault, reach))
+    now = context.clock.now()
+    halts = context.halts.last_read(target.platform, scopes_of(fault, reach))
     scene = Scene(
         now=now,
         fleet=context.fleet,
@@ -160,7 +161,8 @@ def check_consent(open_fault: OpenFault, objection: Callable[[HeldFault], Reason
             Code.CONSENT_UNCHECKED,
             f"could not check whether the target is still opted in: {type(error).__name__}: {error}",
         )
-    open_fault.unchecked_since, open_fault.problem = None, ""
+    open_fault.unchecked_since = None
+    open_fault.problem = ""
     return reason
 
 
@@ -193,7 +195,8 @@ class ConsentCheck(Struct):
         return True
 
     def _confirm(self, open_fault: OpenFault) -> None:
-        fault, now = open_fault.held.fault, self.context.clock.monotonic()
+        fault = open_fault.held.fault
+        now = self.context.clock.monotonic()
         confirm = self.context.kinds.options[fault.kind].confirm
         if confirm is None or now < open_fault.next_confirm:
             return
@@ -225,7 +228,8 @@ class SleepDetector(Struct):
 
         If it was, return the reason for ending all active faults. Otherwise, return ``NO_REASON``.
         """
-        now, last = self.clock.monotonic(), self._last
+        now = self.clock.monotonic()
+        last = self._last
         self._last = now
         if now - last < MAX_UNCHECKED:
             return NO_REASON

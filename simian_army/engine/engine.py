@@ -111,7 +111,8 @@ class Engine(Value):
         on_warnings: ShowWarnings = lambda _target, _warnings: None,
     ) -> Outcome:
         """Run a monkey once, like ``fire``, using targets that were just listed and checked for eligibility."""
-        context, run = self.context, replace(run, digest=found.digest)
+        context = self.context
+        run = replace(run, digest=found.digest)
         selection = select_targets(context, entry, run, found.candidates)
         if entry.announced:
             selection = only_announced(context, entry, selection, entry.announced)
@@ -119,7 +120,8 @@ class Engine(Value):
         if not record_run(context, run, selection, found.gaps, reports=reports_only):
             fired_before = f"{entry.name} has already started the run scheduled for {run.at.isoformat()}"
             return Outcome(run, selection.candidates, selection.want, error=fired_before)
-        selected, results = SelectedFaults(selection), list[CheckedFault]()
+        selected = SelectedFaults(selection)
+        results = list[CheckedFault]()
         check = partial(self.check, entry, found.neighbours)
         for fault in selected:
             checked = check(fault)
@@ -196,7 +198,8 @@ class Engine(Value):
             return self._record_and_inject(run, checked) if checked.taken else checked
 
     def _record_and_inject(self, run: Run, checked: CheckedFault) -> CheckedFault:
-        context, fault = self.context, checked.fault
+        context = self.context
+        fault = checked.fault
         held, denials = record_intent(context, run, checked)
         if held is None:
             return replace(checked, verdicts=denials, taken=False)

@@ -276,7 +276,8 @@ class GroupRecoveryCheck(Struct):
 
     def _due_groups(self) -> list[list[PendingResult]]:
         """Return the faults whose recovery is due to be checked, with one list per group of targets."""
-        now, groups = self.context.clock.monotonic(), dict[Key, list[PendingResult]]()
+        now = self.context.clock.monotonic()
+        groups = dict[Key, list[PendingResult]]()
         with self._lock:
             for pending in sorted(self._pending.values(), key=lambda pending: pending.since + pending.limit):
                 groups.setdefault(pending.group, []).append(pending)
@@ -338,7 +339,8 @@ class GroupRecoveryCheck(Struct):
             self._pending[pending.key] = pending
 
     def _take_over(self, intent: AuditEvent, end: AuditEvent) -> Iterator[AuditEvent]:
-        run, limit = run_of(intent), IntentData.of(intent).recovery_limit
+        run = run_of(intent)
+        limit = IntentData.of(intent).recovery_limit
         seconds = self.context.recovery_limit.total_seconds() if limit is None else float(limit)
         try:
             fault, _ = fault_of(intent)
@@ -364,7 +366,8 @@ class GroupRecoveryCheck(Struct):
             self._pending.setdefault(pending.key, pending)
 
     def _pending_result(self, open_fault: OpenFault, since: float) -> PendingResult:
-        held, fault = open_fault.held, open_fault.held.fault
+        held = open_fault.held
+        fault = open_fault.held.fault
         limit = seconds_to_recover(self.context, fault)
         pending = PendingResult(
             held.run, fault.target, fault.kind, since, limit, fault.groups, cluster=cluster_of(fault.origin)

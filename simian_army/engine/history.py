@@ -49,7 +49,8 @@ def add_history(context: CheckContext, entry: ConfiguredMonkey, targets: Sequenc
     faults = read_faults(
         context.ledger, now, embedded=context.event_factory.embedded, ignored=_runs_elsewhere(context, entry, now)
     )
-    monkeys, budget = find_pod_monkeys(context), ReplicaBudget(context)
+    monkeys = find_pod_monkeys(context)
+    budget = ReplicaBudget(context)
 
     def with_history(target: Target) -> Target:
         pod = pod_of(target)
@@ -88,7 +89,8 @@ def read_faults(
         LedgerError: the ledger cannot be read.
     """
     since = now - HISTORY_DAYS * DAY
-    steady_states, requests = dict[str, str](), defaultdict[str, list[RequestTotals]](list)
+    steady_states = dict[str, str]()
+    requests = defaultdict[str, list[RequestTotals]](list)
     for event in ledger.read({"phase": Phase.CONCLUDED}, since=since):
         data = SteadyStateData.of(event)
         steady_states[event.run] = data.result
@@ -98,7 +100,8 @@ def read_faults(
     for event in ledger.read({"phase": Phase.JUDGED}, since=since):
         if event.embedded != embedded or event.dry_run or event.run in ignored:
             continue
-        steady_state, days = steady_states.get(event.run, ""), max(0.0, (now - event.at) / DAY)
+        steady_state = steady_states.get(event.run, "")
+        days = max(0.0, (now - event.at) / DAY)
         if any(each.group for each in requests.get(event.run, ())) and OutcomeData.of(event).outcome == CLEAN:
             steady_state = "held"  # at most the Service of another fault's workload failed
         for group, outcome, seconds in _outcomes(event, steady_state):
@@ -135,7 +138,9 @@ def _outcomes(event: AuditEvent, steady_state: str) -> Iterator[tuple[str, str, 
     outcome = BAD if steady_state == "broken" else data.outcome
     if data.only_callers_failed:  # the fault was cut short, but its target did not fail
         outcome = INCONCLUSIVE
-    seconds, lost, reached = data.recovered, data.unrecovered, data.group_seconds
+    seconds = data.recovered
+    lost = data.unrecovered
+    reached = data.group_seconds
     if group := data.group:
         proves_nothing = outcome == CLEAN and seconds is None and steady_state != "held"
         yield group, INCONCLUSIVE if proves_nothing else outcome, seconds

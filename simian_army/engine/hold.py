@@ -41,8 +41,9 @@ from simian_army.engine.revert import FaultUpdate, OpenFault, batches, revert_ba
 from simian_army.results.record import TIME_IS_OVER
 from simian_army.results.run_measurements import FindCallerTraffic, RunMeasurements
 
-TICK, IDLE_TICK = 0.1, 0.3
-"""Seconds between checks of faults and halts: ``TICK`` while any fault is active, and ``IDLE_TICK`` otherwise."""
+# Seconds between checks of faults and halts: ``TICK`` while any fault is active, and ``IDLE_TICK`` otherwise.
+TICK = 0.1
+IDLE_TICK = 0.3
 
 CONSENT_EVERY = 2.0
 """Seconds between checks that an active fault is still allowed. An opt-out must end a fault within 5 s."""
@@ -118,7 +119,8 @@ class FaultHolder:
 
     def __post_init__(self) -> None:
         context = self.context
-        self._outbox, self._halts = Outbox(context.ledger, context.spool), HaltCheck(context.halts)
+        self._outbox = Outbox(context.ledger, context.spool)
+        self._halts = HaltCheck(context.halts)
         self._retries = LedgerRetries(context.ledger, context.halts, self._outbox)
         self._consent = ConsentCheck(context, self._lock)
         self._effects = EffectCheck(context, self._lock, self._outbox.write)
@@ -213,7 +215,8 @@ class FaultHolder:
             if self._is_reversible(held):
                 open_fault.end(self._stop_reason or self.why_ended(held.run.id))
             if held.fault.is_test:  # the tests follow the pod themselves, and replace it several times
-                open_fault.judged, open_fault.next_look = True, math.inf
+                open_fault.judged = True
+                open_fault.next_look = math.inf
                 return
         happened = None if self._is_reversible(held) else held.until
         self.measurements.follow(held.run.id, held.fault.target, happened)
@@ -438,7 +441,8 @@ class FaultHolder:
     def _take_due(self, now: float) -> tuple[list[OpenFault], list[OpenFault]]:
         """Return the faults to revert and the faults to check, marking them so that no other thread picks them up."""
         with self._lock:
-            ending, others = list[OpenFault](), list[OpenFault]()
+            ending = list[OpenFault]()
+            others = list[OpenFault]()
             for open_fault in self._open.values():
                 (ending if self._must_end(open_fault, now) else others).append(open_fault)
             to_revert = [open_fault for open_fault in ending if open_fault.is_due_for_revert(now)]
@@ -533,7 +537,8 @@ class FaultHolder:
             open_fault.reverting = False
 
     def _revert(self, batch: Sequence[OpenFault]) -> None:
-        clock, evidence = self.context.clock, list[Evidence]()
+        clock = self.context.clock
+        evidence = list[Evidence]()
         started = clock.monotonic()
         for open_fault in batch:
             open_fault.revert_started = open_fault.revert_started or started

@@ -22,7 +22,8 @@ def end_of_momentary(
     Return the update to record in the ledger, or None if the target's group (its Deployment, for example) has not
     recovered yet. ``write`` is a callback that records any other ledger events.
     """
-    held, kind = open_fault.held, open_fault.held.fault.kind
+    held = open_fault.held
+    kind = open_fault.held.fault.kind
     if is_followed(context, held.fault):
         return _follow(context, open_fault, health, write)
     if open_fault.end_reason:  # its result is unknown, so it counts as injected and is never repeated
@@ -69,7 +70,8 @@ def _follow(
     This checks once, without waiting. If the injection's outcome was unknown, an observed effect confirms that it
     succeeded.
     """
-    held, fault = open_fault.held, open_fault.held.fault
+    held = open_fault.held
+    fault = open_fault.held.fault
     takes = context.kinds.options[fault.kind].effect_takes
     try:
         is_late = not takes or context.clock.monotonic() - held.until > takes(fault)
@@ -107,7 +109,8 @@ def _record_effect(context: CheckContext, open_fault: OpenFault, seen: Evidence,
 
     If the result of the injection was unknown, also record that the injection succeeded.
     """
-    held, fault = open_fault.held, open_fault.held.fault
+    held = open_fault.held
+    fault = open_fault.held.fault
     confirmed = "the injection succeeded: the fault's effect was observed"
     details = (
         {Phase.INJECTED: f"{confirmed} (the earlier report was: {open_fault.end_reason})"}

@@ -44,8 +44,10 @@ def observe_effect(context: EngineContext, held: HeldFault, was_stopped: Callabl
     reverted fault looks like one that had no effect. Also return None if this process starts shutting down, so that the
     wait does not delay the final reverts.
     """
-    kind, clock = context.kinds[held.fault.kind], context.clock
-    deadline, effect_delay = clock.monotonic() + EFFECT_TIMEOUT, context.kinds.options[held.fault.kind].effect_delay
+    kind = context.kinds[held.fault.kind]
+    clock = context.clock
+    deadline = clock.monotonic() + EFFECT_TIMEOUT
+    effect_delay = context.kinds.options[held.fault.kind].effect_delay
     shutdown = min(effect_delay(held.fault), LONGEST_SHUTDOWN) if effect_delay else 0.0
     evidence = _observe(kind, held)
     if not (evidence.holds or evidence.ending) and _is_time_over(context, held):
@@ -85,7 +87,8 @@ class EffectCheck(Struct):
 
         ``among`` is the number of active faults. The more there are, the less often each one is checked.
         """
-        held, now = open_fault.held, self.context.clock.monotonic()
+        held = open_fault.held
+        now = self.context.clock.monotonic()
         if now < open_fault.next_look:
             return
         try:

@@ -151,7 +151,8 @@ class LedgerRetries(Struct):
         """
         if self._writing or now < self._next:
             return False
-        self._next, self._writing = now + RETRY_EVERY, True
+        self._next = now + RETRY_EVERY
+        self._writing = True
         return True
 
     def write_waiting(self) -> None:

@@ -233,7 +233,8 @@ class Outcome(Value):
 
 
 def _denied_row(checked_fault: CheckedFault) -> DeniedRow:
-    target, verdicts = checked_fault.fault.target, checked_fault.verdicts
+    target = checked_fault.fault.target
+    verdicts = checked_fault.verdicts
     return DeniedRow(
         name=str(target),
         id=target.id,

@@ -190,7 +190,8 @@ class WorkloadHistory(Struct):
             self.ready.append((self.clock.now(), len(self._serving)))
 
     def _add(self, pod: PodState, *, is_gone: bool) -> None:
-        now, uid = self.clock.now(), pod.target.id
+        now = self.clock.now()
+        uid = pod.target.id
         history = self.pods.get(uid)
         known_restarts = len(history.restarts) if history else 0
         if history is None:

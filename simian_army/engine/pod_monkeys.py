@@ -17,7 +17,8 @@ from simian_army.engine.context import CheckContext
 from simian_army.engine.screen import OPT_IN, early_guards
 
 POD_LABELS = "spec.template.metadata.labels"
-DEFAULT_USE, DEFAULT_FAULT = "chaos", "pod-evict"
+DEFAULT_USE = "chaos"
+DEFAULT_FAULT = "pod-evict"
 BUDGET = "budget"
 MANY = 1000
 """A stand-in for the number of pods in a namespace.
@@ -85,7 +86,8 @@ class ReplicaBudget(Struct):
 
     def is_large_enough(self, pod: Target) -> bool:
         """Return whether the pod's workload can lose a pod to an eviction; True if its replica count is unknown."""
-        now, fleet = self.context.clock.now(), self.context.fleet
+        now = self.context.clock.now()
+        fleet = self.context.fleet
         return self.denial(Scene(now, fleet, DEFAULT_USE, "", Fault(DEFAULT_FAULT, pod))) is None
 
     def denial(self, scene: Scene) -> Verdict | None:
@@ -133,7 +135,9 @@ def matcher_of(selector: Selector) -> Callable[[Target], bool]:
     A selector that filters by node or zone never matches, because the target may be built from a workload's manifest,
     which does not show where the pods run.
     """
-    scopes, names, matches = Scopes((selector.scopes,)), Scopes((selector.names,)), compile_query(selector.labels)
+    scopes = Scopes((selector.scopes,))
+    names = Scopes((selector.names,))
+    matches = compile_query(selector.labels)
     # Test labels first: they are the most selective, and this runs for thousands of pods.
     return lambda target: (
         not selector.placement and matches(target.labels) and target.scope in scopes and target.name in names

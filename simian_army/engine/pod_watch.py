@@ -27,11 +27,11 @@ from simian_army.results.run_measurements import MeasureContext
 MAX_WAIT = timedelta(seconds=60)
 """How long to wait for an evicted pod to terminate before recording the fault's outcome."""
 
-MAX_EVENTS, MAX_NAMES = 100, 20
-"""Size limits for the report on what happened to pods during a fault.
-
-The report lists at most ``MAX_EVENTS`` pod events, ``MAX_NAMES`` client workloads and ``MAX_NAMES`` read errors.
-"""
+# Size limits for the report on what happened to pods during a fault.
+#
+# The report lists at most ``MAX_EVENTS`` pod events, ``MAX_NAMES`` client workloads and ``MAX_NAMES`` read errors.
+MAX_EVENTS = 100
+MAX_NAMES = 20
 
 SAMPLE = 20
 """The number of pods to sample from each workload when looking for the Services that select it."""
@@ -103,7 +103,9 @@ class WatchedFault(Struct):
             history = self.histories.get(pod_group(pod))
             if history is None or not history.ready:
                 continue
-            listed, gone = history.ready[0][0], PodState(pod)  # it may have ended before the first list
+            # it may have ended before the first list
+            listed = history.ready[0][0]
+            gone = PodState(pod)
             found = history.pods.get(pod.id) or PodHistory(gone, gone, listed, listed, [], [], self.injected, listed)
             if found.leaving and found.ended == found.seen:
                 found = replace(found, leaving=self.injected, ended=listed)
@@ -149,7 +151,8 @@ class PodWatch(Struct):
         if is_new and overdue < seconds_to_recover(self.context, held.fault):  # later crashes say nothing about it
             self.expect(held, held.end - held.fault.hold)
         if watched := self._faults.get(held.key):
-            watched.is_injected, watched.is_taken_over = True, watched.is_taken_over or is_new
+            watched.is_injected = True
+            watched.is_taken_over = watched.is_taken_over or is_new
 
     def due_reads(self, held: HeldFault | None = None) -> list[Callable[[], None]]:
         """Return a callback for each task that is due.
@@ -194,7 +197,8 @@ class PodWatch(Struct):
         A pod crash could still turn the pass into a failure. The event is therefore delayed until the watched pods have
         been listed and any evicted pods have terminated, but for no longer than ``MAX_WAIT``.
         """
-        watched, now = self._faults.get((event.run, event.target)), self.context.clock.now()
+        watched = self._faults.get((event.run, event.target))
+        now = self.context.clock.now()
         if watched is None or OutcomeData.of(event).outcome != CLEAN:
             return False
         with self._lock:
@@ -211,7 +215,8 @@ class PodWatch(Struct):
 
         A pod crash can turn the outcome into a failure. Events other than outcomes are returned unchanged.
         """
-        watched, data = self._faults.get((event.run, event.target)), OutcomeData.of(event)
+        watched = self._faults.get((event.run, event.target))
+        data = OutcomeData.of(event)
         if event.phase is not Phase.JUDGED:
             return event
         if data.target.platform not in self.sources:
@@ -317,7 +322,8 @@ class PodWatch(Struct):
             if not crashes:
                 continue
             overlapping = self._overlapping(watched)
-            is_caller, excuse = group not in watched.groups, None
+            is_caller = group not in watched.groups
+            excuse = None
             if is_caller:
                 failed = [pod for pod, crash in crashes if crash.fails]
                 excuse = self._caller_excuse(watched, group, failed)
@@ -340,7 +346,9 @@ class PodWatch(Struct):
         return None if len(crashed) >= min(2, len(pods)) else Excuse.SINGLE_POD
 
     def _report(self, watched: WatchedFault, crashes: Collection[PodEvent]) -> PodReport:
-        now, since, callers = self.context.clock.now(), watched.since, watched.callers or Callers()
+        now = self.context.clock.now()
+        since = watched.since
+        callers = watched.callers or Callers()
         affected = {group: history for group, history in watched.histories.items() if group in watched.groups}
         events = [
             *sorted(crashes, key=lambda crash: not crash.fails),

@@ -32,7 +32,8 @@ def prepare_fault(context: CheckContext, entry: ConfiguredMonkey, checked: Check
     """
     if not checked.taken or checked.scene is None:
         return checked
-    fault, scene = checked.fault, checked.scene
+    fault = checked.fault
+    scene = checked.scene
     reach: Sequence[Target] = scene.blast_radius or ()
     groups = _recovering_groups(context, entry, scene)
     disturbed = [other for other in reach if other.group in groups]
@@ -79,7 +80,8 @@ def _recovering_groups(context: CheckContext, entry: ConfiguredMonkey, scene: Sc
     }
     if not harmed or not context.kinds.options[fault.kind].disturbs_reach(fault):
         return {}
-    health, stopped = scene.group_health, set[str]()
+    health = scene.group_health
+    stopped = set[str]()
     if health is None:
         health = health_of_groups(entry, harmed, floors=False)
     else:  # the quorum guard has checked that these are healthy
@@ -97,7 +99,8 @@ def _tested(scene: Scene, groups: Mapping[str, Health]) -> Sequence[Subject]:
     The workload's revision number is preferred because it is easy to read. During a rollout, however, pods run
     different revisions, so the target pod's revision label is used instead.
     """
-    own, health = Subject.of(scene.fault.target), scene.health
+    own = Subject.of(scene.fault.target)
+    health = scene.health
     if health and health.revision and not health.moving:
         own = replace(own, revision=health.revision)
     reached = [Subject(group, health.images, health.revision) for group, health in groups.items()]

@@ -40,7 +40,8 @@ class Mentions(Value):
     @classmethod
     def of(cls, workload: Target, config_maps: Mapping[str, Json | Forbidden]) -> Mentions:
         """Search a workload that was listed with its annotations and its pod template."""
-        template, scope = workload.facts[_TEMPLATE], workload.scope
+        template = workload.facts[_TEMPLATE]
+        scope = workload.scope
         declared = declared_dependencies(scope, workload.facts[ANNOTATIONS] or {}, at(template, ANNOTATIONS) or {})
         is_complete = all(isinstance(config_maps.get(name), Mapping) for name in used_config_maps(template))
         return cls(set(declared), find_references(template, scope, config_maps).services, is_complete)
@@ -70,7 +71,8 @@ class RemovedDependencies(Value):
 
     def includes(self, workload: Target, past: PastTest) -> bool:
         """Return True if this test was about a dependency that the workload no longer has."""
-        service, source = _service_of(workload, past), past.test.source
+        service = _service_of(workload, past)
+        source = past.test.source
         if service and service.name not in self.services.get(service.namespace, (service.name,)):
             return True
         mentions = self.mentions.get(workload.group)
@@ -85,13 +87,15 @@ class RemovedDependencies(Value):
 
 def _service_of(workload: Target, past: PastTest) -> ServiceName | None:
     """Return the Service of a tested dependency, or None if there is none or the name may be an external host."""
-    (name, _, namespace), source = past.test.dependency.partition("."), past.test.source
+    name, _, namespace = past.test.dependency.partition(".")
+    source = past.test.source
     is_service = past.test.is_service or not namespace or (source is not None and not source.is_named)
     return ServiceName(namespace or workload.scope, name) if is_service and name.replace("-", "").isalnum() else None
 
 
 def _may_have_dropped(workload: Target, past: PastTest) -> bool:
-    source, current = past.test.source, workload.facts.get(REVISION)
+    source = past.test.source
+    current = workload.facts.get(REVISION)
     return bool(source and source.is_in_manifest and past.revision and current) and current != past.revision
 
 
@@ -101,7 +105,8 @@ def _read_templates(cluster: Kubernetes, workloads: Sequence[Target]) -> Iterato
     for workload in workloads:
         by_kind[workload.kind].append(workload)
     for kind, wanted in by_kind.items():
-        scopes, groups = tuple(sorted({each.scope for each in wanted})), {each.group for each in wanted}
+        scopes = tuple(sorted({each.scope for each in wanted}))
+        groups = {each.group for each in wanted}
         with suppress(PlatformError):
             for each in cluster.find(Selector(kind, scopes, facts=(ANNOTATIONS, _TEMPLATE))):
                 # A Rollout with a workloadRef has no containers of its own.
@@ -122,7 +127,8 @@ def _read_config_maps(cluster: Kubernetes, workloads: Sequence[Target]) -> Mappi
 
 def _read_services(lists: ObjectLists, namespaces: Collection[str]) -> Mapping[str, Collection[str]]:
     def names_in(namespace: str) -> Mapping[str, Collection[str]]:
-        unreadable, found = lists.unreadable, {each: set[str]() for each in ([namespace] if namespace else namespaces)}
+        unreadable = lists.unreadable
+        found = {each: set[str]() for each in ([namespace] if namespace else namespaces)}
         try:
             entries = lists.all(Call("list", SERVICE, namespace, partial=True))
         except PlatformError:

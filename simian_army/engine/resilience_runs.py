@@ -63,7 +63,8 @@ class ResilienceRun(Struct):
     def update(self, report: ResilienceReport, activity: str = "") -> None:
         if not self.is_ending():  # a test that lost its pod to the revert has measured nothing
             new = tuple(plot for plot in report.plots if plot not in self.plots)
-            self.report, self.plots = replace(report, plots=()), report.plots
+            self.report = replace(report, plots=())
+            self.plots = report.plots
             self.write(self.event(Phase.OBSERVED, activity, new))
 
     def last_tested(self, title: str) -> float:
@@ -98,7 +99,8 @@ class ResilienceRun(Struct):
         before = _open_weaknesses(self.history)
         self.history.add(self.report, self.held.run.id, self.context.clock.now())
         after = _open_weaknesses(self.history)
-        new, gone = sorted(after - before), sorted(before - after)
+        new = sorted(after - before)
+        gone = sorted(before - after)
         if new or gone:
             detail = "; ".join(
                 f"{word}: {', '.join(names)}" for word, names in (("new", new), ("resolved", gone)) if names
@@ -155,7 +157,8 @@ class ResilienceRuns(Struct):
         return [event for run in runs if run for event in run.final_events()]
 
     def _run(self, run: ResilienceRun) -> None:
-        held, reason = run.held, FINISHED
+        held = run.held
+        reason = FINISHED
         run_tests = self.context.kinds.options[held.fault.kind].run_tests
         assert run_tests is not None  # noqa: S101 - the engine has checked it
         try:

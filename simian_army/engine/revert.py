@@ -131,7 +131,8 @@ class OpenFault(Struct):
         End the fault if another user or controller has undone it, or if repeated checks have found no effect.
         """
         if evidence.holds:
-            self.effect_seen, self.inconclusive = True, NO_REASON
+            self.effect_seen = True
+            self.inconclusive = NO_REASON
         if evidence.ending and not self.end_reason:  # otherwise we may be seeing our own revert
             self.note_ending(evidence)
         if evidence.holds or evidence.ending or evidence.under_way:
@@ -220,8 +221,10 @@ def revert_batch(kinds: FaultKinds, batch: Sequence[RevertibleFault], *, by_addr
     that cluster may be identified by its server address and CA instead of its UID.
     """
     faults = [(revertible.held.fault, revertible.held.mark) for revertible in batch]
-    name, together = batch[0].held.fault.kind, len(faults) > 1
-    kind, revert_all = kinds[name], kinds.options[name].revert_all
+    name = batch[0].held.fault.kind
+    together = len(faults) > 1
+    kind = kinds[name]
+    revert_all = kinds.options[name].revert_all
     try:
         if together and revert_all:
             results = _validated(revert_all(faults), len(faults))
@@ -244,7 +247,8 @@ def verify_revert(kind: FaultKind, fault: Fault, result: Evidence) -> Evidence:
         return result
     try:
         effect = kind.observe(fault)
-        remains, seen = effect.holds, effect.detail
+        remains = effect.holds
+        seen = effect.detail
     except Exception as error:  # noqa: BLE001 - a plug-in may raise anything
         if isinstance(error, PlatformError) and not isinstance(error, Forbidden | Gone):
             return Evidence(holds=False, detail=f"the revert could not be verified: {error}")

@@ -36,7 +36,8 @@ def screen_targets(context: CheckContext, entry: ConfiguredMonkey, found: Sequen
     """Return the targets in ``found`` that are eligible for a fault, and the reasons for excluding the rest."""
     spared: Counter[tuple[str, str]] = Counter()
     eligible: list[Target] = []
-    consenting, refusing = set[str](), set[str]()
+    consenting = set[str]()
+    refusing = set[str]()
     screen = target_screener(context, entry, found)
     for target in found:
         denial = screen(target)
@@ -60,7 +61,9 @@ def early_guards(context: CheckContext, entry: ConfiguredMonkey) -> Callable[[Fa
 
     The function returns the first denial, or None if all of these guards allow the fault.
     """
-    guards, now, create_scene = context.guards.early, context.clock.now(), constructor(Scene)
+    guards = context.guards.early
+    now = context.clock.now()
+    create_scene = constructor(Scene)
 
     def first_denial(fault: Fault) -> Verdict | None:
         fault = context.kinds.classify(fault)
@@ -99,7 +102,8 @@ def _screener(context: CheckContext, entry: ConfiguredMonkey) -> Callable[[Targe
 
 def _read_only_screener(context: CheckContext, entry: ConfiguredMonkey) -> Callable[[Target], Verdict | None]:
     """Return a function that applies only the monkey's ``select``, because reading a target needs no opt-in."""
-    guard, now = next((each for each in context.guards.early if each.name == SELECT), None), context.clock.now()
+    guard = next((each for each in context.guards.early if each.name == SELECT), None)
+    now = context.clock.now()
 
     def screen(target: Target) -> Verdict | None:
         if guard is None:

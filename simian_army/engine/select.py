@@ -212,8 +212,11 @@ def _select_by_group(entry: ConfiguredMonkey, run: Run, candidates: Candidates, 
     The selected groups are shuffled.
     """
     due, exposure, pacing = rules
-    turn, rng = pacing.turn(run), random_of(run, "how many")
-    spared, rates, selected = Counter(candidates.spared), dict[str, float](), dict[str, list[Target]]()
+    turn = pacing.turn(run)
+    rng = random_of(run, "how many")
+    spared = Counter(candidates.spared)
+    rates = dict[str, float]()
+    selected = dict[str, list[Target]]()
     for group, members in _by_group(candidates.eligible).items():
         pace = pace_of(entry, members)
         if not isinstance(pace, Pace):
@@ -229,7 +232,8 @@ def _select_by_group(entry: ConfiguredMonkey, run: Run, candidates: Candidates, 
     groups = list[SelectionGroup]()
     for group in sorted(selected, key=lambda group: random_of(run, f"order of {group}").random()):
         # Each group has its own generator, so that its selection does not depend on the other groups.
-        rng, members = random_of(run, group), selected[group]
+        rng = random_of(run, group)
+        members = selected[group]
         wanted = max(_wanted(entry, candidates, members, rng), 1 if group in due.groups else 0)
         groups.append(SelectionGroup(wanted, entry.monkey.propose(members, rng)))
 

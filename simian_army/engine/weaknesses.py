@@ -34,7 +34,8 @@ def reassess(
 ) -> dict[str, WorkloadTests]:
     """Return the test results of these workloads as they stand today, keyed by workload name like ``stored``."""
     tested = [(workload, stored[workload.group]) for workload in workloads if workload.group in stored]
-    removed, configured = RemovedDependencies.read(cluster, tested), cluster.resilience_settings().exemptions
+    removed = RemovedDependencies.read(cluster, tested)
+    configured = cluster.resilience_settings().exemptions
 
     def exemption(workload: Target, weakness: str) -> str:
         finding = with_exemptions(Finding(RESILIENCE, workload, weakness, "error", ""), configured, today)
@@ -59,8 +60,10 @@ def find_weaknesses(context: CheckContext, platforms: Mapping[str, Platform], wo
         return []
     stored = read_tests(context.ledger, context.cluster_uid)
     weak = {group: tests for group, tests in stored.items() if tests.weaknesses and workload in ("", group)}
-    workloads, today = find_tested(cluster, weak), context.clock.now().date()
-    current, configured = reassess(cluster, workloads, weak, today), cluster.resilience_settings().exemptions
+    workloads = find_tested(cluster, weak)
+    today = context.clock.now().date()
+    current = reassess(cluster, workloads, weak, today)
+    configured = cluster.resilience_settings().exemptions
     return [
         with_exemptions(_finding(target, each), configured, today)
         for target in workloads
@@ -82,7 +85,8 @@ def find_tested(cluster: Platform, groups: Collection[str]) -> list[Target]:
 
 
 def _finding(workload: Target, found: OpenWeakness) -> Finding:
-    weakness, test = found.weakness, found.found
+    weakness = found.weakness
+    test = found.found
     tested = f"tested on {test.at:%Y-%m-%d}" + (f", revision {test.revision}" if test.revision else "")
     detail = f"{weakness.evidence} ({tested}); {weakness.advice[0].lower()}{weakness.advice[1:].rstrip('.')}"
     remedy = patch_command(weakness.patch) if weakness.patch else ""

@@ -74,7 +74,8 @@ def give_order(log: GameDayLog, locks: DayLocks, day_id: str, request: OrderRequ
         Refused: the game day cannot accept the command, so it was not recorded. The message gives the reason.
         LedgerError: the ledger is unavailable.
     """
-    day, order = log.read(day_id), request.order
+    day = log.read(day_id)
+    order = request.order
     if not day.result and locks.is_kept(day) is False:
         raise Refused(f"{day.id} was interrupted and is no longer running{how_to_resume(day)}")
 
@@ -112,7 +113,8 @@ def state_text(day: GameDayProgress) -> str:
 
 
 def _while_waiting(day: GameDayProgress, wait: Waiting) -> Iterator[Offer]:
-    coming, is_halted = day.next_step, wait.what == FOR_RESUME
+    coming = day.next_step
+    is_halted = wait.what == FOR_RESUME
     if not is_halted:
         label = f"Retry step {coming}" if day.step(coming).is_due else f"Continue with step {coming}"
         yield Offer(GO_ON, coming, label)

@@ -35,7 +35,8 @@ class Follower(Struct):
         Raises:
             LedgerError: the ledger cannot be read; no events are lost, because the next call yields them.
         """
-        ledger, last_row = self.log.ledger, self.log.ledger.last_seq()
+        ledger = self.log.ledger
+        last_row = self.log.ledger.last_seq()
         if last_row == self._read:
             return
         # Stop at `last_row`: rows written during these queries are left for the next call, so none is yielded twice.
@@ -44,7 +45,8 @@ class Follower(Struct):
         numbers = {run: step.number for step in day.steps.values() for each in step.tries for run in each.runs}
         events = [*own, *(event for run in numbers for event in ledger.query(run=run, after=self._read))]
         news = sorted((event for event in events if self._read < event.seq <= last_row), key=lambda event: event.seq)
-        self.day, self._read = day, last_row
+        self.day = day
+        self._read = last_row
         for event in news:
             if event.run in numbers:
                 self.runs.setdefault(event.run, []).append(event)

@@ -39,7 +39,8 @@ class HaltHistory(Struct):
         events = [event for phase in phases for event in self.ledger.query(phase=phase, after=self._read)]
         for event in sorted((event for event in events if event.seq <= last_row), key=lambda event: event.seq):
             data = HaltData.of(event)
-            source, scope = data.source if data.place else "ledger", data.scope
+            source = data.source if data.place else "ledger"
+            scope = data.scope
             if event.phase is Phase.RESUMED:
                 self._in_force.pop((source, scope), None)
                 continue

@@ -131,7 +131,8 @@ class DayLeader(Value):
             AlreadyLed: the game day has ended, or another process has just resumed it.
         """
         day = self.log.read(day_id)
-        log, plan = replace(self.log, dry_run=day.dry_run), GameDayPlan(day.name, day.file, day.digest, ())
+        log = replace(self.log, dry_run=day.dry_run)
+        plan = GameDayPlan(day.name, day.file, day.digest, ())
         GameDayRunner(_steps(plan, RunnerDependencies(executor), threading.Event(), log, day)).give_up(why)
 
 
@@ -165,7 +166,8 @@ def _only_leader(
     """
     clock = log.event_factory.clock
     name = f"day-{sha256(plan.digest.encode()).hexdigest()[:16]}" + (f"-{secrets.token_hex(4)}" if log.dry_run else "")
-    known, deadline = {day.id for day in log.days_of(plan) if day.result}, clock.monotonic() + STARTING
+    known = {day.id for day in log.days_of(plan) if day.result}
+    deadline = clock.monotonic() + STARTING
     while True:
         days = [] if log.dry_run else log.days_of(plan)
         if days and days[-1].id not in known:
@@ -207,7 +209,8 @@ def _refuse_if_led(day: GameDayProgress, locks: DayLocks, options: DayOptions) -
 def _steps(
     plan: GameDayPlan, dependencies: RunnerDependencies, stop: threading.Event, log: GameDayLog, day: GameDayProgress
 ) -> RunningSteps:
-    log, clock = replace(log, led_since=day.led_since), log.event_factory.clock
+    clock = log.event_factory.clock
+    log = replace(log, led_since=day.led_since)
     return RunningSteps(
         plan, log, dependencies.executor(log), dependencies.steady_states, clock, stop, day, HaltHistory(log.ledger)
     )

@@ -22,8 +22,9 @@ from simian_army.core.values import Value
 if TYPE_CHECKING:
     from simian_army.gameday.progress import GameDayProgress
 
-RENEW_EVERY, LOCK_LASTS = 2.0, 30.0
-"""The renewal interval and time to live for a PostgreSQL lock, in seconds."""
+# The renewal interval and time to live for a PostgreSQL lock, in seconds.
+RENEW_EVERY = 2.0
+LOCK_LASTS = 30.0
 
 
 class DayLocks(Value):
@@ -48,7 +49,8 @@ class DayLocks(Value):
         Yield the lock's details to record in the ledger, or None if another process holds the lock. If locking fails
         with an error, the block still runs, but other processes may be unable to detect that this one is alive.
         """
-        file, is_shared = self._file_lock(name), False
+        file = self._file_lock(name)
+        is_shared = False
         with ExitStack() as releasing:
             releasing.callback(file.release)
             is_ours = True

@@ -116,7 +116,8 @@ class GameDayLog(Value):
         Raises:
             LedgerError: the ledger cannot be read.
         """
-        day, begun = GameDayProgress(events[0].run, ""), events[0].seq
+        day = GameDayProgress(events[0].run, "")
+        begun = events[0].seq
         requests = {
             event.seq: request.number
             for event in self.ledger.query(phase=Phase.REQUESTED, after=begun)
@@ -140,7 +141,8 @@ class GameDayLog(Value):
             AlreadyLed: another process has just started the game day.
             AlreadyThere: this plan was already started (its idempotency key, ``plan.key``, is in the ledger).
         """
-        now, earlier = self.event_factory.clock.now(), [] if self.dry_run or plan.key else self.days_of(plan)
+        now = self.event_factory.clock.now()
+        earlier = [] if self.dry_run or plan.key else self.days_of(plan)
         if lock and earlier and not earlier[-1].result:
             raise AlreadyLed(earlier[-1])
         name = f"{plan.digest}/{self.event_factory.actor}/{now.isoformat()}"

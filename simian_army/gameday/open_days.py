@@ -39,7 +39,8 @@ class OpenDay(Value):
 
     def as_json(self) -> dict[str, Any]:
         """Return the game day's fields for ``--json`` output."""
-        day, wait = self.day, self.day.wait
+        day = self.day
+        wait = self.day.wait
         about = {"id": day.id, "name": day.name, "file": day.file, "by": day.by, "dry_run": day.dry_run}
         return {
             **about,
@@ -67,7 +68,8 @@ def open_days(ledger: Ledger, now: datetime, locks: DayLocks) -> Iterator[OpenDa
             continue
         # It may have started before the queried period.
         (day,) = read_progress(ledger.query(run=found.id, phase=Phase.GAMEDAY))
-        runs, last_heard = locks.is_kept(day), max(event.at for event in events if event.run == day.id)
+        runs = locks.is_kept(day)
+        last_heard = max(event.at for event in events if event.run == day.id)
         if runs or (now - last_heard < RECENT and latest[found.file] == day.id):
             yield OpenDay(day, runs, last_heard, *_position(day, last_heard))
 

@@ -27,18 +27,31 @@ from simian_army.core.reasons import Code
 from simian_army.core.values import Value, replace
 from simian_army.results.game_days import DONE, SKIPPED
 
-DAY_STARTED, STEP_STARTED, ALL_INJECTED, STEP_ENDED, DAY_ENDED = "begun", "step", "fired", "ended", "over"
-WAITS, ORDERED, NOTED = "waits", "order", "note"
-"""The types of ledger event that a game day records.
+DAY_STARTED = "begun"
+STEP_STARTED = "step"
+ALL_INJECTED = "fired"
+STEP_ENDED = "ended"
+DAY_ENDED = "over"
 
-There is no separate type for resuming an interrupted game day: ``DAY_STARTED`` is recorded a second time instead.
-"""
+# The types of ledger event that a game day records.
+#
+# There is no separate type for resuming an interrupted game day: ``DAY_STARTED`` is recorded a second time instead.
+WAITS = "waits"
+ORDERED = "order"
+NOTED = "note"
 
-PAUSE, GO_ON, SKIP, REPEAT, STOP = ORDERS = ("pause", "go-on", "skip", "repeat", "stop")
+PAUSE = "pause"
+GO_ON = "go-on"
+SKIP = "skip"
+REPEAT = "repeat"
+STOP = "stop"
+ORDERS = (PAUSE, GO_ON, SKIP, REPEAT, STOP)
 """The commands that a game day accepts."""
 
-FOR_TIME, FOR_PERSON, FOR_RESUME = "pause", "person", "halt"
-"""The reasons why a game day waits between steps: a timed pause, a prompt for confirmation, or a halt."""
+# The reasons why a game day waits between steps: a timed pause, a prompt for confirmation, or a halt.
+FOR_TIME = "pause"
+FOR_PERSON = "person"
+FOR_RESUME = "halt"
 
 
 class Waiting(Value):
@@ -195,7 +208,8 @@ def read_progress(events: Iterable[AuditEvent]) -> list[GameDayProgress]:
 
 def event_text(event: AuditEvent) -> str:
     """Describe a game day event on one line."""
-    data, start = GameDayData.of(event), DayStartData.of(event)
+    data = GameDayData.of(event)
+    start = DayStartData.of(event)
     step = f"step {data.number}: " if data.number else ""
     first = f", from step {start.first}" if start.first else ""
     started = f"started: {start.name}, {start.step_count} steps{first}"
@@ -243,12 +257,18 @@ def apply(day: GameDayProgress, event: AuditEvent) -> None:
 
 def _begin(day: GameDayProgress, event: AuditEvent) -> None:
     data = DayStartData.of(event)
-    day.digest, day.started = data.digest, day.started or event.at
-    day.file, day.by, day.leader = data.file or day.file, day.by or event.actor, event.actor
-    day.resumed, day.dry_run = day.resumed + data.is_resumed, event.dry_run
-    day.name, day.key = day.name or data.name, day.key or data.key
+    day.digest = data.digest
+    day.started = day.started or event.at
+    day.file = data.file or day.file
+    day.by = day.by or event.actor
+    day.leader = event.actor
+    day.resumed = day.resumed + data.is_resumed
+    day.dry_run = event.dry_run
+    day.name = day.name or data.name
+    day.key = day.key or data.key
     day.planned = data.planned or day.planned or [PlannedStep()] * data.step_count
-    day.lock, day.is_lock_shared = data.lock, data.is_lock_shared
+    day.lock = data.lock
+    day.is_lock_shared = data.is_lock_shared
     day.turn = day.led_since = event.seq
     day.released_at = day.released_at or event.seq
     if data.first:
@@ -260,10 +280,17 @@ def _begin(day: GameDayProgress, event: AuditEvent) -> None:
 def _start_step(day: GameDayProgress, event: AuditEvent) -> None:
     data = StepStartData.of(event)
     step = day.step(data.number)
-    step.started, step.ended, step.state, step.why, step.all_injected = event.at, None, "", "", False
+    step.started = event.at
+    step.ended = None
+    step.state = ""
+    step.why = ""
+    step.all_injected = False
     step.halts = ()
     step.runs += [data.run] if data.run else []
-    day.current, day.wait, day.is_released, day.turn = step.number, None, False, event.seq
+    day.current = step.number
+    day.wait = None
+    day.is_released = False
+    day.turn = event.seq
 
 
 def _inject_all(day: GameDayProgress, event: AuditEvent) -> None:
@@ -271,7 +298,8 @@ def _inject_all(day: GameDayProgress, event: AuditEvent) -> None:
 
 
 def _wait(day: GameDayProgress, event: AuditEvent) -> None:
-    data, since = WaitData.of(event), day.wait.since if day.wait else event.at
+    data = WaitData.of(event)
+    since = day.wait.since if day.wait else event.at
     # A wait caused by a command keeps the turn: a viewer who saw that command is already up to date.
     is_on_hold = data.coded_why.code is Code.ON_HOLD
     follows_order = is_on_hold and day.wait and day.orders and day.orders[-1].row == day.turn
@@ -280,13 +308,17 @@ def _wait(day: GameDayProgress, event: AuditEvent) -> None:
     day.wait = Waiting(data.waits_for, data.why, since, data.until)
     day.turn = day.turn if follows_order or is_renewed else event.seq
     if day.wait.what == FOR_RESUME:
-        day.held_because, day.is_released = "the halt was lifted", False
+        day.held_because = "the halt was lifted"
+        day.is_released = False
 
 
 def _end(day: GameDayProgress, event: AuditEvent) -> None:
     data = DayEndData.of(event)
-    day.result, day.why, day.ended = state_of(data.result), data.why, event.at
-    day.wait, day.turn = None, event.seq
+    day.result = state_of(data.result)
+    day.why = data.why
+    day.ended = event.at
+    day.wait = None
+    day.turn = event.seq
     for step in list(day.steps.values()):
         # The retry never started, so restore the previous attempt.
         if step.other_tries and not (step.started or step.state):
@@ -297,12 +329,16 @@ def _end(day: GameDayProgress, event: AuditEvent) -> None:
 
 def _end_step(day: GameDayProgress, event: AuditEvent) -> None:
     data = StepEndData.of(event)
-    step, why = day.step(data.number), data.coded_why
-    step.ended, step.state, step.why = event.at, state_of(data.state), data.why
+    step = day.step(data.number)
+    why = data.coded_why
+    step.ended = event.at
+    step.state = state_of(data.state)
+    step.why = data.why
     step.is_due = data.is_due
     step.halts = tuple(data.halts or [why.scope]) if why.code is Code.HALTED else ()
     if step.is_due:
-        day.held_because, day.is_released = f"step {step.number} has no result yet", False
+        day.held_because = f"step {step.number} has no result yet"
+        day.is_released = False
     if step.is_due or step.number == day.current:
         day.turn = event.seq
     if (step.is_due or step.state == SKIPPED) and _keep_pass(day, step.number):
@@ -332,20 +368,27 @@ def _obey(day: GameDayProgress, event: AuditEvent) -> None:
     day.orders.append(order)
     day.turn = row = order.row
     if order.order == PAUSE:
-        day.held_because, day.is_released = f"paused by {order.by}", False
+        day.held_because = f"paused by {order.by}"
+        day.is_released = False
     elif order.order == SKIP:
         day.held_because = f"{order.by} skipped step {order.number}"
         if not day.step(order.number).is_running:  # a running step is ended by the leader, after it reverts the faults
             step = _new_try(day, order.number, row)
-            step.ended, step.state, step.why = order.at, SKIPPED, f"Skipped by {order.by}."
+            step.ended = order.at
+            step.state = SKIPPED
+            step.why = f"Skipped by {order.by}."
     elif order.order == REPEAT:
         _new_try(day, order.number, row)
         day.held_because = f"{order.by} repeated step {order.number}"
-        day.wait, day.is_released, day.released_at = None, True, row
+        day.wait = None
+        day.is_released = True
+        day.released_at = row
     elif order.order == GO_ON:
         day.held_because = ""
         if day.wait:
-            day.wait, day.is_released, day.released_at = None, True, row
+            day.wait = None
+            day.is_released = True
+            day.released_at = row
             for step in [step for step in day.steps.values() if step.is_due]:
                 _new_try(day, step.number, row)
 

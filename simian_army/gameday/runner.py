@@ -74,7 +74,9 @@ class GameDayRunner(Struct):
         return None
 
     def _run_steps(self) -> Ending | None:
-        steps, waiter, first_problem = self.steps, Waiter(self.steps, self.patience), None
+        steps = self.steps
+        waiter = Waiter(self.steps, self.patience)
+        first_problem = None
         while (day := steps.refresh()).next_step or steps.running:
             problem = (waiter.wait() or self._start_next()) if day.next_step else steps.wait_for_end(steps.running[0])
             if problem and day.dry_run and problem[0] != STOPPED:
@@ -84,7 +86,8 @@ class GameDayRunner(Struct):
         return first_problem
 
     def _start_next(self) -> Ending | None:
-        steps, number = self.steps, self.steps.day.next_step
+        steps = self.steps
+        number = self.steps.day.next_step
         if not number:  # it was skipped
             return None
         if steps.stop.is_set():
@@ -115,7 +118,8 @@ class GameDayRunner(Struct):
             if result == STOPPED:
                 why = f"{why}; the steady state was violated: {steps.broken}"
             elif result not in (STUCK, BROKEN):
-                result, why = BROKEN, f"the steady state was violated: {steps.broken}; before that, {why}"
+                result = BROKEN
+                why = f"the steady state was violated: {steps.broken}; before that, {why}"
         return result, why
 
 
@@ -125,7 +129,8 @@ def _without_problem(steps: RunningSteps) -> Ending:
     Some or all of its steps may have been skipped, or run only in dry-run mode.
     """
     day = steps.refresh()
-    count, went = len(day.planned), "would go" if day.dry_run else "went"
+    count = len(day.planned)
+    went = "would go" if day.dry_run else "went"
     done = [step for _, step in sorted(day.steps.items()) if step.state == DONE]
     dry = [] if day.dry_run else [step.number for step in done if steps.record(step).would_be_injected]
     passed = len(done) - len(dry)

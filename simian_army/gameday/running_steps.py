@@ -205,7 +205,8 @@ class RunningSteps(Struct):
             if problem := self._interruption(number):
                 return self._end(number, *problem)
             self.executor.inject_approved()
-        found, skipped_by = step_result(record, self.plan.steps[number - 1].expect), self.day.skipped_by(number)
+        found = step_result(record, self.plan.steps[number - 1].expect)
+        skipped_by = self.day.skipped_by(number)
         state = self._excuse(found, record, skipped_by, halt)
         unexposed = self._why_unexposed(record) if found.state == DONE else NO_REASON
         if unexposed:
@@ -214,7 +215,8 @@ class RunningSteps(Struct):
             conclusion = self.conclude(number)
             if found.state == DONE or conclusion.result == "broken":
                 record.conclusions.append(conclusion)
-                found, state = step_result(record, self.plan.steps[number - 1].expect), ""
+                found = step_result(record, self.plan.steps[number - 1].expect)
+                state = ""
         if unexposed and found.state == DONE:
             found = result("inconclusive", unexposed.text, "inconclusive")
         why = f"Skipped by {skipped_by}. {found.reason}" if state == SKIPPED else found.reason
@@ -273,7 +275,8 @@ class RunningSteps(Struct):
             return None
         if problem := monitor.begin():
             return REFUSED, problem
-        self.monitors[number], monitor.earlier_runs = monitor, self._runs_of(number)
+        self.monitors[number] = monitor
+        monitor.earlier_runs = self._runs_of(number)
         return None
 
     def steady_state_problem(self) -> Ending | None:
@@ -321,7 +324,8 @@ class RunningSteps(Struct):
 
     def _have_faults_changed(self) -> bool:
         """Return whether any of this game day's faults was injected or reverted since the last refresh."""
-        runs, phases = self._runs_of(DAY), (Phase.INJECTED, Phase.DELAYED, Phase.RESTORED, Phase.REVERTED)
+        runs = self._runs_of(DAY)
+        phases = (Phase.INJECTED, Phase.DELAYED, Phase.RESTORED, Phase.REVERTED)
         return any(
             event.run in runs for each in phases for event in self.log.ledger.query(phase=each, after=self._read)
         )

@@ -76,7 +76,8 @@ def entry_of_held_fault(monkeys: Monkeys, name: str, kind: str) -> ConfiguredMon
 
 
 def _monkey_for_fault(monkeys: Monkeys, step: Step) -> ConfiguredMonkey:
-    kind, make = monkeys.kinds.get(step.fault), pick("monkey", "chaos").make
+    kind = monkeys.kinds.get(step.fault)
+    make = pick("monkey", "chaos").make
     if kind is None or make is None:
         raise UsageError(
             f"the fault {step.fault!r} is not available: its plug-in is not installed, or its platform is not "

@@ -45,11 +45,15 @@ from simian_army.safety.recovery import RecoveryGuard
 from simian_army.safety.stuck import StuckGuard
 from simian_army.scheduler.monkeys import Monkeys
 
-FEWEST_STEPS, MOST_STEPS = 3, 5
+FEWEST_STEPS = 3
+MOST_STEPS = 5
 LONGEST_PAUSE = timedelta(minutes=5)  # people attend a game day, so do not make them wait for a longer cooldown
-KUBERNETES, AWS, CONFORMITY = "kubernetes", "aws", "conformity"
+KUBERNETES = "kubernetes"
+AWS = "aws"
+CONFORMITY = "conformity"
 KINDS = ("deployment", "statefulset")
-POD_SPEC, POD_LABELS = "spec.template.spec", "spec.template.metadata.labels"
+POD_SPEC = "spec.template.spec"
+POD_LABELS = "spec.template.metadata.labels"
 
 TEMPORARY = frozenset({HaltGuard.name, RecoveryGuard.name, StuckGuard.name, DRY_RUN})
 """Guards whose denials are temporary, and will probably no longer apply when the game day runs.
@@ -103,7 +107,8 @@ def suggest_game_day(monkeys: Monkeys, context: EngineContext, name: str, cooldo
         PlatformError: the platform could not be read.
     """
     subject = _find_subject(monkeys, context, name)
-    workload, faults = subject.workload, subject.faults
+    workload = subject.workload
+    faults = subject.faults
     possible = [each for each in subject.possible if each.step.fault in monkeys.kinds]
     answers = _Answers.of(monkeys, context, workload, possible)
     steps, left_out = _choose(by_urgency(possible, faults), answers)
@@ -177,7 +182,8 @@ def _read_workload(context: EngineContext, platform: Platform, name: str) -> tup
 
 def _read_surroundings(platform: Platform, workload: Target) -> WorkloadContext:
     """Return a workload's Services, ConfigMap and nodes, omitting any that cannot be read."""
-    scope, labels = (workload.scope,), workload.facts.get(POD_LABELS) or {}
+    scope = (workload.scope,)
+    labels = workload.facts.get(POD_LABELS) or {}
     services = find_readable(platform, Selector("service", scope, facts=("selects", "spec.externalName")))
     leading = [s.name for s in services if s.facts.get("selects") and compile_query(s.facts["selects"])(labels)]
     spec = workload.facts.get(POD_SPEC) or {}

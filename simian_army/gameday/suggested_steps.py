@@ -75,7 +75,8 @@ def find_readable(platform: Platform, selector: Selector) -> Sequence[Target]:
 
 def possible_steps(about: WorkloadContext) -> list[SuggestedStep]:
     """Return the game day steps that apply to a workload, starting with the least disruptive."""
-    scope, name = about.workload.scope, f"{about.workload.scope}/{about.workload.name}"
+    scope = about.workload.scope
+    name = f"{about.workload.scope}/{about.workload.name}"
     workload = f"{about.workload.kind} {name}"
     config, key = about.setting
     steps = [

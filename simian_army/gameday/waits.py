@@ -34,13 +34,18 @@ class Waiter(Struct):
 
         If the game day cannot continue, return its final state and the reason. Otherwise, return None.
         """
-        steps, clock = self.steps, self.steps.clock
-        waited, until, deadline = None, clock.now(), 0.0
+        steps = self.steps
+        clock = self.steps.clock
+        waited = None
+        until = clock.now()
+        deadline = 0.0
         while not (problem := self._end_halted()) and (reason := self._reason()):
-            day, (what, why) = steps.day, reason
+            day = steps.day
+            what, why = reason
             if waited != (what, len(day.orders)):  # a command shows that a person is present, so restart the timeout
                 until = self._end_of_pause() if what == FOR_TIME else clock.now() + self.patience
-                waited, deadline = (what, len(day.orders)), clock.monotonic() + (until - clock.now()).total_seconds()
+                waited = (what, len(day.orders))
+                deadline = clock.monotonic() + (until - clock.now()).total_seconds()
             if (left := deadline - clock.monotonic()) <= 0:
                 if what == FOR_TIME:
                     break
@@ -59,7 +64,8 @@ class Waiter(Struct):
         A halted game day resumes only when a user lifts the halt and then sends the continue command. An unattended
         game day has no user to do this, so it does not wait unless it was already paused.
         """
-        steps, day = self.steps, self.steps.day
+        steps = self.steps
+        day = self.steps.day
         if day.dry_run or not (steps.is_attended or day.held_because):
             return None
         return steps.halts.in_force(day) or steps.halts.since(day.released_at)
@@ -92,7 +98,8 @@ class Waiter(Struct):
         return (FOR_PERSON, Reason(Code.ON_HOLD, day.held_because)) if day.held_because else self._planned_reason()
 
     def _planned_reason(self) -> tuple[str, Reason] | None:
-        day, before = self.steps.day, self.steps.day.next_step - 1
+        day = self.steps.day
+        before = self.steps.day.next_step - 1
         if not before or not day.step(before).started:
             return None
         step = self.steps.plan.steps[before - 1]
@@ -105,7 +112,8 @@ class Waiter(Struct):
 
         Resuming an interrupted game day does not restart the pause.
         """
-        day, before = self.steps.day, self.steps.day.next_step - 1
+        day = self.steps.day
+        before = self.steps.day.next_step - 1
         if day.wait and day.wait.what == FOR_TIME:
             return day.wait.until
         return (day.step(before).ended or self.steps.clock.now()) + self.steps.plan.steps[before - 1].pause
@@ -133,7 +141,8 @@ class Waiter(Struct):
         A game day must not resume automatically after a halt. Return the game day's final state and the reason, or None
         if it can continue. A halt that is still active is ignored here, because the guards enforce it.
         """
-        steps, day = self.steps, self.steps.day
+        steps = self.steps
+        day = self.steps.day
         halt = steps.halts.since(max(day.led_since, day.released_at))
         if not halt or day.dry_run or not day.next_step or steps.halts.in_force(day):
             return None

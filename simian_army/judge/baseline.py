@@ -64,7 +64,8 @@ def baseline(metric: Metric, affected: Series, unaffected: Series, rules: Rules,
         return Baseline(problem=problem, is_missing=True)
     length = independent_length(differences)
     others = [value for value in unaffected if value is not None and is_number(value)]
-    usual, worst = median(others), max(others) if metric.worse == "higher" else min(others)
+    usual = median(others)
+    worst = max(others) if metric.worse == "higher" else min(others)
     typical = median(present)
     usual_length = independent_length([difference(metric, value, usual) for value in unaffected])
     problem = ""

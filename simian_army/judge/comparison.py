@@ -134,7 +134,9 @@ class RunComparison(Struct):
             elif stage == "before":
                 self._check_before(groups, now)
             elif stage == "during":
-                self.until, self.resumed, self.recovery = math.inf, None, None
+                self.until = math.inf
+                self.resumed = None
+                self.recovery = None
                 self._judge_harm(groups, now)
             else:
                 self.until = min(self.until, now)
@@ -175,7 +177,8 @@ class RunComparison(Struct):
             for pair, metric, a, u in zip(self.reader.pairs, metrics, affected, unaffected, strict=True):
                 refuse_counter(metric.name, a, u, partial(find_counter, pair.query))
         except SimianError as error:
-            self.fine, self.detail = None, f"{self.reader.source}: {error}"
+            self.fine = None
+            self.detail = f"{self.reader.source}: {error}"
             return
         for sample in samples:
             self.history.add(*sample)
@@ -209,7 +212,8 @@ class RunComparison(Struct):
             return
         latest = now - self.reader.source.delay
         if self.resumed is None:
-            self.fine, self.detail = False, "no samples have been collected since the fault ended"
+            self.fine = False
+            self.detail = "no samples have been collected since the fault ended"
             if latest < self.until:
                 return  # samples from the time of the fault may still arrive
             self.reader.skip_to(self.until)

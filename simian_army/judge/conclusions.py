@@ -31,12 +31,12 @@ FALSE_FAILS = 0.005
 CAUTION = 2.0
 """How many standard errors to add to a metric's estimated autocorrelation, in case the estimate is too low."""
 
-ENDED, ENDED_SHARE = 4, 0.05
-"""The thresholds for concluding that the affected group has stopped reporting data.
-
-Count the samples at the end of the series in which only the control group has data. There must be at least ``ENDED`` of
-them, and they must make up at least ``ENDED_SHARE`` of all samples. With fewer, the data may just be late.
-"""
+# The thresholds for concluding that the affected group has stopped reporting data.
+#
+# Count the samples at the end of the series in which only the control group has data. There must be at least ``ENDED``
+# of them, and they must make up at least ``ENDED_SHARE`` of all samples. With fewer, the data may just be late.
+ENDED = 4
+ENDED_SHARE = 0.05
 
 Pairs: TypeAlias = Sequence[tuple[float, float]]
 """Pairs of values measured at the same time: one on the affected pods or instances, and one on the unaffected ones."""
@@ -132,12 +132,14 @@ def _compare(metric: Metric, pairs: Pairs, result: MetricResult) -> tuple[Metric
     Return ``(result, estimate)``. If the data is too uncertain for a verdict, ``estimate`` describes the likely
     difference. Otherwise, it is empty.
     """
-    limit, differences = margin(metric), _differences(metric, pairs)
+    limit = margin(metric)
+    differences = _differences(metric, pairs)
     found = interval(differences, limit)
     if found is None:
         return result, ""
     status: MetricStatus = "harmed" if found.low > limit else "ok" if found.high < limit else "inconclusive"
-    reason, estimate = describe(metric, found, limit, len(pairs) * result.length), ""
+    reason = describe(metric, found, limit, len(pairs) * result.length)
+    estimate = ""
     busy = _busy(differences, pairs)
     if len(busy) * 2 < len(pairs):  # the median difference is then 0, regardless of the other samples
         chance = _chance_of_sign(busy, limit)
@@ -148,7 +150,8 @@ def _compare(metric: Metric, pairs: Pairs, result: MetricResult) -> tuple[Metric
             f"the affected group is worse in {worse} of the remaining samples"
         )
     elif status == "inconclusive":
-        reason, estimate = f"confidence interval too wide: {reason}", reason
+        estimate = reason
+        reason = f"confidence interval too wide: {estimate}"
     low, high = sorted((in_units(metric, found.low), in_units(metric, found.high)))
     values = {"difference": in_units(metric, found.typical), "low": low, "high": high}
     if zeros := describe_zeros(metric, *zip(*pairs, strict=True)):
@@ -163,7 +166,8 @@ def _busy(differences: Sequence[float], pairs: Pairs) -> list[float]:
 
 def _chance_of_sign(differences: Sequence[float], limit: float) -> float:
     """Return the p-value of a sign test on the number of differences that exceed the limit."""
-    count, worse = len(differences), sum(value > limit for value in differences)
+    count = len(differences)
+    worse = sum(value > limit for value in differences)
     ways = sum(math.comb(count, i) for i in range(worse, count + 1))
     return float(ways / 2**count)
 
@@ -174,7 +178,8 @@ def _doubt(metric: Metric, pairs: Pairs, result: MetricResult) -> MetricConclusi
     When many metrics are compared, treating correlated samples as independent often produces a false positive. To
     reduce that risk, the caller builds ``pairs`` by averaging the samples in larger blocks where possible.
     """
-    limit, differences = margin(metric), _differences(metric, pairs)
+    limit = margin(metric)
+    differences = _differences(metric, pairs)
     busy = _busy(differences, pairs)
     if len(busy) * 2 < len(pairs):
         return MetricConclusion(result, _chance_of_sign(busy, limit))

@@ -36,8 +36,9 @@ The search subtracts the cut-off from each sample, then picks the range of conse
 the CUSUM algorithm, the cut-off is called the reference value.
 """
 
-MIN_PRIOR, MAX_PRIOR = 5.0, 15.0
-"""Bounds on the initial estimate (prior) of a metric's standard deviation, as multiples of the metric's threshold."""
+# Bounds on the initial estimate (prior) of a metric's standard deviation, as multiples of the metric's threshold.
+MIN_PRIOR = 5.0
+MAX_PRIOR = 15.0
 
 PRIOR_SAMPLES = 8
 """The weight of the prior when estimating a metric's noise, expressed as a number of samples.
@@ -68,7 +69,8 @@ def find_episode(differences: Sequence[float], margin: float, threshold: float) 
     largest = math.sqrt(FURTHEST) / 1e6  # keeps the sums of squares finite
     values = [max(-largest, min(largest, value / margin)) for value in differences]
     run = _worst_run(values)
-    inside, outside = values[run], [*values[: run.start], *values[run.stop :]]
+    inside = values[run]
+    outside = [*values[: run.start], *values[run.stop :]]
     if len(inside) < MIN_SAMPLES:
         return None
     excess = min(fmean(inside), sorted(inside)[-MIN_SAMPLES]) - 1  # a short spike can raise only the mean
@@ -83,13 +85,18 @@ def _worst_run(values: Sequence[float]) -> slice:
     ``values`` are scaled so that 1 is the metric's threshold. Each sample scores ``value - REFERENCE``, and the range
     with the highest total is the worst.
     """
-    worst, largest, start, total = slice(0, 0), 0.0, 0, 0.0
+    worst = slice(0, 0)
+    largest = 0.0
+    start = 0
+    total = 0.0
     for end, value in enumerate(values, 1):
         total += value - REFERENCE
         if total <= 0:
-            start, total = end, 0.0
+            start = end
+            total = 0.0
         elif total > largest:
-            worst, largest = slice(start, end), total
+            worst = slice(start, end)
+            largest = total
     return worst
 
 

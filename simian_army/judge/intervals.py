@@ -54,7 +54,8 @@ def limit_rank(count: int, error: float) -> int:
     The Walsh averages are the means of all pairs of samples. ``count`` is the number of samples, and ``error`` is the
     allowed error rate. Return 0 if there are too few samples to achieve that rate.
     """
-    low, high = 0, count * (count + 1) // 2
+    low = 0
+    high = count * (count + 1) // 2
     while low < high:
         middle = (low + high) // 2
         if chance_of_at_most(middle, count) <= error:
@@ -80,7 +81,8 @@ def _distribution(count: int) -> tuple[float, ...]:
         for i, value in enumerate(ways):
             longer[i + rank] += value
         ways = longer
-    total, chances = 0, []
+    total = 0
+    chances = []
     for value in ways:
         total += value
         chances.append(total / 2**count)
@@ -93,7 +95,8 @@ def chance_of_mean(values: Sequence[float], limit: float) -> float:
     Unlike a rank test, a t-test considers how far each value is from the limit. With few samples, it can therefore give
     a much smaller p-value.
     """
-    count, mean = len(values), sum(values) / len(values)
+    count = len(values)
+    mean = sum(values) / len(values)
     spread = math.hypot(*(value - mean for value in values)) / math.sqrt(count)
     return (1 - _student_share(math.atan2(mean - limit, spread), count - 1)) / 2
 
@@ -105,7 +108,8 @@ def _student_share(angle: float, freedom: int) -> float:
     negative for a negative angle.
     """
     is_odd = freedom % 2
-    term, total = (math.cos(angle) if is_odd else 1.0), 0.0
+    term = math.cos(angle) if is_odd else 1.0
+    total = 0.0
     for i in range(1 + is_odd, freedom, 2):
         total += term
         term *= math.cos(angle) ** 2 * i / (i + 1)

@@ -251,9 +251,11 @@ def judgement(
     unclear = f"; {len(counted) - answered} inconclusive" if answered < len(counted) else ""
     reason = f"{answered} of {len(counted)} metrics are within their thresholds, based on {samples} samples{unclear}"
     if harm := next(_harms(counted, worse, rules, stop), ""):
-        verdict, reason = "fail", harm
+        verdict = "fail"
+        reason = harm
     elif doubt := next(_doubts(counted, total, rules, samples, stop), ""):
-        verdict, reason = "inconclusive", f"{_name_worse(worse)}; {doubt}" if worse else doubt
+        verdict = "inconclusive"
+        reason = f"{_name_worse(worse)}; {doubt}" if worse else doubt
     elif worse:
         fine = sum(result.status == "ok" for _, result in counted)
         reason = f"{fine} of {len(counted)} metrics passed, but {_name_worse(worse)}"

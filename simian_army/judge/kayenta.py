@@ -87,11 +87,13 @@ def shift(x: Sequence[float], y: Sequence[float], confidence: float) -> tuple[fl
     differences.
     """
     differences = sorted([a - b for a in x for b in y])
-    size, total = len(differences), len(x) + len(y)
+    size = len(differences)
+    total = len(x) + len(y)
     ties = sum(count**3 - count for group in (x, y) for count in Counter(group).values())
     deviation = math.sqrt(size / 12 * (total + 1 - ties / (total * (total - 1))))
     distance = 0.5 + statistics.NormalDist().inv_cdf((1 + confidence) / 2) * deviation
-    lower, upper = math.floor(size / 2 - distance), math.floor(size / 2 + distance)
+    lower = math.floor(size / 2 - distance)
+    upper = math.floor(size / 2 + distance)
     return differences[max(lower, 0)], statistics.median(differences), differences[min(upper, size - 1)]
 
 
@@ -104,7 +106,8 @@ def percentile(values: Sequence[float], percent: float) -> float:
     """Return a percentile, interpolated between the two nearest values."""
     ordered = sorted(values)
     below, share = divmod((len(ordered) - 1) * percent / 100, 1)
-    first, second = ordered[int(below)], ordered[min(int(below) + 1, len(ordered) - 1)]
+    first = ordered[int(below)]
+    second = ordered[min(int(below) + 1, len(ordered) - 1)]
     return first + share * (second - first)
 
 
@@ -215,12 +218,15 @@ def _clean(series: Series, options: Options) -> list[float]:
         values = [value for value in series if value is not None and is_number(value)]
     if options.outliers == "keep" or not values:
         return values
-    first, third = percentile(values, 25), percentile(values, 75)
+    first = percentile(values, 25)
+    third = percentile(values, 75)
     reach = options.outlier_factor * (third - first)
-    low, high = min(percentile(values, 1), first - reach), max(percentile(values, 99), third + reach)
+    low = min(percentile(values, 1), first - reach)
+    high = max(percentile(values, 99), third + reach)
     return [value for value in values if low <= value <= high]
 
 
 def _mean_ratio(x: Sequence[float], y: Sequence[float]) -> float:
-    above, below = sum(x) / len(x), sum(y) / len(y)
+    above = sum(x) / len(x)
+    below = sum(y) / len(y)
     return above / below if above and below else math.nan

@@ -40,7 +40,9 @@ class KeptAnswers(Value):
 
         If the history is unavailable, a ``pass`` becomes ``inconclusive``, because the total regression is unknown.
         """
-        judgement, releases, now = compared.judgement, compared.measured.releases, self.clock.now()
+        judgement = compared.judgement
+        releases = compared.measured.releases
+        now = self.clock.now()
         if judgement.verdict == "inconclusive":
             return compared
         try:

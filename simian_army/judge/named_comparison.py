@@ -92,12 +92,14 @@ class NamedComparison(Value):
 
     def compare(self, request: ComparisonRequest) -> Compared:
         """Compare the two releases using the metrics collected so far. An error makes the result inconclusive."""
-        settings, releases = self.settings, request.releases
+        settings = self.settings
+        releases = request.releases
         now = settings.clock.now().timestamp() - settings.source.delay
         buckets = Buckets.until(now, settings.every, int(self.last // settings.every))
         try:
             new, old = settings.source.read([Members((name,), request.namespace) for name in releases], buckets)
-            samples, running = _Samples(releases, new, old, buckets), self._running(new, buckets.count)
+            samples = _Samples(releases, new, old, buckets)
+            running = self._running(new, buckets.count)
             first = _first_after_gap(running)
             if first is None:
                 return nothing_compared(releases, self._describe_absence(releases[0]))
@@ -115,7 +117,8 @@ class NamedComparison(Value):
         If the new release is restarted after failing the comparison, the restart counts as the beginning of a new
         attempt.
         """
-        compared, buckets = self._judge(samples, start), samples.buckets
+        compared = self._judge(samples, start)
+        buckets = samples.buckets
         old_running = self._running(samples.old, buckets.count)
         returns = [n for n in range(1, buckets.count) if running[n] and not running[n - 1] and old_running[n - 1]]
         if compared.judgement.verdict != "fail" or not returns:
@@ -131,7 +134,9 @@ class NamedComparison(Value):
         Raises:
             UsageError: the query results cannot be compared.
         """
-        settings, source, buckets = self.settings, self.settings.source, samples.buckets
+        settings = self.settings
+        source = self.settings.source
+        buckets = samples.buckets
         warm = start + self.warm_up if start > buckets.start else buckets.start
         first = math.ceil((warm - buckets.start) / buckets.length)
         if first >= buckets.count:
@@ -175,13 +180,15 @@ class NamedComparison(Value):
 
         These queries return no data when the release is down.
         """
-        source, numbers = self.settings.source, range(len(self.settings.metrics))
+        source = self.settings.source
+        numbers = range(len(self.settings.metrics))
         exact = [n for n in numbers if not (source.texts and _has_fallback(source.texts[n]))]
         always = [n for n in exact if not source.missing or source.missing[n] is None]
         return always or (exact if source.texts else [])  # CloudWatch has already filled in `missing`
 
     def _describe_absence(self, release: str) -> str:
-        absent, source = f"has no recent data for {release}", self.settings.source
+        absent = f"has no recent data for {release}"
+        source = self.settings.source
         if any(not source.missing or source.missing[n] is None for n in self._witnesses()):
             return f"{source} {absent}"
         fix = "add a metric that returns no data when the release is down, such as `(errors or vector(0)) / requests`"
@@ -200,7 +207,8 @@ def _has_fallback(query: str) -> bool:
 
 def _first_after_gap(running: Sequence[bool]) -> int | None:
     """Return the index of the first sample after the last gap, or None if the series ends in a gap."""
-    first, gap = None, 0
+    first = None
+    gap = 0
     for number in reversed(range(len(running))):
         gap = 0 if running[number] else gap + 1
         if gap >= GAP:

@@ -15,8 +15,9 @@ from simian_army.judge.differences import difference, margin
 from simian_army.judge.evidence import evidence
 from simian_army.judge.model import Metric
 
-FINE, AMONG = 3, 5
-"""Recovery requires 3 of the last 5 samples to be normal, because a single one can be normal by chance."""
+# Recovery requires 3 of the last 5 samples to be normal, because a single one can be normal by chance.
+FINE = 3
+AMONG = 5
 
 
 class Recovery(Value):

@@ -106,7 +106,8 @@ def _decide_overall(
     result = conclusion.result
     if result.status == "missing" or conclusion.has_too_few:
         return result
-    allowed, count = margin(metric), _independent_count(differences)
+    allowed = margin(metric)
+    count = _independent_count(differences)
     status: MetricStatus = "inconclusive"
     if result.status == "harmed" and _evidence([value - allowed for value in differences], count) >= threshold:
         status = "harmed"
@@ -115,7 +116,8 @@ def _decide_overall(
         status = "ok" if is_sure else status
     reason = conclusion.estimate or result.reason
     if status == "ok" and (latest := sum(differences[-LATEST:]) / LATEST) > RULED_OUT * allowed:
-        status, reason = "inconclusive", describe_change(metric, latest, f"in the last {LATEST} samples")
+        status = "inconclusive"
+        reason = describe_change(metric, latest, f"in the last {LATEST} samples")
     return replace(
         result,
         status=status,
@@ -138,7 +140,8 @@ def _past_limit(metric: Metric, new: Series) -> float | None:
 
 def _independent_count(values: Sequence[float]) -> float:
     """Return the effective sample size, given the values' lag-1 autocorrelation."""
-    count, scale = len(values), max(map(abs, values)) or 1.0
+    count = len(values)
+    scale = max(map(abs, values)) or 1.0
     mean = sum(value / scale for value in values) / count
     deviations = [value / scale - mean for value in values]
     total = sum(map(operator.mul, deviations, deviations))

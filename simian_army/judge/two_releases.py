@@ -110,7 +110,8 @@ def add_to_history(compared: Compared, store: HistoryStore, naming: Naming, now:
         UsageError: the requested baseline release (``naming.good``) is unknown. Nothing is stored in that case.
         SimianError: the history cannot be read or written.
     """
-    measured, history = compared.measured, store.read()
+    measured = compared.measured
+    history = store.read()
     digest = hashlib.sha256(json.dumps(_groups(measured)).encode()).hexdigest()[:16]
     is_repeated = bool(history.entries) and _is_same_release(history.entries[-1], measured, digest)
     names = name_releases(measured.releases, naming, history, is_repeated=is_repeated)
@@ -169,7 +170,8 @@ def _median(series: Series) -> float | None:
 
 
 def _rank(row: Row) -> tuple[bool, bool, bool, int, float]:
-    status, difference = row.result.status, row.result.difference
+    status = row.result.status
+    difference = row.result.difference
     has_lost = row.loss is not None and row.loss.status == "harmed"
     is_idle = status == "missing" and not row.metric.required
     is_from_zero = status == "harmed" and difference is None

@@ -89,7 +89,9 @@ class FaultHistory(Struct):
     def _update(self, connection: Connection, since: datetime) -> None:
         """Bring the cached faults up to date. If ``since`` is before the cached period, reload the whole cache."""
         if since < self.since:
-            self.faults, self.since, self.last = {}, since, 0
+            self.faults = {}
+            self.since = since
+            self.last = 0
         last = connection.value("SELECT max(seq) FROM events") or 0
         begun = _BEGUN_AFTER if self.last else _BEGUN_SINCE
         seqs = {int(row["seq"]) for row in connection.each(begun, last=self.last, since=to_timestamp(self.since))}
@@ -110,7 +112,9 @@ class FaultHistory(Struct):
                 return
             needed = self._since(before)
             if 2 * len(needed) <= len(self.faults):
-                self.faults, self.since, self.shared = needed, before, {}
+                self.faults = needed
+                self.since = before
+                self.shared = {}
 
     def _since(self, since: datetime) -> dict[int, Attempt]:
         return {seq: fault for seq, fault in self.faults.items() if fault.open or fault.at >= since}
@@ -123,7 +127,8 @@ class FaultHistory(Struct):
         for first in range(0, len(seqs), _PAGE):
             numbers = ", ".join(map(str, seqs[first : first + _PAGE]))
             for row in connection.each(f"{_FAULTS} WHERE seq IN ({numbers}) ORDER BY seq"):
-                key, fault = (row["run"], row["target"]), self._to_attempt(row)
+                key = (row["run"], row["target"])
+                fault = self._to_attempt(row)
                 if key in open_phases:
                     fault = replace(fault, phase=open_phases[key], open=True, since=stuck_since.get(key))
                 found[row["seq"]] = fault

@@ -102,8 +102,10 @@ def find_latest_tests(database: Database, *, embedded: bool) -> Iterator[AuditEv
 
 def _find_seqs(database: Database, queries: Mapping[str, str], phase: Phase, *, embedded: bool) -> list[int]:
     with database.read() as connection:
-        last, dialect = connection.value("SELECT max(seq) FROM events") or 0, connection.dialect
-    step, seqs = last + 1 if dialect == "sqlite" else SEARCHED_AT_ONCE, set[int]()
+        last = connection.value("SELECT max(seq) FROM events") or 0
+        dialect = connection.dialect
+    step = last + 1 if dialect == "sqlite" else SEARCHED_AT_ONCE
+    seqs = set[int]()
     for after in range(0, last, step):
         filters = {"phase": str(phase), "embedded": int(embedded), "after": after, "to": after + step}
         with database.read() as connection:

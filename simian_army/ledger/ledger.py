@@ -268,7 +268,8 @@ class SqlLedger(Struct):
             after = max(after, (self.first_seq(since) or self.last_seq() + 1) - 1)
         if json:
             conditions.append("data LIKE :json")
-        where, order = " AND ".join(conditions), "DESC" if newest_first else "ASC"
+        where = " AND ".join(conditions)
+        order = "DESC" if newest_first else "ASC"
         page = f"SELECT * FROM events WHERE {where} ORDER BY seq {order} LIMIT {_PAGE}"  # noqa: S608 - names of columns
         # A backslash is LIKE's escape character in PostgreSQL, so match it with the wildcard "_" instead.
         values = {**filters, "since": since and to_timestamp(since), "json": f"%{json}%".replace("\\", "_")}
@@ -299,7 +300,8 @@ class SqlLedger(Struct):
         self, column: str, ids: Collection[str], conditions: Sequence[str] = (), filters: Mapping[str, object] = {}
     ) -> Sequence[AuditEvent]:
         """Return the events whose value in ``column`` is one of ``ids``, ordered by sequence number."""
-        wanted, rows = sorted(ids), list[Row]()
+        wanted = sorted(ids)
+        rows = list[Row]()
         for start in range(0, len(wanted), _PAGE):
             names = {f"id_{number}": each for number, each in enumerate(wanted[start : start + _PAGE])}
             where = " AND ".join([f"{column} IN ({', '.join(f':{name}' for name in names)})", *conditions])
@@ -368,7 +370,8 @@ class SqlLedger(Struct):
         Those runs may have started long before ``since``, so the row may be much older. If too many events have been
         recorded after ``since``, return 0, because reading the whole ledger is then faster than searching for the row.
         """
-        first, newest = self.first_seq(since), self.last_seq()
+        first = self.first_seq(since)
+        newest = self.last_seq()
         if not first or newest - first > _SEARCHED_AT_ONCE:
             return 0 if first else newest
         query = """
@@ -477,7 +480,8 @@ class SqlLedger(Struct):
         machines have written to the ledger.
         """
         if self.database.file is None and not self.head_file.path.exists():
-            seq, path = newest["seq"], self.head_file.path
+            seq = newest["seq"]
+            path = self.head_file.path
             logging.getLogger(__name__).warning(
                 "the head file %s is missing; creating it from the ledger's latest row (sequence number %s)", path, seq
             )

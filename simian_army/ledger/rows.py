@@ -204,7 +204,8 @@ def _mapping_to_dict(value: object) -> dict[Any, Any]:
     raise TypeError(f"{type(value).__name__} is not a JSON type")
 
 
-_ALL_KEYS, _ATTEMPT_KEYS = msgspec.json.Decoder(dict), msgspec.json.Decoder(AttemptKeys)
+_ALL_KEYS = msgspec.json.Decoder(dict)
+_ATTEMPT_KEYS = msgspec.json.Decoder(AttemptKeys)
 _SUBJECT_KEYS = msgspec.json.Decoder(SubjectKeys)
 _COLUMNS = msgspec.json.Encoder(order="sorted")
 # Reuse one encoder, because json.dumps would create a new one for each row.

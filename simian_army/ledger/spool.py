@@ -104,7 +104,8 @@ class FileSpool(Value):
 
     def _parse(self, line: str) -> AuditEvent:
         fields = json.loads(line)
-        row, signature = fields["event"], str(fields["mac"])
+        row = fields["event"]
+        signature = str(fields["mac"])
         if not hmac.compare_digest(signature.encode(errors="replace"), self._sign(row).encode()):
             raise ValueError("invalid signature: the event was modified, or signed with a different fleet key")
         return from_row({**row, "hash": ""})

@@ -18,8 +18,9 @@ LOCK_TIMEOUT_MS = 10_000
 SYNCHRONOUS = "FULL"
 """SQLite's ``synchronous`` setting, which makes each commit wait until its data is on disk."""
 
-CACHE_KB, CACHED_STATEMENTS = 500, 20
-"""Per-connection cache sizes. A larger page cache saves no time, because the kernel caches the file too."""
+# Per-connection cache sizes. A larger page cache saves no time, because the kernel caches the file too.
+CACHE_KB = 500
+CACHED_STATEMENTS = 20
 
 _OTHERS = 0o007
 """The permission bits for users who are neither a file's owner nor in its group."""

@@ -25,7 +25,9 @@ def find_problems(connection: Connection, key: bytes, head_file: HeadFile, after
     outcomes) are not checked.
     """
     head, problems = _read_head(head_file)
-    last_seq, last_hash, hash_at_head = after, FIRST_PREVIOUS, ""
+    last_seq = after
+    last_hash = FIRST_PREVIOUS
+    hash_at_head = ""
     if after:
         stored = connection.value("SELECT hash FROM events WHERE seq = :after", after=after)
         problems += [] if stored else [f"row {after}: deleted"]
@@ -34,7 +36,8 @@ def find_problems(connection: Connection, key: bytes, head_file: HeadFile, after
     outcomes: OutcomeRows = {}
     for row in _read_rows(connection, after):
         problems += _check_row(row, key, last_seq, last_hash)
-        last_seq, last_hash = int(row["seq"]), str(row["hash"])
+        last_seq = int(row["seq"])
+        last_hash = str(row["hash"])
         if head and last_seq == head.seq:
             hash_at_head = last_hash
         if not after:

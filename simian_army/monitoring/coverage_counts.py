@@ -26,7 +26,8 @@ class CoverageCounts(Value):
     @classmethod
     def of(cls, coverage: Coverage) -> CoverageCounts:
         """Count a coverage table's workloads by state, and its weaknesses by namespace."""
-        workloads, weaknesses = dict.fromkeys(OVERALL_STATES, 0), Counter[str]()
+        workloads = dict.fromkeys(OVERALL_STATES, 0)
+        weaknesses = Counter[str]()
         exempt = Counter(row.namespace for row in coverage.workloads for _ in row.exempt_weaknesses)
         for workload in coverage.workloads:
             workloads[workload.state] += 1

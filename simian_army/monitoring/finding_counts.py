@@ -41,7 +41,8 @@ class FindingCounts(Struct):
         """
         with self._lock:
             if event.phase is Phase.FIRED and not RunData.of(event).is_single:
-                self._runs[event.entry], self._found[event.entry] = event.run, {}
+                self._runs[event.entry] = event.run
+                self._found[event.entry] = {}
             finding = FindingData.of(event)
             is_problem = event.phase is Phase.FOUND and finding.state == "fix"
             if is_problem and self._runs.get(event.entry) == event.run:

@@ -90,7 +90,8 @@ def _check_ledger(agent_status: AgentStatus) -> HealthCheck:
 
 
 def _check_lease(agent_status: AgentStatus) -> HealthCheck:
-    seconds_left, trouble = agent_status.lease_left(), agent_status.lease_trouble()
+    seconds_left = agent_status.lease_left()
+    trouble = agent_status.lease_trouble()
     if seconds_left > 0:
         return HealthCheck("lease", ok=True, value=f"leading, {seconds_left:.1f} s left")
     return HealthCheck("lease", ok=not trouble, value=trouble or "standing by")

@@ -68,7 +68,8 @@ class LedgerReader(Struct):
         """Read the ledger once and run the callbacks. A failure is stored in ``error``."""
         try:
             self.on_attempts(self.ledger.attempts(self.clock.now()))
-            self._last_answer, self.error = self.clock.monotonic(), ""
+            self._last_answer = self.clock.monotonic()
+            self.error = ""
             self._pass_on_new_events()
             if self.head_log:
                 self.head_log.update()
@@ -83,7 +84,8 @@ class LedgerReader(Struct):
 
     def _pass_on_new_events(self) -> None:
         newest = self.ledger.last_seq()
-        previous, self._last_seq = self._last_seq, newest
+        previous = self._last_seq
+        self._last_seq = newest
         if previous is None or newest <= previous or not self.is_leader():
             return
         for event in self.ledger.query(after=previous):
@@ -117,4 +119,5 @@ class HeadLog(Struct):
         newest = self.ledger.last_seq()
         for event in self.ledger.query(after=newest - 1) if newest > self._last_seq else ():
             info("ledger", row=str(event.seq), hash=event.hash)
-            self._last_seq, self._last_time = event.seq, time
+            self._last_seq = event.seq
+            self._last_time = time

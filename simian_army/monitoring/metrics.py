@@ -148,7 +148,8 @@ class Metrics:
 
     def handle(self, event: AuditEvent) -> None:
         """Update the counters and histograms for one event."""
-        phase, monkey = str(event.phase), self._monkey_label(event.entry)
+        phase = str(event.phase)
+        monkey = self._monkey_label(event.entry)
         self._counters["events"].labels(phase, monkey, self._fault_label(AnyData.of(event).fault)).inc()
         for guard, count in _count_denials(event).items():
             self._counters["denials"].labels(self._guard_label(guard)).inc(count)
@@ -219,7 +220,8 @@ class Metrics:
         yield self._by_namespace("simian_exempt_weaknesses", "Unresolved weaknesses that are exempt", counts.exempt)
 
     def _by_namespace(self, name: str, text: str, counts: Mapping[str, int]) -> Metric:
-        family, bounded = GaugeMetricFamily(name, text, labels=("fleet", "namespace")), Count[str]()
+        family = GaugeMetricFamily(name, text, labels=("fleet", "namespace"))
+        bounded = Count[str]()
         for namespace, number in counts.items():
             bounded[self._covered_namespace_label(namespace)] += number
         for namespace, number in bounded.items():
@@ -241,7 +243,8 @@ class Metrics:
 
 
 def _read_agent_status(agent_status: AgentStatus, monkey_label: BoundedLabel) -> Iterator[Metric]:
-    lease_left, heartbeat_age = agent_status.lease_left(), agent_status.heartbeat_age()
+    lease_left = agent_status.lease_left()
+    heartbeat_age = agent_status.heartbeat_age()
     yield GaugeMetricFamily("simian_leader", "1 if this agent is the leader", int(lease_left > 0))
     yield GaugeMetricFamily("simian_lease_left_seconds", "Time until this agent's leader lease expires", lease_left)
     heartbeat = GaugeMetricFamily(
@@ -250,7 +253,8 @@ def _read_agent_status(agent_status: AgentStatus, monkey_label: BoundedLabel) ->
     if heartbeat_age is not None:
         heartbeat.add_metric((), heartbeat_age)
     yield heartbeat
-    is_halted, has_ledger = agent_status.is_halted(), not agent_status.ledger_trouble()
+    is_halted = agent_status.is_halted()
+    has_ledger = not agent_status.ledger_trouble()
     yield GaugeMetricFamily("simian_halted", "1 if the fleet is halted or its halt status is unknown", int(is_halted))
     yield GaugeMetricFamily("simian_ledger_reachable", "1 if the ledger is reachable", int(has_ledger))
     next_fires = GaugeMetricFamily(

@@ -110,7 +110,8 @@ def parse(text: str, names: Sequence[str] = NAMES) -> Query:
     parts: list[Part] = []
     before = ""  # the code right before a token: a placeholder is allowed only after a match operator
     for token in re.finditer(_PART, text, re.VERBOSE | re.DOTALL):
-        kind, token_text = str(token.lastgroup), token[0]
+        kind = str(token.lastgroup)
+        token_text = token[0]
         if kind == "open":
             raise ValueError(f"unclosed quote at character {token.start() + 1}")
         operator = re.search(_MATCH_OPERATOR, before)
@@ -136,7 +137,8 @@ def matcher(text: str) -> Query:
 
 
 def _split_at_placeholders(text: str, names: Sequence[str], *, pattern: bool) -> list[Part]:
-    quote, inner = text[0], text[1:-1]
+    quote = text[0]
+    inner = text[1:-1]
     parts: list[Part] = [quote]
     end = 0
     for place in _PLACEHOLDER.finditer(inner):

@@ -80,7 +80,8 @@ class MarkScan(Value):
         If the listing fails, write a warning and return the targets found so far.
         """
         marked_targets: list[MarkedTarget] = []
-        warnings, subject = self.orphans.warnings, f"the marks on {name}"
+        warnings = self.orphans.warnings
+        subject = f"the marks on {name}"
         try:
             for marked_target in self.platforms[name].marked(scopes):
                 marked_targets.append(marked_target)  # noqa: PERF402 - extend() would lose those before an error

@@ -28,11 +28,11 @@ from simian_army.engine.context import EngineContext
 from simian_army.engine.hold import FaultHolder
 from simian_army.recovery.ledger_warnings import LedgerWarning, WarningWriter
 
-MARK, RECORD = "mark", "record"
-"""The two ways to find an orphaned fault: by the mark on its target, or by its watchdog record.
-
-The value is stored in the ``by`` field of the ADOPTED event, which is written when recovery takes over the fault.
-"""
+# The two ways to find an orphaned fault: by the mark on its target, or by its watchdog record.
+#
+# The value is stored in the ``by`` field of the ADOPTED event, which is written when recovery takes over the fault.
+MARK = "mark"
+RECORD = "record"
 
 
 class OrphanedFault(Value):
@@ -107,7 +107,8 @@ class Orphans(Value):
 
         If the fault's plug-in is not available, or the fault is not reversible, write a warning and return False.
         """
-        context, kind = self.context, self.context.kinds.get(orphan.fault.kind)
+        context = self.context
+        kind = self.context.kinds.get(orphan.fault.kind)
         if kind is None or not kind.reversible:
             self.warnings.write(_missing_kind(orphan))
             return False
@@ -123,7 +124,8 @@ class Orphans(Value):
             context.ledger.append(adopted)
         with suppress(LedgerError):
             self.fault_holder.measurements.resume(orphan.run)
-        now, deadline = context.clock.monotonic(), orphan.mark.deadline
+        now = context.clock.monotonic()
+        deadline = orphan.mark.deadline
         held = HeldFault(orphan.run, orphan.fault, orphan.mark, deadline, now)
         self.fault_holder.hold(held, Reason(Code.TAKEN_OVER, orphan.why))
         return True
@@ -173,7 +175,8 @@ def _as_recorded(orphan: OrphanedFault, history: FaultHistory) -> OrphanedFault:
 
 
 def _missing_kind(orphan: OrphanedFault) -> LedgerWarning:
-    kind, target = orphan.fault.kind, orphan.fault.target
+    kind = orphan.fault.kind
+    target = orphan.fault.target
     detail = (
         f"found a fault {orphan.by} from run {orphan.run.id}, but the fault kind {kind} is not available. "
         f"Install its plug-in, or add the platform {target.platform} back to the configuration; the fault will then "

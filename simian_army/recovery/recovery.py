@@ -39,8 +39,9 @@ Those namespaces (or other scopes) are searched for leftover faults, even if the
 OVERLAP = timedelta(hours=1)
 """How far each ledger scan overlaps with the previous one, to allow for clock skew between agents."""
 
-SETTLE_INTERVAL, SETTLE_TIMEOUT = 0.1, 10.0
-"""The poll interval and timeout, in seconds, when waiting for faults that are about to end."""
+# The poll interval and timeout, in seconds, when waiting for faults that are about to end.
+SETTLE_INTERVAL = 0.1
+SETTLE_TIMEOUT = 10.0
 
 FaultKey: TypeAlias = tuple[str, str]
 """The run ID and target ID, which identify a fault."""
@@ -112,7 +113,8 @@ class Recovery(Struct):
     def _scan(self, *, seen_twice: bool, scan_marks: bool = True) -> int:
         ledger = self.context.ledger
         self._ending = set()
-        attended, last_seq = self._attended(), ledger.last_seq()
+        attended = self._attended()
+        last_seq = ledger.last_seq()
         open_faults = list(ledger.open_faults())
         attended |= self._attended()  # read again, to include faults that began while the ledger was read
 
@@ -123,7 +125,8 @@ class Recovery(Struct):
 
         unattended = [(event, phase) for event, phase in open_faults if _key(event) not in attended]
         unattended = [(event, phase) for event, phase in unattended if not self._recovers_elsewhere(event)]
-        seen_before, self._unattended = self._unattended, frozenset(_key(event) for event, _ in unattended)
+        seen_before = self._unattended
+        self._unattended = frozenset(_key(event) for event, _ in unattended)
         if seen_twice:
             unattended = [(event, phase) for event, phase in unattended if _key(event) in seen_before]
         now = self.record_scan.not_before_heartbeats(self.context.clock.now())
@@ -177,7 +180,8 @@ class Recovery(Struct):
 
         This includes scopes that have since been removed from the configuration, because faults may be left there.
         """
-        now, kinds = self.context.clock.now(), self.context.kinds
+        now = self.context.clock.now()
+        kinds = self.context.kinds
         attempts = self.context.ledger.attempts(self._scopes_read_to or now - FIRST_LOOK_BACK)
         self._scopes_read_to = now - OVERLAP
         self._known_scopes |= {
@@ -197,7 +201,8 @@ class Recovery(Struct):
         record: ADOPTED if the fault stays active, or STUCK if this process cannot handle it. Return None if the fault
         ends now or has nothing to revert.
         """
-        context, run = self.context, run_of(event)
+        context = self.context
+        run = run_of(event)
         try:
             fault, deadline = fault_of(event)
         except (KeyError, TypeError, ValueError) as error:  # the other faults must still be taken over

@@ -61,7 +61,8 @@ class Uninstaller(Value):
                 running too: the user needs the agent's ledger to decide whether to revert that fault.
             PlatformError, RecordsError: the cluster cannot be reached.
         """
-        names, end = self.names, self.clock.monotonic() + timeout
+        names = self.names
+        end = self.clock.monotonic() + timeout
         if not self.ledgerless_revert.find().orphans and (problem := self.ledgerless_revert.wrong_cluster()):
             raise UninstallError(f"nothing was changed: {problem}")
         deployments = [self.objects.find_deployment(names.home, name) for name in deployments]
@@ -127,5 +128,6 @@ class Uninstaller(Value):
 
 
 def _reverted(result: RevertedFault) -> str:
-    fault, run = result.orphan.fault, result.orphan.run
+    fault = result.orphan.fault
+    run = result.orphan.run
     return f"reverted {fault.kind} on {fault.target} (run {run.id}): {result.proof.detail}"

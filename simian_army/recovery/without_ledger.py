@@ -110,7 +110,8 @@ class LedgerlessRevert(Value):
         record_names: dict[tuple[str, str], str] = {}
         orphans: dict[tuple[str, str], OrphanedFault] = {}
         for name, orphan in self._from_records(doubts):
-            record_names[orphan.key], orphans[orphan.key] = name, orphan
+            record_names[orphan.key] = name
+            orphans[orphan.key] = orphan
         targets = [orphan.fault.target for orphan in orphans.values()]
         scopes = scopes_by_platform((target.platform, target.scope) for target in targets)
         old_marks: list[str] = []
@@ -197,7 +198,9 @@ class LedgerlessRevert(Value):
 
 
 def _old_mark(orphan: OrphanedFault) -> str:
-    target, fault, end = orphan.fault.target, orphan.fault.kind, orphan.mark.deadline
+    target = orphan.fault.target
+    fault = orphan.fault.kind
+    end = orphan.mark.deadline
     undo = simian("revert {}", orphan.run.id)
     return (
         f"{target} still has a fault annotation or tag for {fault}. The fault expired on {end:%Y-%m-%d}, so this may "

@@ -15,7 +15,8 @@ from simian_army.report.model import InjectedFault, MeasuredProbe
 from simian_army.report.words import element, samples_of
 from simian_army.results.measurements import STAGES, Sample, values_in
 
-WIDTH, HEIGHT = 1000, 100
+WIDTH = 1000
+HEIGHT = 100
 MOST_POINTS = 400
 """The maximum number of samples to draw. Longer series are downsampled, preserving peaks and dips."""
 
@@ -101,7 +102,8 @@ def axis_around(faults: Sequence[InjectedFault], moments: Iterable[float]) -> Ax
     """
     known = [*moments, *(moment for fault in faults for moment in _span(fault))]
     known += [event.at.timestamp() for fault in faults for event in fault.pods]
-    start, latest = min(known), max(known)
+    start = min(known)
+    latest = max(known)
     end = max([latest, *map(_planned_end, faults)])
     room = max(end - start, 1.0) * 0.03
     return Axis(start - room, end + room, latest)
@@ -120,7 +122,8 @@ def fault_bars(faults: Sequence[InjectedFault], axis: Axis) -> Iterator[Element]
     size = HEIGHT / (len(faults) or 1)
     for number, fault in enumerate(faults):
         injected, ended, recovered = _span(fault, axis.latest)
-        top, height = number * size + size * 0.15, size * 0.7
+        top = number * size + size * 0.15
+        height = size * 0.7
         if _planned_end(fault) > ended:
             yield box("planned", axis, (injected, _planned_end(fault)), top, height)
         if recovered > ended:
@@ -194,11 +197,13 @@ def values_in_words(probe: MeasuredProbe) -> str:
 
 def _line(points: Sequence[tuple[float, float, Sample]]) -> Iterator[str]:
     """Yield the SVG path commands for a line, with gaps where a result is missing or samples are far apart."""
-    is_drawing, steps = False, sorted(right[0] - left[0] for left, right in pairwise(points))
+    is_drawing = False
+    steps = sorted(right[0] - left[0] for left, right in pairwise(points))
     widest = 10 * steps[len(steps) // 2] if steps else 0.0
     latest = 0.0
     for x, y, sample in points:
-        is_drawing, latest = is_drawing and x - latest <= widest, x
+        is_drawing = is_drawing and x - latest <= widest
+        latest = x
         if sample.fine is None:
             is_drawing = False
             continue

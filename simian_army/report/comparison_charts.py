@@ -45,7 +45,8 @@ def comparison_axis(judgement: Judgement, faults: Sequence[InjectedFault]) -> Ax
     count = max((len(metric.affected) for metric in judgement.metrics), default=0)
     if judgement.start is None or not count:
         return None
-    start, end = judgement.start, judgement.start + count * judgement.every
+    start = judgement.start
+    end = judgement.start + count * judgement.every
     injected = min((fault.injected.timestamp() for fault in faults), default=start)
     return Axis(max(start, 2 * injected - end) if start < injected < end else start, end, end)
 
@@ -95,13 +96,15 @@ def loss_chart(metric: Metric, loss: Loss) -> Chart:
 
     A dot marks the release at which the total exceeded the limit.
     """
-    unchanged, limit = in_units(metric, 0.0), in_units(metric, margin(metric))
+    unchanged = in_units(metric, 0.0)
+    limit = in_units(metric, margin(metric))
     names = [loss.since, *(point.release for point in loss.line)]
     values = [unchanged, *(point.difference for point in loss.line)]
     upper = [(number, point.high) for number, point in enumerate(loss.line, 1)]
     lower = [(number, point.low) for number, point in enumerate(loss.line, 1)]
     outline = [(0, unchanged), *upper, *reversed(lower)]
-    scale, room = _close_scale([limit, *(value for _, value in outline)]), len(loss.line) * 0.02
+    scale = _close_scale([limit, *(value for _, value in outline)])
+    room = len(loss.line) * 0.02
     axis = Axis(-room, len(loss.line) + room, 0.0)
 
     def places(points: Iterable[tuple[int, float]]) -> list[str]:

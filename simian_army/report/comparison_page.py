@@ -117,7 +117,9 @@ def write_page(compared: Compared, form: Literal["html", "json"]) -> str:
 
 
 def _page(compared: Compared, rows: Sequence[Row]) -> Page:
-    judgement, measured, losses = compared.judgement, compared.measured, compared.losses
+    judgement = compared.judgement
+    measured = compared.measured
+    losses = compared.losses
     size = math.ceil(judgement.samples / MOST_POINTS) or 1
     with_data = [row for row in rows if row.affected is not None or row.unaffected is not None]
     lines = {row.metric.name: _lines(compared, row.metric, size) for row in with_data[:DRAWN]}
@@ -144,7 +146,8 @@ def _has_dates(buckets: Buckets | None) -> bool:
 
 
 def _metric(row: Row, lines: Lines | None, baseline: str) -> PageMetric:
-    result, loss = row.result, row.loss
+    result = row.result
+    loss = row.loss
     new, old, difference, low, high = _short((row.affected, row.unaffected, result.difference, result.low, result.high))
     summed = None
     if loss:
@@ -189,7 +192,8 @@ def _html(page: Page, rows: Sequence[Row]) -> str:
     metrics = {row.metric.name: row.metric for row in rows}
     has_sums = page.losses is not None and len(page.losses.releases) > 1  # one release needs no cumulative view
     lost = page.losses.metrics if page.losses and has_sums else ()
-    status, labels = STATUS_OF_VERDICT[page.verdict], _time_labels(page)
+    status = STATUS_OF_VERDICT[page.verdict]
+    labels = _time_labels(page)
     pairs = list(zip(rows, page.metrics, strict=True))
     return render(
         "comparison.html",

@@ -33,13 +33,18 @@ LEGEND = (
     "test resolves it. A startup test alone is inconclusive, and a dash means that a test does not apply."
 )
 
-OPEN_WEAKNESSES, WEAKNESS_HEADS = "Open weaknesses", ("Workload", "Owner", "Weakness", "Since", "Run", "Evidence")
-EXEMPT_WEAKNESSES, EXEMPT_HEADS = "Exempt weaknesses", ("Workload", "Owner", "Weakness", "Exemption", "Evidence")
-OWNERS, OWNER_HEADS = "Totals per owner", ("Owner", "Tested", "Passed", "Failed", "Not opted in")
-SELF_REPORTED, SELF_REPORTED_HEADS = self_reports.TITLE, ("Workload", "Owner", "Result", "Details")
+OPEN_WEAKNESSES = "Open weaknesses"
+WEAKNESS_HEADS = ("Workload", "Owner", "Weakness", "Since", "Run", "Evidence")
+EXEMPT_WEAKNESSES = "Exempt weaknesses"
+EXEMPT_HEADS = ("Workload", "Owner", "Weakness", "Exemption", "Evidence")
+OWNERS = "Totals per owner"
+OWNER_HEADS = ("Owner", "Tested", "Passed", "Failed", "Not opted in")
+SELF_REPORTED = self_reports.TITLE
+SELF_REPORTED_HEADS = ("Workload", "Owner", "Result", "Details")
 SELF_REPORTED_CAVEAT = self_reports.CAVEAT
 NO_OWNER = "(no owner)"
-REASONS, REASON_HEADS = "Why results are missing", ("State", "Tests", "Workloads", "Reason")
+REASONS = "Why results are missing"
+REASON_HEADS = ("State", "Tests", "Workloads", "Reason")
 
 STATUS_OF_STATE: Mapping[str, Status] = {
     "failed": "failed",

@@ -13,7 +13,9 @@ from simian_army.results.dependency_effects import MAX_OTHERS
 from simian_army.results.dependency_impact import Dependent, Impact
 from simian_army.results.dependency_table import NOT_MEASURED, merge_columns
 
-MEASURED, SELF_REPORTED, UNTESTED = "Measured", "Self-reported", "Known to use it, but untested"
+MEASURED = "Measured"
+SELF_REPORTED = "Self-reported"
+UNTESTED = "Known to use it, but untested"
 
 LIMITS = (
     "Each cell is the worst outcome among the tested routes. Only direct users are listed; the effect on their own "

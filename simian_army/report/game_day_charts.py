@@ -46,10 +46,12 @@ def step_chart(step: DrawnStep, axis: Axis) -> Element:
 
     Any pause before the next step is drawn as a thinner bar.
     """
-    run, bars = step.run, []
+    run = step.run
+    bars = []
     if run.started is None:
         return drawing("not started")
-    start, end = run.started.timestamp(), run.ended.timestamp() if run.ended else axis.latest
+    start = run.started.timestamp()
+    end = run.ended.timestamp() if run.ended else axis.latest
     bars.append(box("step", axis, (start, end), 0.06 * HEIGHT, 0.88 * HEIGHT))
     if step.next:
         bars.append(box("pause", axis, (end, step.next.timestamp()), 0.4 * HEIGHT, 0.2 * HEIGHT))

@@ -66,12 +66,14 @@ def read_run_or_step(log: GameDayLog, events: Sequence[AuditEvent], fleet: str) 
     Raises:
         LedgerError: the game day or its runs cannot be read.
     """
-    report, run = read_run(log.ledger, events, fleet), events[0].run
+    report = read_run(log.ledger, events, fleet)
+    run = events[0].run
     for event in reversed(list(log.ledger.query(phase=Phase.GAMEDAY))):
         started = StepStartData.of(event)
         if started.run != run:
             continue
-        day, number = log.read(event.run), started.number
+        day = log.read(event.run)
+        number = started.number
         progress = next((each for each in day.step(number).tries if each.run == run and each.state), None)
         if progress is None:
             break  # a later attempt superseded this run, or the step is still running
@@ -100,9 +102,11 @@ def _summary(result: Result, steps: Sequence[tuple[StepProgress, Section]]) -> s
 
 def _step(log: GameDayLog, day: GameDayProgress, progress: StepProgress, events: Sequence[AuditEvent]) -> Section:
     """Return the report section for one attempt at a step."""
-    number, after = progress.number, progress.row
+    number = progress.number
+    after = progress.row
     step = day.planned[number - 1] if number <= len(day.planned) else PlannedStep()
-    what, title = step.what, f"Step {number}{_which_try(day, progress)}"
+    what = step.what
+    title = f"Step {number}{_which_try(day, progress)}"
     name = f"{title}: {step.name or what}" if step else title
     expected = step.expect or INJECTED
     expected = STATES.get(expected, expected)

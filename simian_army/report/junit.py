@@ -154,7 +154,8 @@ def _suite(
 
 
 def _case(suite: str, check: CheckResult) -> Element:
-    tag, found = TAGS.get(check.status), list[Element]()
+    tag = TAGS.get(check.status)
+    found = list[Element]()
     if tag == "skipped":
         found = [element(tag, message=check.reason)]
     elif tag:

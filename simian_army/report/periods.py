@@ -97,7 +97,8 @@ class WorkloadTests(Struct):
         recorded as the retest of that failure. Resilience tests count as a retest only if they have found the
         weaknesses again or ruled them out.
         """
-        result, retest = found.result, f"{found.at:%Y-%m-%d}: {_told(found.result)}"
+        result = found.result
+        retest = f"{found.at:%Y-%m-%d}: {_told(found.result)}"
         retested = self._update_weaknesses(found.run, found.report) if found.report else None
         self.problems = [
             replace(problem, retest=retest)
@@ -220,7 +221,8 @@ def _test_results(ledger: SqlLedger, since: datetime) -> Iterator[TestedFault]:
     while some := list(islice(events, AT_ONCE)):
         runs, intents = _read_runs(ledger, {event.run for event in some})
         for event in some:
-            data, fault = ResilienceData.of(event), runs.get(event.run, RunRecord()).faults.get(event.target)
+            data = ResilienceData.of(event)
+            fault = runs.get(event.run, RunRecord()).faults.get(event.target)
             if (report := data.report) is None or (fault and fault.stuck and fault.end is None):
                 continue  # a test pod that cannot be removed counts as a failed fault
             found = fault_result(fault) if fault else report_result(report)
@@ -257,14 +259,18 @@ def _told(result: Result) -> str:
 
 def _workload(name: str, tested: WorkloadTests, today: WorkloadCoverage | None) -> Workload:
     """Summarise a workload. Its row in the coverage table, if it has one, decides which weaknesses are open."""
-    latest, result = tested.latest, tested.latest.result
+    latest = tested.latest
+    result = tested.latest.result
     in_period = sorted(weakness for found in tested.unresolved.values() for _, weakness in found)
     weaknesses = dict.fromkeys([each.name for each in today.weaknesses] if today else in_period)
-    status, remark = STATUS_OF_WORD[result.word], ""
+    status = STATUS_OF_WORD[result.word]
+    remark = ""
     if weaknesses:
-        status, remark = "failed", "" if status == "failed" else f" Still open: {', '.join(weaknesses)}."
+        remark = "" if status == "failed" else f" Still open: {', '.join(weaknesses)}."
+        status = "failed"
     elif today and latest.report and status == "failed":
-        status, remark = STATUS_OF_STATE[today.state], " Since then, each weakness has been exempted or closed."
+        status = STATUS_OF_STATE[today.state]
+        remark = " Since then, each weakness has been exempted or closed."
     return Workload(
         name=name,
         status=status,
@@ -283,7 +289,8 @@ def _workload(name: str, tested: WorkloadTests, today: WorkloadCoverage | None) 
 def _summary(workloads: Sequence[Workload]) -> str:
     if not workloads:
         return "No fault was injected."
-    tests, bad = sum(workload.tests for workload in workloads), sum(workload.bad for workload in workloads)
+    tests = sum(workload.tests for workload in workloads)
+    bad = sum(workload.bad for workload in workloads)
     if not bad:
         unknown = sum(workload.inconclusive for workload in workloads)
         return f"0 of {tests} tests failed" + (f"; {unknown} inconclusive." if unknown else ".")
@@ -359,7 +366,8 @@ def _evidence(ledger: SqlLedger, since: datetime) -> LedgerRows:
 
     Older rows are skipped, because they are outside the report and verification takes a minute per million rows.
     """
-    first, last_seq = ledger.first_seq(since), ledger.last_seq()
+    first = ledger.first_seq(since)
+    last_seq = ledger.last_seq()
     last = next(iter(ledger.query(after=last_seq - 1)), None)
     problems = ledger.verify(after=first - 1 if first else last_seq)
     verified = (

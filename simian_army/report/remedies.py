@@ -62,7 +62,9 @@ def causes_in(events: Iterable[AuditEvent]) -> list[Cause]:
             causes = [replace(cause, done=event.at) if cause.number == number else cause for cause in causes]
         analysis = AnalysisData.of(event)
         for row in analysis.causes:
-            why, remedy, owner = row.why, row.remedy, row.owner
+            why = row.why
+            remedy = row.remedy
+            owner = row.owner
             if (why, remedy, owner, None) not in ((each.why, each.remedy, each.owner, each.done) for each in causes):
                 groups = tuple(analysis.groups)
                 causes.append(Cause(why, remedy, owner, event.run, len(causes) + 1, event.at, groups))

@@ -21,7 +21,8 @@ def seconds_of(probe: MeasuredProbe) -> list[RequestSecond]:
 
 def failure_chart(probe: MeasuredProbe, faults: Sequence[InjectedFault], axis: Axis) -> Plot:
     """Draw a bar chart of requests per second, with the failed requests highlighted."""
-    sent, failed = Counter[int](), Counter[int]()
+    sent = Counter[int]()
+    failed = Counter[int]()
     for second in seconds_of(probe):
         sent[second.at] += second.sent
         failed[second.at] += second.failed

@@ -65,7 +65,8 @@ def read_run(ledger: Ledger, events: Sequence[AuditEvent], fleet: str) -> Report
     Raises:
         LedgerError: the request that started the run cannot be read.
     """
-    first, found = events[0], read_section(events)
+    first = events[0]
+    found = read_section(events)
     tested = _tested_workloads(events)
     return Report(
         id=first.run,
@@ -93,15 +94,19 @@ def read_section(
     For a game day step, ``measured`` holds the steady-state events that the game day recorded during the run, and
     ``result`` is the step's result.
     """
-    record, entry = read_record(events, all_injected=True), events[0].entry
+    record = read_record(events, all_injected=True)
+    entry = events[0].entry
     result = result or run_result(record)
-    faults, probes = tuple(_faults(record)), tuple(read_probes(events, measured))
+    faults = tuple(_faults(record))
+    probes = tuple(read_probes(events, measured))
     if measured:  # a game day measures from the beginning of the step to its end
         probes = tuple(replace(probe, measured=tuple(_by_stage(probe, faults))) for probe in probes)
     judgement = _judgement((*events, *measured))
     if judgement:  # the full judgement replaces the judge's probe
         probes = tuple(probe for probe in probes if probe.name != JUDGE)
-    status, causes, denied = STATUS_OF_WORD[result.word], tuple(causes_in(events)), tuple(_denied(record))
+    status = STATUS_OF_WORD[result.word]
+    causes = tuple(causes_in(events))
+    denied = tuple(_denied(record))
     rollout = target_name(record.rollout) if record.rollout else ""
     checks = () if rollout else tuple(_checks(record, events, probes, judgement))
     return Section(

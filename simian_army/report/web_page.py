@@ -161,7 +161,8 @@ def _undone(faults: Sequence[InjectedFault]) -> str:
 
 def _steps(report: Report) -> Figure:
     """Return a figure with a game day's steps and steady-state probes on one timeline."""
-    axis, faults = day_axis(report), [fault for run in report.runs for fault in run.faults]
+    axis = day_axis(report)
+    faults = [fault for run in report.runs for fault in run.faults]
     rows = [
         Row([Line(step.run.name, step.run.summary, step.run.status)], [Plot(step_chart(step, axis))])
         for step in steps_of(report)

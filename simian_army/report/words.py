@@ -38,7 +38,8 @@ TESTED = "Tested workloads and revisions"
 
 DENIED = "Skipped targets"
 
-OPEN_REMEDIES, CAME_BACK = "Open remedies", "Recurring problems"
+OPEN_REMEDIES = "Open remedies"
+CAME_BACK = "Recurring problems"
 
 STATUS_WORDS: Mapping[Status, str] = {
     "passed": "Passed",
@@ -79,7 +80,8 @@ def locations_text(locations: Sequence[Location]) -> str:
 
 
 def _location_text(location: Location) -> str:
-    kind, name = PLACES.get(location.platform, "platform"), location.name or ("embedded" if location.embedded else "")
+    kind = PLACES.get(location.platform, "platform")
+    name = location.name or ("embedded" if location.embedded else "")
     number = f"uid {location.id}" if location.id and kind == "cluster" else location.id
     return f"{kind}: {f'{name} ({number})' if name and number else name or number or 'unknown'}"
 

@@ -165,7 +165,8 @@ class Shutdown(Value):
     @property
     def dropped(self) -> list[Request]:
         """The requests of the route that first began to fail within the drain and never recovered, unless in flight."""
-        cut, earliest = self.cut_in_flight, list[Request]()
+        cut = self.cut_in_flight
+        earliest = list[Request]()
         for route in (Route(), *self.routes):
             own = [each for each in route.own(self.requests) if each not in cut]
             if route.path in self.readiness_paths:  # a draining application returns an error there on purpose

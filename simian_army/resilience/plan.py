@@ -288,7 +288,8 @@ class Plan(Value):
     def _limit_for(self, dependencies: int) -> float:
         if self.settings.timeout:
             return self.settings.timeout.total_seconds()
-        hang, reconnect = self.settings.hang.total_seconds(), self.settings.reconnect.total_seconds()
+        hang = self.settings.hang.total_seconds()
+        reconnect = self.settings.reconnect.total_seconds()
         routes = len(self.endpoint.paths or self.endpoint.candidates[:1])
         # Each route may wait in two failures, three kinds of recovery may fail, and a new pod may wait out an outage.
         # Doubling that leaves time for the controls.

@@ -45,7 +45,8 @@ def _startup(startup: Startup) -> Iterator[Plot]:
 
 
 def _shutdown(shutdown: Shutdown) -> Plot:
-    deleted, termination = shutdown.deleted, shutdown.termination
+    deleted = shutdown.deleted
+    termination = shutdown.termination
     marks = {"deletion": deleted, "drained": deleted + shutdown.drain}
     if termination.ended:
         # Kubernetes truncates exit times to seconds, and a process cannot have exited before its last response.
@@ -124,7 +125,10 @@ def _lane(route: Route, requests: Sequence[Request], edges: Sequence[float], ste
     def bucket(time: float) -> int:
         return min(max(int((time - edges[0]) / step), 0), len(edges) - 1)
 
-    ok, failed, waiting, failures = [0] * len(edges), [0] * len(edges), [0] * len(edges), []
+    ok = [0] * len(edges)
+    failed = [0] * len(edges)
+    waiting = [0] * len(edges)
+    failures = []
     for each in requests:
         # The sidecar's own timeout is not a response: the request was still waiting.
         is_answered = each.error not in (WAITING, TIMEOUT)
@@ -136,7 +140,8 @@ def _lane(route: Route, requests: Sequence[Request], edges: Sequence[float], ste
         if (overdue := each.start + route.latency + SLOW) <= each.end:
             for number in range(bucket(overdue), bucket(each.end) + (not is_answered)):
                 waiting[number] += 1
-    longest, error = round(max(each.seconds for each in requests), 2), usual_error(failures) if failures else ""
+    longest = round(max(each.seconds for each in requests), 2)
+    error = usual_error(failures) if failures else ""
     return Lane(route.path, tuple(ok), tuple(failed), tuple(waiting), longest, error, bool(requests[0].position))
 
 

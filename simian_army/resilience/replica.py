@@ -22,8 +22,9 @@ from simian_army.resilience.fixes import Fix
 from simian_army.resilience.harness.messages import FORWARD, TICK, Headers, Request, Step, Tick
 from simian_army.resilience.timeline import Period, Restart, Timeline
 
-POLL_EVERY, POLL_RARELY = 0.5, 3.0
-"""A long wait polls less and less often. Measurements are timed by the sidecar, so they lose no precision."""
+# A long wait polls less and less often. Measurements are timed by the sidecar, so they lose no precision.
+POLL_EVERY = 0.5
+POLL_RARELY = 3.0
 
 STEP_TIMEOUT = 90.0
 """How long to wait for the sidecar to begin a step. In a pod, this can take as long as the kubelet's sync period."""
@@ -144,7 +145,8 @@ class Replica(ABC):
     """True if ``stop`` sends the signal itself, and ends the traffic once it is delivered. False for a pod."""
 
     def __init__(self, clock: Clock, progress: Progress) -> None:
-        self.clock, self.progress = clock, progress
+        self.clock = clock
+        self.progress = progress
         self.timeline = Timeline()
         self.started = self.ready = 0.0
         self.unready: Sequence[str] = ()

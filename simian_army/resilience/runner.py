@@ -303,7 +303,8 @@ class Runner(Struct):
 
     def _publish(self, test: ResilienceTest) -> None:
         self._count_writes()
-        tests, index = self.report.tests, self.report.finished
+        tests = self.report.tests
+        index = self.report.finished
         has_news = test.weaknesses != tests[index].weaknesses or test.experiments != tests[index].experiments
         self.report = with_test(self.report, index, test)
         if has_news:

@@ -204,7 +204,9 @@ class Timeline(Struct):
         recent = sorted(each for each in (*self._finished, *self.tick.waiting) if each.end > began - _LEAD_IN)
         before = bisect_left(self._totals, began, key=attrgetter("time")) - 1
         totals = self._totals[before:] if before >= 0 else [_Totals(), *self._totals]
-        first, middle, last = totals[0], totals[len(totals) // 2], totals[-1]
+        first = totals[0]
+        middle = totals[len(totals) // 2]
+        last = totals[-1]
         turned, container = next((each for each in self._readiness if each[0] >= began and each[1]), (began, ""))
         return Period(
             began,

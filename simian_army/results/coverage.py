@@ -35,7 +35,8 @@ inconclusive there unless the test ``proves_resilience``.
 
 TESTED: Sequence[State] = ("failed", "passed")
 
-NOT_OPTED_IN, PROTECTED = "not opted in", "protected"
+NOT_OPTED_IN = "not opted in"
+PROTECTED = "protected"
 
 OVERALL_STATES = (*STATES, NOT_OPTED_IN, PROTECTED)
 """The possible states of a whole workload."""
@@ -296,7 +297,8 @@ def cells_of_tests(
     which the workload's annotations list.
     """
     open_in = {each.found.test.title: each.found for each in sorted(tests.open_weaknesses, key=lambda w: w.found.at)}
-    cells, dependencies = dict[str, Cell](), dict[str, Cell]()
+    cells = dict[str, Cell]()
+    dependencies = dict[str, Cell]()
     for title, past in {**open_in, **tests.latest}.items():
         cell = _cell_of_test(past, open_in.get(title), workload, now)
         (dependencies if past.test.dependency else cells)[past.test.dependency or past.test.name] = cell
@@ -323,7 +325,8 @@ def unresolved_weaknesses(
 
 def weakness_of(stored: OpenWeakness) -> Weakness:
     """Return a weakness that a resilience test found, in the form that the coverage table uses."""
-    weakness, past = stored.weakness, stored.found
+    weakness = stored.weakness
+    past = stored.found
     about = weakness.id, past.test.title, weakness.evidence, past.run, past.at
     experiments = tuple(each for each in stored.unsettled if each != UNRECORDED)
     return Weakness(*about, weakness.advice, weakness.patch, weakness.exempt, experiments)
@@ -412,7 +415,8 @@ def _changed_since(test: str, tested: Subject, workload: Target) -> str:
 
     Return an empty string if the workload is unchanged, or if there is not enough information to tell.
     """
-    before, current = tested.revision, workload.facts.get(REVISION)
+    before = tested.revision
+    current = workload.facts.get(REVISION)
     # A revision number cannot be compared with a pod-template-hash, so a mixed pair falls back to the images.
     if before and current and _is_number(before) == _is_number(current) and test not in ROLLOUT_FAULTS:
         return f"on revision {before}; the current revision is {current}" if before != current else ""

@@ -112,7 +112,8 @@ def nothing_selected_text(run: RunRecord) -> str:
     if _selects_none(run):
         return f"the monkey's `mode` setting selects 0 of {run.summary.eligible} eligible targets"
     reasons = [f"{row.count} not eligible, {row.guard}: {row.reason}" for row in not_eligible(run)]
-    reason, announced = join_first(reasons, NAMED, "; "), run.fired.announced
+    reason = join_first(reasons, NAMED, "; ")
+    announced = run.fired.announced
     if announced:
         return (
             f"the targets announced for this run ({join_first(announced, NAMED)}) are no longer eligible: "

@@ -16,26 +16,29 @@ from simian_army.results.model import ANY, INJECTED, INTERRUPTED, NOT_STARTED, R
 from simian_army.results.record import RunRecord
 from simian_army.results.runs import run_result
 
-DONE, STOPPED, BROKEN = "done", "interrupted", "broken"
-"""Final states of a game day or one of its steps.
+# Final states of a game day or one of its steps.
+#
+# ``DONE``: it went as expected. ``STOPPED``: it was interrupted. ``BROKEN``: the steady state was violated.
+DONE = "done"
+STOPPED = "interrupted"
+BROKEN = "broken"
 
-``DONE``: it went as expected. ``STOPPED``: it was interrupted. ``BROKEN``: the steady state was violated.
-"""
+# The states of a game day step that was skipped, or was stopped because fault injection was halted.
+#
+# In both cases the game day continues, and the step does not count towards its result.
+SKIPPED = "skipped"
+HALTED = "halted"
 
-SKIPPED, HALTED = "skipped", "halted"
-"""The states of a game day step that was skipped, or was stopped because fault injection was halted.
-
-In both cases the game day continues, and the step does not count towards its result.
-"""
-
-PARTLY_DONE, ONLY_DRY, UNANSWERED, CUT_SHORT = "partly done", "dry run", "unanswered", "cut short"
-"""Some of the states in which a game day can end.
-
-- ``PARTLY_DONE``: some steps tested nothing, and the others went as expected.
-- ``ONLY_DRY``: every step that ran to completion was a dry run.
-- ``UNANSWERED``: the game day timed out while waiting for a user to respond.
-- ``CUT_SHORT``: the game day or one of its faults was ended early.
-"""
+# Some of the states in which a game day can end.
+#
+# - ``PARTLY_DONE``: some steps tested nothing, and the others went as expected.
+# - ``ONLY_DRY``: every step that ran to completion was a dry run.
+# - ``UNANSWERED``: the game day timed out while waiting for a user to respond.
+# - ``CUT_SHORT``: the game day or one of its faults was ended early.
+PARTLY_DONE = "partly done"
+ONLY_DRY = "dry run"
+UNANSWERED = "unanswered"
+CUT_SHORT = "cut short"
 
 WORDS: Mapping[str, Word] = {
     DONE: "passed",
@@ -66,7 +69,8 @@ _WANTED = {REFUSED: "expected to be denied", ANY: "expected to be either injecte
 
 def step_result(run: RunRecord, expect: str) -> Result:
     """Return a step's result, given its run's events and the outcome that the step expects."""
-    found, went_ahead = run_result(run), bool(run.injected or run.would_be_injected or run.reports)
+    found = run_result(run)
+    went_ahead = bool(run.injected or run.would_be_injected or run.reports)
     if found.word in ("failed", "inconclusive"):
         return found
     if expect == REFUSED and went_ahead:

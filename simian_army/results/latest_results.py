@@ -78,7 +78,8 @@ def read_fault_results(
     for judged, intent in find_latest_outcomes(ledger.database, embedded=embedded):
         if is_other_cluster(intent.cluster, cluster):
             continue
-        data, subjects = OutcomeData.of(judged), {subject.name: subject for subject in intent.tested}
+        data = OutcomeData.of(judged)
+        subjects = {subject.name: subject for subject in intent.tested}
         for workload, word in _words_by_workload(judged):
             results = found[workload].setdefault(data.fault, [])
             results[:] = [result for result in results if result.word != word or result.dependency]
@@ -194,7 +195,8 @@ def _add_caller_results(results: defaultdict[str, dict[str, list[PastResult]]], 
 
 def _words_by_workload(judged: AuditEvent) -> Iterator[tuple[str, Word]]:
     """Yield ``(workload, result)`` for the workload that a fault targeted, and for any others that it affected."""
-    data, word = OutcomeData.of(judged), outcome_word(judged)
+    data = OutcomeData.of(judged)
+    word = outcome_word(judged)
     if data.only_callers_failed:  # the fault was cut short, so the target has not passed either
         word = "inconclusive"
     yield data.group or data.target.name, word

@@ -103,7 +103,8 @@ class ProbeRecord(Struct):
 
     def conclude(self) -> ProbeConclusion:
         """Return this probe's result for the whole run: ``held`` (passed), ``broken`` (failed) or ``inconclusive``."""
-        probe, last = self.latest.probe, self.latest
+        probe = self.latest.probe
+        last = self.latest
         if self.broken:
             return ProbeConclusion(probe, "broken", self.broken)
         if self.unknown or not last.sample.fine:
@@ -114,7 +115,8 @@ class ProbeRecord(Struct):
 
     def take_unsaved(self) -> Iterator[Measurement]:
         """Yield the samples that are not in the ledger yet, and mark them as saved."""
-        unsaved, self.unsaved = self.unsaved, {}
+        unsaved = self.unsaved
+        self.unsaved = {}
         of = self.latest
         limits = of.limit, of.low, of.high, of.unit
         for stage, (samples, detail) in unsaved.items():
@@ -177,14 +179,16 @@ class SteadyStateRecord(Struct):
 
         Return a reason for each Service that cannot be measured.
         """
-        named, gaps = {source.template.probe: source for source in sources}, list[Reason]()
+        named = {source.template.probe: source for source in sources}
+        gaps = list[Reason]()
         new = [
             RequestStream(each, self.event_factory.clock) for name, each in named.items() if name not in self.streams
         ]
         for stream, answer in zip(new, _baselines(new), strict=True):
             # One failure is enough: a Service that fails without a fault would raise false alarms.
             if answer and answer.sample.fine and not any(second.failed for second in answer.requests):
-                self.causes[answer.probe], self.probes[answer.probe] = frozenset(), ProbeRecord(answer)
+                self.causes[answer.probe] = frozenset()
+                self.probes[answer.probe] = ProbeRecord(answer)
                 self._add("before", answer)
                 self.streams[answer.probe] = stream
                 if stream.source.objection:

@@ -15,12 +15,13 @@ Word: TypeAlias = Literal["failed", "inconclusive", "not tested", "passed"]
 EXIT_CODES: Mapping[Word, int] = {"failed": 1, "inconclusive": 4, "not tested": 3, "passed": 0}
 """The exit code for each result, worst first. A dry run that would inject a fault exits with 0."""
 
-INJECTED, REFUSED, ANY = "injected", "refused", "any"
-"""The outcomes that a game day step can expect.
-
-``INJECTED``: the fault is injected and the target recovers. ``REFUSED``: a guard denies the fault. ``ANY``: either
-outcome is acceptable.
-"""
+# The outcomes that a game day step can expect.
+#
+# ``INJECTED``: the fault is injected and the target recovers. ``REFUSED``: a guard denies the fault. ``ANY``: either
+# outcome is acceptable.
+INJECTED = "injected"
+REFUSED = "refused"
+ANY = "any"
 
 STUCK = "stuck"
 """The ``Result.state`` used when a fault could not be reverted."""

@@ -33,7 +33,8 @@ ANNOTATION = "simian-army/test-summary"
 MAX_SIZE = 8000
 """The maximum number of characters in the annotation."""
 
-MAX_TESTS, MAX_WEAKNESSES = 24, 20
+MAX_TESTS = 24
+MAX_WEAKNESSES = 20
 
 FINGERPRINT_DIGITS = 4
 """The length of a route's fingerprint. Its 16 bits tell a workload's routes apart, but cannot reveal a token."""
@@ -108,7 +109,8 @@ def write_summary(report: ResilienceReport, uid: str, at: datetime, earlier: str
     ``earlier`` is the workload's present annotation. Its results stay until they are repeated or older than
     ``max_age``, so that a run of one test cannot hide the weakness that another test found.
     """
-    at, before = at.replace(microsecond=0), parse_summary(earlier, at)
+    before = parse_summary(earlier, at)
+    at = at.replace(microsecond=0)
     known = before.tests if before and before.uid == uid else ()
     tests = {each.title: each for each in known if at - each.at <= max_age}
     unsettled = apply_report(_read_unsettled(tests.values()), _with_fingerprints(report, uid))

@@ -182,7 +182,8 @@ def unresolved_failures(
 def _decide(  # noqa: PLR0913 - as above
     ledger: SqlLedger, records: Records, name: str, now: datetime, *, allow_new: bool, cluster: str
 ) -> Readiness:
-    label, last = ledger.database.label, ledger.last_seq()
+    label = ledger.database.label
+    last = ledger.last_seq()
     read_records = () if records.error else (f"the watchdog's records in {records.place}",)
     checked = (f"the ledger {label} up to row {last}", *read_records)
     all_waits = read_waits(ledger, records.held, now, cluster)

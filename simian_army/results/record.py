@@ -315,7 +315,9 @@ class RunRecord(Struct):
 
     def add(self, event: AuditEvent) -> None:
         """Apply one of the run's events. Events must be added in order."""
-        self.run, self.entry, self.dry_run = event.run or self.run, event.entry or self.entry, event.dry_run
+        self.run = event.run or self.run
+        self.entry = event.entry or self.entry
+        self.dry_run = event.dry_run
         if event.phase is Phase.FOUND:
             self.findings.append(event)
         elif event.phase is Phase.RESTARTED:
@@ -327,17 +329,20 @@ class RunRecord(Struct):
 
     def _add_to_run(self, event: AuditEvent) -> None:
         if event.phase is Phase.FIRED:
-            self.began, self.fired = event.at, RunData.of(event)
+            self.began = event.at
+            self.fired = RunData.of(event)
             self.reports = self.fired.reports_only
         elif event.phase in (Phase.DENIED, Phase.CLOSED):
-            self.all_injected, self.summary = True, self.summary or SummaryData.of(event)
+            self.all_injected = True
+            self.summary = self.summary or SummaryData.of(event)
             self.reports = self.reports or SummaryData.of(event).reports_only
         elif event.phase is Phase.MEASURED:
             self._add_measured(event)
         elif event.phase is Phase.CONCLUDED:
             self.conclusions.append(conclusion_of(event.data))
         elif event.phase in (Phase.SKIPPED, Phase.FAILED):
-            self.all_injected, self.error = True, SkipData.of(event).reason or FailureData.of(event).error
+            self.all_injected = True
+            self.error = SkipData.of(event).reason or FailureData.of(event).error
 
     def _add_measured(self, event: AuditEvent) -> None:
         if why := SteadyStateData.of(event).unmeasured:
@@ -389,10 +394,14 @@ def detail_of(event: AuditEvent | None) -> str:
 
 def _fault(intent: AuditEvent) -> FaultRecord:
     """Build a fault's record from its INTENDED event, even if the ledger row is malformed."""
-    data, deadline, hold = IntentData.of(intent), intent.at, 0.0
+    data = IntentData.of(intent)
+    deadline = intent.at
+    hold = 0.0
     with suppress(KeyError, TypeError, ValueError):
         intact = IntentData.from_json(intent.data, strict=True)
-        deadline, hold = intact.deadline, float(intact.hold) - 2 * data.restart_limit
+        hold_without_restarts = float(intact.hold) - 2 * data.restart_limit
+        deadline = intact.deadline
+        hold = hold_without_restarts
     about = target_name(intent), data.fault, intent.at, deadline, hold, data.group
     limit = timedelta(seconds=data.recovery_limit or 0)
     return FaultRecord(

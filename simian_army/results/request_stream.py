@@ -29,12 +29,12 @@ RATE = 10
 The rest of this module calls this the "high rate".
 """
 
-FAILURES, WINDOW = 3, 2.0
-"""The steady state is violated once ``FAILURES`` requests fail within ``WINDOW`` seconds.
-
-This rule applies only while a probe is sending requests at a high rate. Otherwise, a single failed request violates the
-steady state.
-"""
+# The steady state is violated once ``FAILURES`` requests fail within ``WINDOW`` seconds.
+#
+# This rule applies only while a probe is sending requests at a high rate. Otherwise, a single failed request violates
+# the steady state.
+FAILURES = 3
+WINDOW = 2.0
 
 TOO_MANY_REQUESTS = 429
 
@@ -236,7 +236,8 @@ class RequestStream(Struct):
 
         Requests that were rate-limited (HTTP 429) are discarded instead of returned.
         """
-        limit, taken = self.source.timeout + _OVERDUE, list[_Request]()
+        limit = self.source.timeout + _OVERDUE
+        taken = list[_Request]()
         for request in list(self._unread):
             if wait and not request.done.is_set():
                 self.clock.wait(request.done, request.sent + limit - self.clock.monotonic())
@@ -257,16 +258,22 @@ class RequestStream(Struct):
     def _answer(self, requests: Sequence[_Request]) -> Answer | None:
         if not requests:
             return None
-        last, times = requests[-1], percentiles(request.response.took for request in requests)
+        last = requests[-1]
+        times = percentiles(request.response.took for request in requests)
         fine: bool | None = True
-        detail, since = last.response.detail, last.sent
+        detail = last.response.detail
+        since = last.sent
         if unknown := [request for request in requests if request.response.fine is None]:
-            fine, detail = None, unknown[0].response.detail
+            fine = None
+            detail = unknown[0].response.detail
         for request in requests:
             counts_as_failure = request.response.fine is False and self.decides(request.at)
             if counts_as_failure and (began := self._outage_start(request)) is not None:
                 rule = f" ({FAILURES} failures within {WINDOW:g} s)" if request.is_fast else ""
-                fine, detail, since, last = False, request.response.detail + rule, began, request
+                fine = False
+                detail = request.response.detail + rule
+                since = began
+                last = request
         return replace(
             self.source.template,
             sample=Sample(last.at, times.p50 if times else None, fine),

@@ -77,7 +77,8 @@ class RequestTotals(Value):
 
         If the request rate had to be lowered, the reason is appended.
         """
-        times, baseline = self.times, self.baseline
+        times = self.times
+        baseline = self.baseline
         text = f"p50 {times.p50:g} ms, p99 {times.p99:g} ms" if times else ""
         if times and baseline:
             text += f" (baseline: {baseline.p50:g} ms, {baseline.p99:g} ms)"

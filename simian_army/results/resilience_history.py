@@ -108,7 +108,8 @@ class WorkloadTests(Struct):
         """Update the results with a report. Reports must be added in chronological order."""
         is_partial = any(test.omitted or test.is_cut_short for test in report.tests)
         if not is_partial:  # part of a run must not postpone a scheduled test
-            self.last_run, self.last_revision = at, report.revision
+            self.last_run = at
+            self.last_revision = report.revision
             self.is_due_again = bool(report.overlap) and not self.overlap
             self.overlap = report.overlap
         self.has_successors |= bool(report.successors)
@@ -116,7 +117,8 @@ class WorkloadTests(Struct):
             self.without_dependencies = report.revision
         unsettled = apply_report({key: each.unsettled for key, each in self.weaknesses.items()}, report)
         for test in without_doubtful_passes(report).tests:
-            past, earlier = PastTest(test, run, at, report.revision), self.latest.get(test.title)
+            past = PastTest(test, run, at, report.revision)
+            earlier = self.latest.get(test.title)
             if earlier is None or _supersedes(test, earlier.test):
                 self.latest[test.title] = past
             if test.seconds and not (test.omitted or test.is_cut_short):

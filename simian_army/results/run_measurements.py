@@ -157,13 +157,16 @@ class RunMeasurements(Struct):
         ``group`` lists the pods or instances of the target's workload.
         """
         target = fault.target
-        measure, compare = self.context.steady_states.get(run.entry), self.context.comparisons.get(run.entry)
-        begun, problem = self._runs.get(run.id), NO_REASON
+        measure = self.context.steady_states.get(run.entry)
+        compare = self.context.comparisons.get(run.entry)
+        begun = self._runs.get(run.id)
+        problem = NO_REASON
         if not (begun or measure or compare or self._sends_traffic(run)):
             yield ""
             return
         measured = begun or MeasuredRun(SteadyStateRecord(run, self.context.event_factory, measure or _ask_nothing))
-        record, measured.is_injecting = measured.record, True
+        record = measured.record
+        measured.is_injecting = True
         try:
             if compare and not begun:
                 record.comparison = compare()
@@ -344,7 +347,8 @@ class RunMeasurements(Struct):
         with self._lock:
             due = [run for run in self._runs.values() if run.targets and not run.measuring and now >= run.next_sample]
             for run in due:
-                run.measuring, run.next_sample = True, now + measuring.EVERY
+                run.measuring = True
+                run.next_sample = now + measuring.EVERY
             return [run.record.run.id for run in due]
 
     def measure(self, run_id: str) -> None:
@@ -354,7 +358,8 @@ class RunMeasurements(Struct):
         """
         run = self._runs[run_id]
         try:
-            now, is_open = self.context.clock.monotonic(), self.is_open(run_id)
+            now = self.context.clock.monotonic()
+            is_open = self.is_open(run_id)
             if not is_open and run.ended is None:
                 run.ended = now
             over = run.ended if run.struck is None else run.struck
@@ -438,7 +443,8 @@ class RunMeasurements(Struct):
 
     def _conclude(self, run: MeasuredRun, unfinished: str = "") -> None:
         """Finish measuring a run: write its faults' buffered outcomes to the ledger, then its steady-state result."""
-        record, earlier = run.record, list[Measurement]()
+        record = run.record
+        earlier = list[Measurement]()
         if run.taken_over:
             try:
                 events = list(self.context.ledger.query(run=record.run.id, phase=Phase.MEASURED))

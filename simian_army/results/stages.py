@@ -24,11 +24,11 @@ from simian_army.core.values import Value
 if TYPE_CHECKING:
     from simian_army.core.amounts import Amount
 
-SPAN, WIDER = 1_000, 8
-"""The number of ledger rows to read when finding a monkey's current ramp-up stage.
-
-The search starts with ``SPAN`` rows, and grows by a factor of ``WIDER`` whenever more are needed.
-"""
+# The number of ledger rows to read when finding a monkey's current ramp-up stage.
+#
+# The search starts with ``SPAN`` rows, and grows by a factor of ``WIDER`` whenever more are needed.
+SPAN = 1_000
+WIDER = 8
 
 
 class RunOutcome(NamedTuple):
@@ -76,18 +76,19 @@ class Stages(Value):
         The stage limits how many targets the monkey may select. The monkey moves up one stage after ``widen_after``
         passing runs in a row, and down one stage after each failure.
         """
-        stage, clean_runs, why = before.stage, before.clean_runs, before.why
+        stage = before.stage
+        clean_runs = before.clean_runs
+        why = before.why
         for run, clean, _ in results:
             clean_runs = clean_runs + 1 if clean else 0
             if not clean:
                 change = "moved back one stage" if stage else "stayed at the first stage"
-                stage, why = max(0, stage - 1), f"{change} after run {run} failed"
+                stage = max(0, stage - 1)
+                why = f"{change} after run {run} failed"
             elif clean_runs == self.widen_after and stage < len(self.steps) - 1:
-                stage, clean_runs, why = (
-                    stage + 1,
-                    0,
-                    f"advanced one stage after {self.widen_after} passing runs, most recently {run}",
-                )
+                stage = stage + 1
+                clean_runs = 0
+                why = f"advanced one stage after {self.widen_after} passing runs, most recently {run}"
         return StagePosition(stage, clean_runs, why)
 
 
@@ -121,7 +122,8 @@ class Exposure(Value):
 
 def exposure(stages: Stages, results: Iterable[RunOutcome], eligible: int) -> Exposure:
     """Return how many of the ``eligible`` targets a run may affect, given the outcomes of earlier runs."""
-    position, stage_count = stages.at(results), len(stages.steps)
+    position = stages.at(results)
+    stage_count = len(stages.steps)
     amount = stages.steps[position.stage]
     is_last = position.stage == stage_count - 1
     wider = (
@@ -239,7 +241,8 @@ class DecidingRuns(Struct):
         """
         if self._rows is None:
             newest = self.ledger.last_seq()  # read first, so that any later bad outcome is in a newer row
-            self._last_bad, self._read_to = self.ledger.last_bad_outcome(self.entry), newest
+            self._last_bad = self.ledger.last_bad_outcome(self.entry)
+            self._read_to = newest
             self._rows = self._read_around_last_bad_run(newest)
         new = self._read(self._read_to)
         self._read_to = max(self._read_to, *new, 0)
@@ -274,7 +277,8 @@ class DecidingRuns(Struct):
         """Return True if enough past runs are loaded to determine and explain the monkey's ramp-up stage."""
         last_stage = len(self.stages.steps) - 1
         # These two starting stages give the lower and upper bounds of the result.
-        lowest, highest = StagePosition(0, 0, ""), StagePosition(last_stage, 0, "")
+        lowest = StagePosition(0, 0, "")
+        highest = StagePosition(last_stage, 0, "")
         if rows.to < rows.newer:
             before_gap = [result for result in results if result.seq <= rows.to]
             if self.stages.at(before_gap, lowest).stage < last_stage:

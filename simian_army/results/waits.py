@@ -72,7 +72,8 @@ class ReleaseWait(Value):
     @property
     def reason(self) -> str:
         """The reason why the release must wait, as a clause that does not name the workload."""
-        fault, time = f"{self.kind or 'a fault'} on {self.target}", f"{self.time:%Y-%m-%d %H:%M:%S} UTC"
+        fault = f"{self.kind or 'a fault'} on {self.target}"
+        time = f"{self.time:%Y-%m-%d %H:%M:%S} UTC"
         return REASONS[self.state].format(fault=fault, run=self.run, time=time, detail=self.detail)
 
     @property

@@ -13,7 +13,8 @@ from simian_army.core.clock import Clock
 from simian_army.core.values import Value
 from simian_army.sidecar.messages import ProxiedPort
 
-_ESTABLISHED, _CLOSED_BY_PEER = "01", "08"
+_ESTABLISHED = "01"
+_CLOSED_BY_PEER = "08"
 _CLOSED_WINDOW = "04"  # the zero-window probe timer
 _FULL = 16384  # queued bytes at which a writer blocks; there may be far more
 
@@ -48,7 +49,9 @@ def _connection(row: list[str]) -> Connection:
 
     The columns are ``sl local_address rem_address st tx_queue:rx_queue tr:tm->when retrnsmt``.
     """
-    waiting, timer, retransmitted = row[4].partition(":")[0], row[5].partition(":")[0], row[6]
+    waiting = row[4].partition(":")[0]
+    timer = row[5].partition(":")[0]
+    retransmitted = row[6]
     stuck = timer == _CLOSED_WINDOW or int(retransmitted, 16) > 0
     return Connection(
         local_port=_port(row[1]),

@@ -81,7 +81,8 @@ class Ending:
             self.by_agent = self.by_agent or ENDING in annotations
             self.delay_until = self.delay_until or parse_time(annotations.get(DELAY_UNTIL, ""))
             if annotations.get(CONFIRMED, "") != self._confirmed:
-                self._confirmed, self._confirmed_at = annotations.get(CONFIRMED, ""), now
+                self._confirmed = annotations.get(CONFIRMED, "")
+                self._confirmed_at = now
         if unused:
             self._confirmed_at = now
         if self.by_agent:

@@ -111,7 +111,8 @@ async def relay(client: socket.socket, server: socket.socket, note_client: Calla
     loop = asyncio.get_running_loop()
     one = _Client(note_client)
     other = _Side()
-    one.other, other.other = other, one
+    one.other = other
+    other.other = one
     # concurrently, so that both exist before the first one reads
     await asyncio.gather(
         loop.connect_accepted_socket(lambda: one, client), loop.connect_accepted_socket(lambda: other, server)

@@ -105,7 +105,8 @@ class Measurements:
             return
         self._next_request = now + self._requests.pause
         if self._during_timer is None or (in_use and not self._was_in_use):
-            self._was_in_use, self._during_timer = in_use, RequestTimer(self._requests.send, self._clock)
+            self._was_in_use = in_use
+            self._during_timer = RequestTimer(self._requests.send, self._clock)
         self._during_timer.send_in_background()
 
     def plan_after(self) -> None:
@@ -118,7 +119,8 @@ class Measurements:
         if self._requests and self._after_begins is not None:
             if self._clock.monotonic() < self._after_begins:
                 return False
-            self._after_timer, self._after_begins = RequestTimer(self._requests.send, self._clock), None
+            self._after_timer = RequestTimer(self._requests.send, self._clock)
+            self._after_begins = None
             self._after_timer.send_in_background(self._requests.after)
         if self._after_timer is None:
             return True

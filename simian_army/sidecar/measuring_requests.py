@@ -25,7 +25,9 @@ _MAX_BYTES = 1 << 20
 class ServiceRequests:
     """Sends the request defined in the sidecar's spec, either through the Service or directly to the Service's pods."""
 
-    before, after, pause = 20, 10, 0.0
+    before = 20
+    after = 10
+    pause = 0.0
     must_answer = True
     accepted = 0
 
@@ -83,7 +85,8 @@ class _Response(HTTPResponse):
     is_proxied = False
 
     def begin(self) -> None:
-        lines, read_line = list[bytes](), self.fp.readline
+        lines = list[bytes]()
+        read_line = self.fp.readline
 
         def readline(limit: int | None = -1, /) -> bytes:
             lines.append(read_line(limit))
@@ -126,7 +129,10 @@ class HostGreetings:
     These test connections are counted in ``accepted``, so that they are not mistaken for client traffic.
     """
 
-    before, after, pause = 5, 5, 5.0  # few and infrequent, because it is a third party's server
+    # few and infrequent, because it is a third party's server
+    before = 5
+    after = 5
+    pause = 5.0
     must_answer = False  # it may speak another protocol on this port
 
     def __init__(self, greeting: Greeting, ports: Sequence[ProxiedPort], seconds: float) -> None:

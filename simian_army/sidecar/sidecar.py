@@ -162,7 +162,8 @@ class Sidecar:
         return self._locations.client_seen.exists()
 
     def _count_connections(self) -> None:
-        network, listened = self._locations.network, {port.listen for port in self._spec.ports}
+        network = self._locations.network
+        listened = {port.listen for port in self._spec.ports}
         open_here = [connection.local_port for connection in read_connections(network) if not connection.left]
         self._open = sum(port in listened for port in open_here)
         # connections from an earlier sidecar process count as clients
@@ -231,9 +232,11 @@ class Sidecar:
             has_clients=self._has_clients(),
             sources=tuple(sorted(self._sources)),
         )
-        now, last = self._clock.monotonic(), self._reported
+        now = self._clock.monotonic()
+        last = self._reported
         urgent = (status.state, status.why, status.after) != (last.state, last.why, last.after)
         urgent = urgent or status.has_clients != last.has_clients
         if urgent or (status != last and now >= self._report_due):
             self._report(status)
-            self._reported, self._report_due = status, now + _REPORT
+            self._reported = status
+            self._report_due = now + _REPORT

@@ -69,7 +69,8 @@ class CloudWorld:
     ``aws_samples``. ``role`` is an optional IAM role for scheduling the restart of stopped instances.
     """
 
-    fleet, key = "conformance", b"a key that only tests have"
+    fleet = "conformance"
+    key = b"a key that only tests have"
 
     def __init__(self, *, role: str = "") -> None:
         self._role = role
@@ -259,7 +260,8 @@ class CloudWorld:
         return {f"{each.kind} {self._scope}/{name}": item for each in every for name, item in each.look().items()}
 
     def _new_client(self, service: str) -> Any:
-        session, config = Session(), Config(user_agent_extra=SEEDING, proxies={}, retries={"total_max_attempts": 1})
+        session = Session()
+        config = Config(user_agent_extra=SEEDING, proxies={}, retries={"total_max_attempts": 1})
         session.set_credentials("embedded", "embedded")
         return session.create_client(service, region_name=REGION, endpoint_url=self._server.url, config=config)
 

@@ -135,7 +135,8 @@ class Suite(unittest.TestCase):
     @classmethod
     def tearDownClass(cls) -> None:
         """Shut down the test platform that the checks share."""
-        world, cls._world = cls._world, None
+        world = cls._world
+        cls._world = None
         if world is not None:
             world.close()
 

@@ -20,7 +20,8 @@ _JSON_TYPES = "a dict that uses only JSON types: dict, list, str, int, float, bo
 
 def changed_paths(old: Json, new: Json) -> list[Path]:
     """Return the sorted paths at which two snapshots differ. An empty mapping and None count as absent."""
-    old_fields, new_fields = _present_fields(old), _present_fields(new)
+    old_fields = _present_fields(old)
+    new_fields = _present_fields(new)
     return sorted(path for path in {*old_fields, *new_fields} if old_fields.get(path) != new_fields.get(path))
 
 

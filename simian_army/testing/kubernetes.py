@@ -55,7 +55,8 @@ class KubernetesWorld:
     instead of the default. Each target is a copy of the template with a new name and namespace.
     """
 
-    fleet, key = "conformance", b"a key that only tests have"
+    fleet = "conformance"
+    key = b"a key that only tests have"
 
     def __init__(self, more: Sequence[Json] = (), like: Mapping[str, Json] = NOTHING) -> None:
         self._like = like
@@ -269,7 +270,8 @@ class _PortWithExec:
     """A Kubernetes connection that simulates running commands in containers (``exec``)."""
 
     def __init__(self, port: Kubernetes, world: KubernetesWorld) -> None:
-        self._port, self._world = port, world
+        self._port = port
+        self._world = world
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._port, name)
@@ -284,7 +286,8 @@ class _PortWithExec:
 
 
 def _object_name(obj: dict[str, Any]) -> str:
-    kind, namespace = str(obj["kind"]).lower(), space_of(obj)
+    kind = str(obj["kind"]).lower()
+    namespace = space_of(obj)
     return f"{kind} {namespace}/{name_of(obj)}" if namespace else f"{kind} {name_of(obj)}"
 
 

@@ -9,7 +9,8 @@ Obj = dict[str, Any]
 
 NAMESPACE = "shop"
 _NODES = ("node-a", "node-b", "node-c")
-_ZONE, _HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
+_ZONE = "topology.kubernetes.io/zone"
+_HOST = "kubernetes.io/hostname"
 OPT_IN_LABELS = {"simian-army/chaos": "enabled"}
 _CONTAINERS = [{"name": "app", "image": "example.invalid/app:1"}]
 

@@ -117,7 +117,8 @@ class FaultHarness(RenamedValue):
 
     def mark(self, fault: Fault, run: str = RUN) -> Mark:
         """Return the signed mark (annotation or tag) that the agent would put on the target to record this fault."""
-        deadline, about = self.clock.now() + fault.hold, f"Simian Army test, run {run}"
+        deadline = self.clock.now() + fault.hold
+        about = f"Simian Army test, run {run}"
         unsigned = Mark(self.world.fleet, run, fault.kind, deadline, fault.undo or {}, "", about)
         return marks.sign(self.world.key, unsigned, fault.target)
 
@@ -145,7 +146,8 @@ class FaultHarness(RenamedValue):
 
         Retry while the revert is in progress, for up to ``TIME_LIMIT``.
         """
-        kind, recorded = self.kind(), self.written(fault)
+        kind = self.kind()
+        recorded = self.written(fault)
 
         def try_once() -> Evidence:
             try:

@@ -102,7 +102,8 @@ class _WatchedPort:
     """
 
     def __init__(self, port: Any, watcher: CallWatcher) -> None:
-        self._port, self._watcher = port, watcher
+        self._port = port
+        self._watcher = watcher
 
     def __getattr__(self, name: str) -> Any:
         attribute = getattr(self._port, name)

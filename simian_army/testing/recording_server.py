@@ -81,7 +81,8 @@ def restart_containers(pod: dict[str, Any], names: Sequence[str] = ()) -> dict[s
 
     In each container's status, ``restartCount`` is incremented and the image is updated to match the pod's spec.
     """
-    status, images = pod.get("status") or {}, _images(pod)
+    status = pod.get("status") or {}
+    images = _images(pod)
     statuses = [
         {
             **container,
@@ -106,7 +107,8 @@ def _add_annotations(obj: dict[str, Any], annotations: dict[str, str]) -> dict[s
 
 
 def _restart_changed_images(pod: dict[str, Any]) -> dict[str, Any]:
-    images, statuses = _images(pod), (pod.get("status") or {}).get("containerStatuses") or ()
+    images = _images(pod)
+    statuses = (pod.get("status") or {}).get("containerStatuses") or ()
     changed = [status["name"] for status in statuses if images.get(status["name"]) != status.get("image")]
     return restart_containers(pod, changed) if changed else pod
 

@@ -31,7 +31,8 @@ class LinkWorld:
     Each target proxy starts with an unrelated toxic (a toxiproxy effect), so tests can check that faults preserve it.
     """
 
-    fleet, key = "conformance", b"a key that only tests have"
+    fleet = "conformance"
+    key = b"a key that only tests have"
 
     def __init__(self) -> None:
         self._server = ToxiServer()

@@ -103,7 +103,9 @@ class AskedComparison(Struct):
         request = replace(request, attempt_began=analysis.attempt_began, step_began=analysis.step_began)
         compared = await self._compare(request, within)
         if compared.judgement.verdict == "inconclusive" and analysis.should_warn(self.now()):
-            (new, old), reason = request.releases, compared.judgement.reason  # Flagger does not show the reason
+            # Flagger does not show the reason
+            new, old = request.releases
+            reason = compared.judgement.reason
             warn("canary analysis is still inconclusive", comparison=self.comparison.name, new=new, old=old, why=reason)
         return compared
 
@@ -150,15 +152,18 @@ class ComparisonRoutes(Struct):
                 else "simian.yaml has no `comparisons`"
             )
             raise HTTPException(HTTPStatus.NOT_FOUND, f"comparison {quoted(name)} not found; {hint}")
-        given, keys = request.query_params, ("new", "old", "namespace", *more)
+        given = request.query_params
+        keys = ("new", "old", "namespace", *more)
         if unknown := set(given) - set(keys):
             problem = f"unknown parameter {quoted(min(unknown))}: use {', '.join(keys)}"
             raise HTTPException(HTTPStatus.BAD_REQUEST, problem)
-        asked, releases = self.comparisons[name], _releases(given.get("new", ""), given.get("old", ""))
+        asked = self.comparisons[name]
+        releases = _releases(given.get("new", ""), given.get("old", ""))
         return asked, asked.request(releases, given.get("namespace", ""))
 
     async def _answer(self, request: Request) -> Response:
-        name, given = request.path_params["name"], request.query_params
+        name = request.path_params["name"]
+        given = request.query_params
         require_token(request, self.token, self.comparisons[name].secret if name in self.comparisons else "")
         asked, wanted = self._asked_for(request, "step", "timeout")
         rollout = given.get("namespace", ""), wanted.releases
@@ -182,7 +187,8 @@ class ComparisonRoutes(Struct):
             raise HTTPException(HTTPStatus.SERVICE_UNAVAILABLE, str(error)) from error
 
     async def _answer_flagger(self, request: Request) -> Response:
-        name, hook = request.path_params["name"], request.path_params["hook"]
+        name = request.path_params["name"]
+        hook = request.path_params["hook"]
         if name not in self.comparisons or not has_secret(request.path_params["secret"], self.comparisons[name].secret):
             raise HTTPException(HTTPStatus.UNAUTHORIZED, "unknown comparison or invalid secret")
         if hook not in HOOKS:
@@ -191,7 +197,8 @@ class ComparisonRoutes(Struct):
             call = _read_flagger_call(await read_body(request))
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             raise HTTPException(HTTPStatus.BAD_REQUEST, f"invalid Flagger webhook payload: {error}") from error
-        more, asked = call.metadata, self.comparisons[name]
+        more = call.metadata
+        asked = self.comparisons[name]
         releases = _releases(more.get("new", call.name), more.get("old", f"{call.name}-primary"))
         wanted = asked.request(releases, call.namespace)
         # At the last step, Flagger calls confirm-promotion right after confirm-traffic-increase, for the same samples.
@@ -228,7 +235,9 @@ def _seconds(text: str) -> float:
 
 
 def _as_json(name: str, compared: Compared) -> dict[str, Any]:
-    judgement, losses, (new, old) = compared.judgement, compared.losses, compared.measured.releases
+    judgement = compared.judgement
+    losses = compared.losses
+    new, old = compared.measured.releases
     results = sorted(judgement.metrics, key=lambda result: WORST_FIRST.index(result.status))
     fields = ("name", "role", "status", "reason", "difference", "low", "high", "margin")
     return {

@@ -30,7 +30,8 @@ def ready_route(check: Callable[[str, bool], Readiness], token: str) -> Route:
 
     def answer(request: Request) -> Response:  # Starlette calls it in a thread
         require_token(request, token)
-        name, allow_new = request.path_params["name"].strip(), request.query_params.get("allow_new", "false")
+        name = request.path_params["name"].strip()
+        allow_new = request.query_params.get("allow_new", "false")
         if not name or allow_new not in ("true", "false"):
             raise HTTPException(HTTPStatus.BAD_REQUEST, "expected /v1/ready/NAMESPACE/NAME[?allow_new=true|false]")
         if not reading.acquire(blocking=False):

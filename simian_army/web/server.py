@@ -79,7 +79,8 @@ async def read_body(request: Request) -> bytes:
     Raises:
         HTTPException: the body is too large, or arrives too slowly.
     """
-    body, is_complete = b"", False
+    body = b""
+    is_complete = False
     with suppress(TimeoutError, ClientDisconnect):
         async with asyncio.timeout(SEND_WITHIN):
             async for part in request.stream():  # read it all: closing earlier resets the client before the response

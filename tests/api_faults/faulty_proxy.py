@@ -43,7 +43,9 @@ class FaultyProxy:
     def begin(self, before: Callable[[str], object], troubles: dict[tuple[str, int], Trouble]) -> None:
         """Count requests anew. ``troubles`` are by the name of a request and how often it was sent, from 1."""
         with self._lock:
-            self.names, self.before, self.troubles = [], before, troubles
+            self.names = []
+            self.before = before
+            self.troubles = troubles
 
     def __call__(self, request: Request) -> Answer:
         name = name_of(request)

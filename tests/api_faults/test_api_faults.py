@@ -52,9 +52,12 @@ class Lab:
 
     def run(self, troubles: Mapping[tuple[str, int], Trouble]) -> None:
         """Inject a fault and end it, and check what must be so whatever happens to the requests."""
-        site, ledger = self.fleet.site, f"{next(self.numbers)}.db"
+        site = self.fleet.site
+        ledger = f"{next(self.numbers)}.db"
         self.fleet.write_config(ledger=ledger)
-        state, writes, unrecorded = site.state(), len(site.writes()), list[str]()
+        state = site.state()
+        writes = len(site.writes())
+        unrecorded = list[str]()
 
         def check_intent(request: str) -> None:
             if not request.startswith(READS) and not self.intents(ledger):
@@ -142,7 +145,8 @@ def test_a_fault_happens_once_at_most_and_ends_whatever_one_request_meets(lab: L
         name = lab.requests[number]
         error = ERRORS[lab.fleet.case.fault_kind.platform].replace("STATUS", kind)
         trouble = Trouble(Reply(int(kind), error) if kind.isdigit() else kind, carried_out)
-        first, tries = lab.requests[: number + 1].count(name), READ_TRIES if name.startswith(READS) else 1
+        first = lab.requests[: number + 1].count(name)
+        tries = READ_TRIES if name.startswith(READS) else 1
         try:
             lab.run({(name, first + attempt): trouble for attempt in range(tries)})
         except BaseException as error:

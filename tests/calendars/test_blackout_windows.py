@@ -26,9 +26,11 @@ HOURS = ("00:00-01:00", "00:30-01:30", "01:45-02:15", "02:10-02:20", "02:30-03:3
 
 @pytest.mark.parametrize(("name", "change"), [(name, at) for name, both in CLOCK_CHANGES.items() for at in both])
 def test_a_blackout_ends_by_the_clock_on_the_wall_when_it_changes(name: str, change: str) -> None:
-    zone, start = ZoneInfo(name), datetime.fromisoformat(change) - timedelta(days=1)
+    zone = ZoneInfo(name)
+    start = datetime.fromisoformat(change) - timedelta(days=1)
     day = (start + timedelta(days=1)).astimezone(zone).date()
-    nights, weekday = BlackoutWindow(daily=DailyWindow(time(22), time(6))), BlackoutWindow(frozenset({day.weekday()}))
+    nights = BlackoutWindow(daily=DailyWindow(time(22), time(6)))
+    weekday = BlackoutWindow(frozenset({day.weekday()}))
     windows: list[BlackoutTimes] = [
         *(BlackoutWindow(daily=DailyWindow.parse(hours)) for hours in HOURS),
         weekday,

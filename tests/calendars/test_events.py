@@ -11,7 +11,8 @@ import pytest
 from simian_army.scheduler.calendars.events import CalendarEvents
 from tests.calendars.calendar_files import FREEZE, ics
 
-BERLIN, TOKYO = ZoneInfo("Europe/Berlin"), ZoneInfo("Asia/Tokyo")
+BERLIN = ZoneInfo("Europe/Berlin")
+TOKYO = ZoneInfo("Asia/Tokyo")
 NOW = datetime(2026, 3, 4, 12, tzinfo=UTC)
 
 
@@ -24,7 +25,8 @@ def covered_days(text: bytes, zone: ZoneInfo = BERLIN) -> list[str]:
 
 def begin_and_end(text: bytes, zone: ZoneInfo, month: int, day: int) -> list[str]:
     """Return when events begin and end within two days, in local time."""
-    events, start = CalendarEvents.parse(text, NOW), datetime(2026, month, day, tzinfo=zone).astimezone(UTC)
+    events = CalendarEvents.parse(text, NOW)
+    start = datetime(2026, month, day, tzinfo=zone).astimezone(UTC)
     moments = [start + timedelta(minutes=number) for number in range(-1, 2 * 24 * 60)]
     changed = [at for before, at in pairwise(moments) if bool(events.at(before, zone)) != bool(events.at(at, zone))]
     return [f"{at.astimezone(zone):%d %H:%M}" for at in changed]

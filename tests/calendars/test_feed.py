@@ -24,7 +24,8 @@ from tools.cluster.waiting import until
 BERLIN = ZoneInfo("Europe/Berlin")
 NOW = datetime(2026, 3, 4, 12, tzinfo=UTC)
 """The calendar has a freeze at this time."""
-REFRESH, STALE = 600, 3600
+REFRESH = 600
+STALE = 3600
 
 
 class Clock(FakeClock):
@@ -52,12 +53,14 @@ class Source:
 def calendar(
     source: Callable[[], bytes], clock: Clock | None = None, copy: Path | None = None, name: str = "freeze.ics"
 ) -> CalendarFeed:
-    refresh, stale = timedelta(seconds=REFRESH), timedelta(seconds=STALE)
+    refresh = timedelta(seconds=REFRESH)
+    stale = timedelta(seconds=STALE)
     return CalendarFeed(name, source, clock or Clock(), refresh, stale, CalendarCopy(copy) if copy else None)
 
 
 def test_a_calendar_is_read_again_when_it_is_due_and_counts_until_it_is_stale() -> None:
-    source, clock = Source(), Clock()
+    source = Source()
+    clock = Clock()
     feed = calendar(source, clock)
     assert feed.covers(NOW, BERLIN)
     clock.advance(REFRESH - 1)
@@ -95,7 +98,8 @@ def test_a_blackout_is_named_after_its_event_and_ends_with_the_last_of_several()
 
 
 def test_the_copy_on_disk_serves_the_next_process_until_it_is_stale(tmp_path: Path) -> None:
-    copy, clock = tmp_path / "simian.db.calendars" / "x.ics", Clock()
+    copy = tmp_path / "simian.db.calendars" / "x.ics"
+    clock = Clock()
     assert calendar(Source(), clock, copy).covers(NOW, BERLIN)
     until("the copy to be written", copy.exists)
     assert copy.stat().st_mode & 0o077 == 0, "nobody else can read it"
@@ -155,7 +159,8 @@ def test_a_redirect_is_followed_only_to_http() -> None:
 
 def test_a_slow_server_is_waited_for_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(feeds, "ANSWER_TIMEOUT", 0.3)
-    go, clock = threading.Event(), Clock()
+    go = threading.Event()
+    clock = Clock()
     source = Source()
     feed = calendar(lambda: source() if go.wait(60) else b"", clock)
     for _ in range(2):

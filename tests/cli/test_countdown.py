@@ -26,7 +26,8 @@ def use_terminal(monkeypatch: pytest.MonkeyPatch, columns: int = 80) -> None:
 
 def wait_for(seconds: int) -> list[str]:
     """Wait until 13:01:30 in Berlin, and return the plain lines."""
-    clock, lines = FakeClock(), list[str]()
+    clock = FakeClock()
+    lines = list[str]()
     countdown = Countdown(clock, ZoneInfo("Europe/Berlin"), lines.append)
     wait = Wait("held", clock.now() + timedelta(seconds=90))
     for _ in range(seconds * 5):

@@ -62,7 +62,8 @@ def test_the_next_installation_has_the_key_of_one_whose_namespace_was_deleted(
 def test_of_two_agents_that_start_at_once_one_makes_the_key(
     server: KubeServer, secrets: OwnSecrets, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    read, calls = OwnSecrets.get_secret, list[str]()
+    read = OwnSecrets.get_secret
+    calls = list[str]()
 
     def get_secret(port: OwnSecrets, namespace: str, name: str) -> object:
         found = read(port, namespace, name)

@@ -59,7 +59,8 @@ def test_refused_and_unanswered():
 def test_reused_connection_knows_its_previous_request(serve):
     connection = Connection(serve(OK, b""), reuse=True)
 
-    first, second = connection.get("/", 60), connection.get("/", 60)
+    first = connection.get("/", 60)
+    second = connection.get("/", 60)
 
     assert (first.previous, first.keeps_alive) == (None, True)
     assert (second.previous, second.end) == (first.began, "closed")

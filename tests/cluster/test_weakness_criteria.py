@@ -23,11 +23,15 @@ from tools.weaknesses.reference.facts import (
 from tools.weaknesses.reference.lifecycle import classify_error, is_cut
 from tools.weaknesses.reference.outages import longest_silence
 
-CLEAN, KILLED = Ending(30, 0, 5.2), Ending(30, 137, 30.4)
-BY_PROBE, CRASH = Restart("probe", 31), Restart("exit", 0.3)
-WORKING, FAILING = Requests({"ok": 100}, 0.1), Requests({"ok": 1, "503": 99}, 2.0)
+CLEAN = Ending(30, 0, 5.2)
+KILLED = Ending(30, 137, 30.4)
+BY_PROBE = Restart("probe", 31)
+CRASH = Restart("exit", 0.3)
+WORKING = Requests({"ok": 100}, 0.1)
+FAILING = Requests({"ok": 1, "503": 99}, 2.0)
 STUCK = Requests({"unanswered": 50}, 67)
-USED, UNUSED = Route(0.01, 2, 0), Route(0.01, 4, 4)
+USED = Route(0.01, 2, 0)
+UNUSED = Route(0.01, 4, 4)
 
 
 def shutdown(new=(), reused=(), ending=CLEAN, **retests):
@@ -139,7 +143,8 @@ def test_client_that_gives_up_does_not_end_a_silence():
     assert longest_silence(requests, began=0, ended=150) == 120
 
 
-STARVED, QUIET = outage(STUCK, restart=BY_PROBE), outage(WORKING)
+STARVED = outage(STUCK, restart=BY_PROBE)
+QUIET = outage(WORKING)
 UNREADY = outage(WORKING, unready_after=30)
 NEVER_RECOVERS = outage(FAILING, recovery={"/": Recovery(None, STUCK)})
 

@@ -16,7 +16,8 @@ from tools.weaknesses.results import PatchCheck, Results, Trial
 from tools.weaknesses.selection import plan_trials, select
 from tools.weaknesses.services import Entry, Service
 
-DROPS, HOOK = "drops-requests-on-shutdown", "prestop-hook-fails"
+DROPS = "drops-requests-on-shutdown"
+HOOK = "prestop-hook-fails"
 WEAK = score.Reference("web", {Weakness("no-timeout", "db")}, {})
 FIXED = score.Reference("web", set(), {}, is_fixed=True, works_after_idling=True, has_one_route=True)
 
@@ -38,7 +39,8 @@ def disagreements(compared, check_of=lambda _: None):
     return [each for figure in figures if figure.met is False for each in figure.disagreements]
 
 
-NAMED, MISSED = (WEAK, trial("no-timeout")), (WEAK, trial(exit_code=3))
+NAMED = (WEAK, trial("no-timeout"))
+MISSED = (WEAK, trial(exit_code=3))
 
 
 def named_in(count):
@@ -90,7 +92,8 @@ def test_cells_are_read_from_the_json():
     ids=["works", "still loses requests", "rejected", "not checked"],
 )
 def test_patch_is_checked_once_for_all_rounds(tmp_path, weakness, outcomes, error, count):
-    reference, results = score.Reference("web", {Weakness(weakness)}, {}), Results(tmp_path)
+    reference = score.Reference("web", {Weakness(weakness)}, {})
+    results = Results(tmp_path)
     trials = [trial(weakness, number=number, command="patch", dependency="") for number in (1, 2)]
     if outcomes:
         ((_, _, patch),) = trials[0].patches()
@@ -126,7 +129,8 @@ def test_folder_without_results_misses_the_targets(tmp_path):
 
 
 def test_only_frameworks_are_repeated():
-    own, framework = Entry("own", "own", Service("go")), Entry("framework", "framework", Service("go"))
+    own = Entry("own", "own", Service("go"))
+    framework = Entry("framework", "framework", Service("go"))
 
     plan = plan_trials([own, framework], 2, ["routes"])
 

@@ -199,7 +199,8 @@ def test_a_file_that_pyyaml_has_written_again_means_the_same(tmp_path: Path) -> 
 
 
 def test_a_monkey_is_created_once_and_used_as_it_was_checked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    created, create = list[object](), ChaosMonkey.__init__
+    created = list[object]()
+    create = ChaosMonkey.__init__
 
     @wraps(create)
     def count(monkey: ChaosMonkey, **arguments: Any) -> None:

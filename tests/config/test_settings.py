@@ -21,7 +21,8 @@ from simian_army.scheduler.working_days import Rate, WorkingDays
 from tests.config.complete_config import load_with
 from tests.config.samples import MINIMAL, load_text
 
-DAY, HOUR = timedelta(days=1), timedelta(hours=1)
+DAY = timedelta(days=1)
+HOUR = timedelta(hours=1)
 OTHER_SPELLINGS = {
     "dry_run": ('"no"', "false"),
     "platforms.kubernetes.context": ('" shop-eu "', "shop-eu"),
@@ -94,7 +95,8 @@ def test_working_days_may_be_other_weekdays_and_leave_out_holidays(tmp_path: Pat
     budget = "{workdays: [sun, mon, tue, wed, thu], holidays: {country: DE, subdivision: BY}}"
     changes = {"safety.budget": budget, "monkeys[1].schedule": '{mtbf: 1d, between: "09:00-16:00"}'}
     settings = load_with(tmp_path, changes).settings
-    week, thursday = working_week(settings), datetime(2026, 3, 5, 12, tzinfo=UTC)
+    week = working_week(settings)
+    thursday = datetime(2026, 3, 5, 12, tzinfo=UTC)
     assert week.end_of_gap(thursday, WorkingDays(1)) == thursday + 3 * DAY
     assert not week.is_working_day(date(2026, 1, 6)), "a holiday in Bavaria"
     schedule = schedule_of(settings.monkeys[1].schedule, week)

@@ -35,12 +35,15 @@ WEB = Target("kubernetes", "pod", "1", "web-1", "shop", "shop/Deployment/web", N
 
 def record(app: App, target: Target, *later: tuple[Phase, dict[str, object]], **intent: object) -> None:
     """Write a fault of one minute into the ledger, as an agent would, and let the lease go."""
-    context, now = app.context, app.context.clock.now()
-    run, fault = Run(f"run-{target.name}", "monkey", now, ""), Fault("a-fault", target, {}, {}, timedelta(minutes=1))
+    context = app.context
+    now = app.context.clock.now()
+    run = Run(f"run-{target.name}", "monkey", now, "")
+    fault = Fault("a-fault", target, {}, {}, timedelta(minutes=1))
     data = {**fault_json(fault, now + fault.hold), **intent}
     context.ledger.append(context.event_factory.create(Phase.INTENDED, run, target, key="", **data))
     context.ledger.append(*(context.event_factory.create(each, run, target, key="", **more) for each, more in later))
     context.lease.release()
 
 
-INJECTED, REVERTED = (Phase.INJECTED, dict[str, object]()), (Phase.REVERTED, dict[str, object]())
+INJECTED = (Phase.INJECTED, dict[str, object]())
+REVERTED = (Phase.REVERTED, dict[str, object]())

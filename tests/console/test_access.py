@@ -33,7 +33,8 @@ def test_it_answers_at_loopback_names_with_any_port_and_at_no_other(visitor: Vis
 
 
 def test_a_change_needs_a_post_with_the_origin_and_the_token_of_the_page(shop: Shop, visitor: Visitor) -> None:
-    form, own = {"name": "Ada", "token": visitor.token}, {"Origin": visitor.url}
+    form = {"name": "Ada", "token": visitor.token}
+    own = {"Origin": visitor.url}
     for origin in ({}, {"Origin": "null"}, {"Origin": "http://other.example"}, {"Origin": "http://127.0.0.1:1"}):
         assert visitor.send("POST", "/halt", origin, form).status == 403
     for token in ("", "guessed", "ü"):

@@ -40,7 +40,8 @@ ADA = "Ada (console)"
 @contextmanager
 def led_elsewhere(shop: Shop, file: Path) -> Iterator[None]:
     """Lead a game day as `simian gameday` does in a terminal."""
-    loaded, stop = read_config(shop.config), Event()
+    loaded = read_config(shop.config)
+    stop = Event()
     with open_context(loaded, clock=shop.clock, acting="bo@laptop") as context:
         plan = load_gameday(file, known_names(loaded))
         leader = in_background(lambda: lead_day(context, plan, DayOptions(), stop))

@@ -81,14 +81,16 @@ def ledger(shop: Shop) -> Iterator[Day]:
 
 def drawn(shown: ShownDay, number: int) -> list[tuple[str, int, int]]:
     """Return the shapes in the row of a step, each with its seconds after noon."""
-    line, found = time_line_of(shown), []
+    line = time_line_of(shown)
+    found = []
     for shape in line.rows[number - 1].chart:
         if shape.tag == "rect":
             left = float(shape.attrib["x"])
             right = left + float(shape.attrib["width"])
         else:
             places = re.findall(r"[MH]([\d.]+)", shape.attrib["d"])
-            left, right = float(places[0]), float(places[-1])
+            left = float(places[0])
+            right = float(places[-1])
         start, end = (round(line.axis.start + x / WIDTH * line.axis.seconds - NOON.timestamp()) for x in (left, right))
         found.append((shape.attrib["class"], start, end))
     return found
@@ -115,7 +117,8 @@ def test_steps_that_are_done_run_and_are_planned_share_one_axis(ledger: Day) -> 
     assert drawn(shown, 2) == [("step", 90, 105), ("pause", 60, 90), ("planned", 90, 150), ("fault", 90, 105)]
     assert drawn(shown, 3) == [("pause", 150, 170), ("planned", 170, 230)]
     assert drawn(shown, 4) == [("pause", 170, 180), ("planned-once", 180, 180)]
-    line, held = time_line_of(shown), headline_of(shown)
+    line = time_line_of(shown)
+    held = headline_of(shown)
     assert line.now == pytest.approx(100 * line.axis.share(NOON.timestamp() + 105), abs=0.1)
     assert (held.word, held.timer, held.counts) == ("Step 2 of 4", "0:45", "until the revert")
     assert line.rows[1].chart.get("aria-label") == (

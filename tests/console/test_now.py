@@ -29,7 +29,9 @@ from tools.cluster.postgres import Postgres
 from tools.cluster.waiting import until
 from tools.command import run_simian
 
-GREEN, RED, UNKNOWN = "✓ No active faults.", "✗ Fault active.", "? Unknown."
+GREEN = "✓ No active faults."
+RED = "✗ Fault active."
+UNKNOWN = "? Unknown."
 STOP_CORDON = "Stop this"
 PROOF = "Verified: uncordoned, mark removed; verified"
 
@@ -53,7 +55,8 @@ def test_a_fault_is_red_with_who_and_until_when_and_its_button_has_the_agent_und
     with shop.app() as app, running_agent(app):
         run = run_monkey(app, "nodes").run.id
         ((intent, _),) = app.context.ledger.open_faults()
-        page, end = visitor.get(), intent.data["deadline"][11:19]
+        page = visitor.get()
+        end = intent.data["deadline"][11:19]
         assert (
             f"{RED} node-cordon on node-a, until {end} UTC. Started by monkey nodes, run by {intent.actor}."
             in page.text
@@ -252,7 +255,8 @@ def test_so_it_is_if_another_ledger_cannot_be_ruled_out(
 def test_a_place_that_hangs_is_unknown_and_is_asked_only_once(
     visitor: Visitor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    calls, over = list[object](), threading.Event()
+    calls = list[object]()
+    over = threading.Event()
     monkeypatch.setattr(fleet_state, "PATIENCE", 0.2)
     monkeypatch.setattr(fleet_state, "read_records", lambda *given: calls.append(given) or over.wait(60))
     pages = [visitor.get().text, visitor.get().text]

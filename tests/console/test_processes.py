@@ -64,7 +64,8 @@ def test_the_command_opens_the_browser_and_follows_its_configuration(shop: Shop)
     browser = shop.folder / "browser"
     browser.write_text(f'#!/bin/sh\necho "$1" >> {shop.folder}/opened\n')
     browser.chmod(0o700)
-    log, opened = shop.folder / "log", shop.folder / "opened"
+    log = shop.folder / "log"
+    opened = shop.folder / "opened"
     with running(shop, log, "console", "--port", "0", BROWSER=str(browser)) as visitor:
         assert visitor.post("/resume", reason="why not").status == 403
         shop.configure(CORDON_NODES, more="console: {start: true}")
@@ -91,7 +92,8 @@ def test_an_agent_that_stands_by_serves_too_and_open_pages_keep_none_from_ending
 
 
 def test_it_ends_while_a_page_waits_for_a_reading(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    reading, over = threading.Event(), threading.Event()
+    reading = threading.Event()
+    over = threading.Event()
     with visiting(shop) as visitor:
         stream = watch(visitor)
         monkeypatch.setattr(Pages, "content", lambda *_: reading.set() or over.wait())

@@ -19,7 +19,8 @@ from tests.stories.shop import CORDON_NODES, Shop, monkey, run_monkey, running_a
 from tests.stub_server import Reply, serving
 
 pytestmark = pytest.mark.real
-GREEN, RED = "No active faults", "Fault active"
+GREEN = "No active faults"
+RED = "Fault active"
 COUNT_ANNOUNCEMENTS = """() => {
   window.heard = [];
   for (const region of document.querySelectorAll("[role=status], [role=alert], [aria-live]"))
@@ -41,7 +42,8 @@ def wait_for_ticks(page: Page, ticks: int) -> None:
 def test_one_person_stops_a_fault_with_the_keyboard_and_another_sees_it(
     shop: Shop, visitor: Visitor, tabs: Tabs
 ) -> None:
-    page, other = tabs.open(visitor.url), tabs.open(visitor.url)
+    page = tabs.open(visitor.url)
+    other = tabs.open(visitor.url)
     requested = list[str]()
     page.on("request", lambda request: requested.append(request.url))
     page.reload()
@@ -131,7 +133,9 @@ def test_a_page_does_not_show_another_fleet_under_the_name_of_the_first(shop: Sh
 
 
 def test_nor_is_one_whose_server_is_silent(visitor: Visitor, tabs: Tabs, monkeypatch: pytest.MonkeyPatch) -> None:
-    page, over, content = tabs.open(visitor.url), threading.Event(), Pages.content
+    page = tabs.open(visitor.url)
+    over = threading.Event()
+    content = Pages.content
     expect(page.locator("#line")).to_contain_text(GREEN)
     monkeypatch.setattr(Pages, "content", lambda *given: over.wait(60) and content(*given))
     expect(page.locator("#lost")).to_be_visible()
@@ -154,8 +158,10 @@ def test_many_tabs_leave_a_connection_for_the_stop(shop: Shop, visitor: Visitor,
 
 
 def test_a_name_and_a_reason_with_a_script_stay_text(shop: Shop, visitor: Visitor, tabs: Tabs) -> None:
-    name, reason = "<script>window.ran=1</script>", '"><img src=x onerror="window.ran=1">`<i>`'
-    page, other = tabs.open(visitor.url, name), tabs.open(visitor.url)
+    name = "<script>window.ran=1</script>"
+    reason = '"><img src=x onerror="window.ran=1">`<i>`'
+    page = tabs.open(visitor.url, name)
+    other = tabs.open(visitor.url)
     page.get_by_label("Reason").fill(reason)
     page.get_by_role("button", name="Stop everything").click()
     for each in (other, tabs.open(visitor.url)):  # from the stream, and in a new page

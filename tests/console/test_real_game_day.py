@@ -31,7 +31,8 @@ def button(page: Page, name: str) -> Locator:
 def test_one_starts_pauses_and_goes_on_and_the_other_stops(shop: Shop, tabs: Tabs) -> None:
     file = write_day(shop, EVICT.replace("}", ", pause: 1h}"), CORDON, EVICT, steady_state=WEB_IS_READY)
     with visiting(shop, file) as console:
-        ada, bo = tabs.open(console.url + PAGE, "Ada"), tabs.open(console.url + PAGE, "Bo", PHONE, "dark")
+        ada = tabs.open(console.url + PAGE, "Ada")
+        bo = tabs.open(console.url + PAGE, "Bo", PHONE, "dark")
         button(ada, "Start").click()
         expect(bo.get_by_role("timer")).to_contain_text("until step 2")
         for changing in (bo.get_by_role("timer"), bo.locator(".plot .state")):
@@ -90,7 +91,8 @@ def test_it_can_be_read_on_each_screen_and_by_ear_and_used_by_keyboard(shop: Sho
         for words in ("pod-evict on pod shop/web-", "(duration unknown)", "workload shop/web (the whole game day)"):
             expect(page.get_by_role("img", name=words)).to_be_visible()
         page.get_by_label("Your name").focus()
-        go_on, timer = tab_to(page, "Continue with step 2"), page.get_by_role("timer")
+        go_on = tab_to(page, "Continue with step 2")
+        timer = page.get_by_role("timer")
         expect(timer).not_to_have_text(timer.text_content() or "")
         expect(go_on).to_be_focused()  # although the page has changed
         page.keyboard.press("Enter")

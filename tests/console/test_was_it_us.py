@@ -96,7 +96,8 @@ def test_the_watchdog_may_have_reverted_a_fault_at_any_time_until_the_ledger_hea
         record(app, WEB, INJECTED)
         shop.clock.passed += 5 * 86400
         assert ask(visitor, "shop/web").startswith("✗ Yes.")
-        run, factory = Run("run-web-1", "monkey", shop.clock.now(), ""), app.context.event_factory
+        run = Run("run-web-1", "monkey", shop.clock.now(), "")
+        factory = app.context.event_factory
         app.context.ledger.append(factory.create(Phase.ADOPTED, run, WEB))
         app.context.ledger.append(factory.create(Phase.REVERTED, run, WEB, why="late", why_code="by-watchdog"))
     assert "was reverted by the watchdog at an unknown time" in ask(visitor, "shop/web", "4d")
@@ -174,7 +175,8 @@ def test_the_ledger_answers_while_the_cluster_does_not(shop: Shop, visitor: Visi
     assert "Can it be targeted now? Unknown:" in answer
 
 
-NOW, BERLIN = datetime(2026, 11, 23, 12, tzinfo=UTC), ZoneInfo("Europe/Berlin")
+NOW = datetime(2026, 11, 23, 12, tzinfo=UTC)
+BERLIN = ZoneInfo("Europe/Berlin")
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,8 @@ __all__ = ["interruptions"]
 def test_console_shows_the_same_results_and_puts_the_failure_first(shop):
     run = json.loads(simian(shop, *TEST, "--json").stdout)["run"]
     with visiting(shop) as visitor:
-        home, workload = visitor.get(), visitor.get("/workload", id="shop/web")
+        home = visitor.get()
+        workload = visitor.get("/workload", id="shop/web")
         report = visitor.get("/report", run=run)
         assert visitor.get("/static/copy.js").status == 200
     assert home.text.index("1 workload has failed") < home.text.index("No active faults")
@@ -35,7 +36,8 @@ def test_workload_page_follows_later_exemptions(shop):
     exemption = {"simian-army/exempt.drops-requests-on-shutdown": "clients retry, until 2099-01-01"}
     shop.change("Deployment", "web", {"metadata": {"annotations": exemption}})
     with visiting(shop) as visitor:
-        home, workload = visitor.get(), visitor.get("/workload", id="shop/web")
+        home = visitor.get()
+        workload = visitor.get("/workload", id="shop/web")
     assert "has failed" not in home.text
     assert ("1 exempt" in workload.text, "clients retry" in workload.text, "✗" in workload.text) == (True, True, False)
 

@@ -9,7 +9,8 @@ import msgspec
 
 from simian_army.core.conversion import convert
 
-inspecting, lock = {"now": 0, "most": 0}, threading.Lock()
+inspecting = {"now": 0, "most": 0}
+lock = threading.Lock()
 
 
 def slow_int():

@@ -43,7 +43,8 @@ def test_terminal_output(printer: str, capsys: pytest.CaptureFixture[str]) -> No
 
 @pytest.mark.parametrize("as_json", [True, False])
 def test_log(as_json: bool) -> None:
-    stream, before = StringIO(), structlog.get_config()
+    stream = StringIO()
+    before = structlog.get_config()
     try:
         configure(stream, as_json=as_json)
         log.warn(HOSTILE, reason=HOSTILE)

@@ -62,7 +62,8 @@ class Killer:
     """Kills this process at one point. ``act`` is ``inject`` or ``revert`` while that is under way."""
 
     def __init__(self, point: str) -> None:
-        self.point, self.act = point, ""
+        self.point = point
+        self.act = ""
 
     def step(self, name: str) -> None:
         """Die if this is the point."""
@@ -132,7 +133,8 @@ class Killer:
 
     def _watch_requests(self) -> None:
         """Call ``step`` once a write has been sent, and once its answer has come."""
-        send, read_answer = HTTPConnection.send, HTTPConnection.getresponse
+        send = HTTPConnection.send
+        read_answer = HTTPConnection.getresponse
 
         def watched_send(connection: HTTPConnection, data: Any) -> None:
             send(connection, data)

@@ -51,7 +51,8 @@ class Fleet:
 
     def write_config(self, hold: str = "1h", ledger: str = "simian.db", **settings: Any) -> None:
         """Write the configuration. The fault is held for ``hold`` if it is reversible. ``settings`` are the monkey's."""
-        kind, mode = self.case.fault_kind, {"fixed": self.count}
+        kind = self.case.fault_kind
+        mode = {"fixed": self.count}
         monkey: dict[str, Any] = {"name": MONKEY, "on": kind.platform, "schedule": {"every": "2h"}, **settings}
         if kind.name == "proxy-latency":
             monkey |= {"use": "latency", "with": {"mode": mode}}

@@ -64,7 +64,8 @@ def expect_nothing_left(fleet: Fleet, app: App, point: Point) -> None:
     """Check that the fault leaves no record and no mark, is not repeated, and counts for the limits."""
     assert records(app) == []
     assert [target for platform in app.platforms.values() for target, _ in platform.marked()] == []
-    before, monkey = fleet.site.writes(), app.entries[MONKEY]
+    before = fleet.site.writes()
+    monkey = app.entries[MONKEY]
     assert "has already started the run" in app.engine.fire(monkey, FIRE_TIME).error
     if point.begun and fleet.case.kind != TEST_POD:  # a test uses no budget
         later = str(app.engine.fire(monkey, FIRE_TIME + timedelta(hours=2)).summary())

@@ -105,7 +105,8 @@ def rows(text: str, head: str) -> list[list[str]]:
 
 @pytest.mark.parametrize("name", sorted(PAGES | NOTES))
 def test_every_link_leads_somewhere(name: str) -> None:
-    page, broken = (PAGES | NOTES)[name], []
+    page = (PAGES | NOTES)[name]
+    broken = []
     for link in re.findall(r"\]\((?!https?:)(.*?)\)", page.read_text()):
         path, _, anchor = link.partition("#")
         target = (page.parent / path).resolve() if path else page

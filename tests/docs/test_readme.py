@@ -76,7 +76,8 @@ def test_the_first_run_changes_nothing(shop: Shop) -> None:
     typed("simian init --context my-context", shop.folder, **env)
     typed("simian check", shop.folder, **env)
     quiet = shop.config.read_text()  # the blackouts of the template would make the answer depend on the hour
-    start, end = quiet.index("  blackouts:"), quiet.index("  budget:")
+    start = quiet.index("  blackouts:")
+    end = quiet.index("  budget:")
     shop.config.write_text(quiet[:start] + quiet[end:])
     assert "dry run" in typed("simian why shop/web", shop.folder, **env)
     assert "pod shop/web-" in typed("simian plan --days 2", shop.folder, **env)

@@ -19,7 +19,8 @@ from tools.cluster.waiting import pause, until
 
 SPACE = "after-rollouts"
 APPLY = {"Content-Type": "application/apply-patch+yaml"}
-WEB, DB = f"{SPACE}/Deployment/web", f"{SPACE}/StatefulSet/db"
+WEB = f"{SPACE}/Deployment/web"
+DB = f"{SPACE}/StatefulSet/db"
 
 
 @pytest.fixture
@@ -33,7 +34,8 @@ def cluster(real_cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> Iterator[
 
 def release(cluster: Cluster, kind: str, name: str, version: int, *, works: bool = True) -> None:
     """Apply a workload, and wait until its rollout is over, or has begun if it never ends."""
-    labels, url = {"app": name}, f"/apis/apps/v1/namespaces/{SPACE}/{kind.lower()}s/{name}"
+    labels = {"app": name}
+    url = f"/apis/apps/v1/namespaces/{SPACE}/{kind.lower()}s/{name}"
     pod = {
         "containers": [{"name": "app", "image": f"example.invalid/app:{version}"}],
         "terminationGracePeriodSeconds": 1,

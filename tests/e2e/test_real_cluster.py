@@ -53,7 +53,8 @@ def test_the_ledger_and_the_audit_log_agree_although_the_agent_is_killed(shop: C
     second.stop()
     assert second.code == 0, made.logs()
 
-    evicted, events = evictions(shop, since), made.events()
+    evicted = evictions(shop, since)
+    events = made.events()
     assert {call.name.split("-")[0] for call in evicted} <= {"web", "cart"}
     uids = [call.uid for call in evicted]
     targets = {phase: [event["target"] for event in events if event["phase"] == phase] for phase in PHASES}

@@ -28,7 +28,8 @@ SPACE = "rollbacks"
 LABELS = {"simian-army/rollback": "enabled"}
 APPLY = {"Content-Type": "application/apply-patch+yaml"}
 ARGO = "argoproj.io/v1alpha1"
-GOOD, BAD = "example.invalid/app:1", "example.invalid/app:2"
+GOOD = "example.invalid/app:1"
+BAD = "example.invalid/app:2"
 
 
 def url_of(kind: str, name: str) -> str:
@@ -161,7 +162,8 @@ def test_a_secret_is_looked_up_without_its_contents(cluster: Cluster, tmp_path: 
     secret = {"kind": "Secret", "metadata": head, "data": {"key": "c2VzYW1l"}}
     cluster.admin.create(f"/api/v1/namespaces/{SPACE}/secrets", secret)
     with watching(cluster, tmp_path, "http://127.0.0.1") as (_, system), pytest.MonkeyPatch.context() as patch:
-        platform, bodies = system.rollouts.workloads.cluster, []
+        platform = system.rollouts.workloads.cluster
+        bodies = []
         read = type(platform.client).read
         patch.setattr(type(platform.client), "read", lambda *args: bodies.append(read(*args)) or bodies[-1])
         assert [platform.exists("secret", SPACE, name) for name in ("key", "gone")] == [True, False]
@@ -187,7 +189,8 @@ def watching_alone(cluster: Cluster, folder: Path, immune: str) -> Iterator[tupl
     made = Fleet(folder, cluster.kubeconfig_with(folder / "kubeconfig", cluster.service_account(SPACE, "immune")))
     for obj in json.loads(made.simian("rbac", "--json", "-n", SPACE, "--agent", "immune").stdout)["items"]:
         if obj["kind"] != "ServiceAccount":
-            namespace, name = obj["metadata"].get("namespace"), obj["metadata"]["name"]
+            namespace = obj["metadata"].get("namespace")
+            name = obj["metadata"]["name"]
             path = f"/apis/{obj['apiVersion']}{f'/namespaces/{namespace}' if namespace else ''}/{obj['kind'].lower()}s"
             cluster.admin.raw("PATCH", f"{path}/{name}?fieldManager=test", obj, APPLY)
     until("`simian check` to find no problem", lambda: made.simian("check").returncode == 0, 30)
@@ -231,7 +234,8 @@ def release_with_argo(
     cluster: Cluster, name: str, image: str, notes: Obj | None = None, *, by_reference: bool = False
 ) -> None:
     """Apply a Rollout, and wait until it is healthy, which the first revision is at once, or waits at its pause."""
-    own, head = {"app": name}, {"name": name, "labels": LABELS, "annotations": notes or {}}
+    own = {"app": name}
+    head = {"name": name, "labels": LABELS, "annotations": notes or {}}
     pods = {"containers": [{"name": "app", "image": image}], "terminationGracePeriodSeconds": 1}
     spec: Obj = {"selector": {"matchLabels": own}, "template": {"metadata": {"labels": own}, "spec": pods}}
     objects = {}

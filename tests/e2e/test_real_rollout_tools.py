@@ -53,7 +53,8 @@ class Shop:
     def __call__(self, _request: Request) -> Reply:
         lines = []
         for (namespace, name), (slow, since) in list(self.releases.items()):
-            labels, count = f'namespace="{namespace}",release="{name}"', int(1000 * (CLOCK.monotonic() - since))
+            labels = f'namespace="{namespace}",release="{name}"'
+            count = int(1000 * (CLOCK.monotonic() - since))
             shares = {"0.1": 0 if slow else 1, "0.25": 1, "+Inf": 1}
             lines += [f'request_seconds_bucket{{{labels},le="{le}"}} {count * share}' for le, share in shares.items()]
             lines.append(f"request_seconds_count{{{labels}}} {count}")
@@ -81,7 +82,8 @@ class Judge:
 
 @pytest.fixture
 def judge(tmp_path: Path) -> Iterator[Judge]:
-    shop, port = Shop(), free_port()
+    shop = Shop()
+    port = free_port()
     with ExitStack() as closing:
         pods, silent = (closing.enter_context(serving(answer)) for answer in (shop, lambda _: hang))
         scrape = {"job_name": "shop", "scrape_interval": "500ms", "static_configs": [{"targets": [pods.url[7:]]}]}
@@ -176,7 +178,8 @@ def test_argo_rollouts_goes_on_aborts_or_pauses_and_a_restart_aborts_nothing(
 @pytest.mark.usefixtures("flagger")
 @pytest.mark.timeout(500, func_only=True)
 def test_flagger_promotes_rolls_back_or_waits(real_cluster: Cluster, judge: Judge, namespaces: dict[str, str]) -> None:
-    api, canaries = real_cluster.admin, "/apis/flagger.app/v1beta1/namespaces/{}/canaries"
+    api = real_cluster.admin
+    canaries = "/apis/flagger.app/v1beta1/namespaces/{}/canaries"
 
     def status(case: str) -> dict[str, Any]:
         return dict(api.get(f"{canaries.format(namespaces[case])}/web").get("status", {}))

@@ -97,7 +97,8 @@ def test_the_practice_day_begins_in_the_console_and_waits_for_a_person(sandbox: 
     assert until("the browser", (sandbox.folder / "opened").exists)
     assert (sandbox.folder / "opened").read_text() == f"{sandbox.url}/\n"
     assert sandbox.url.startswith("http://127.0.0.1:")
-    practice, ada = sandbox.files / "practice.yaml", Visitor(sandbox.url)
+    practice = sandbox.files / "practice.yaml"
+    ada = Visitor(sandbox.url)
     practice.write_text(practice.read_text().replace("hold: 20s", "hold: 1s").replace("pause: 5s", "pause: 0s"))
     practice.write_text(practice.read_text().replace("within: 500ms", "within: 5s"))  # the machine may be busy
     press(ada, "Start")
@@ -146,7 +147,8 @@ def test_every_command_of_kubectl_that_it_names_is_tried_and_in_the_docs() -> No
 @pytest.mark.real
 def test_kubectl_does_what_the_sandbox_says(tmp_path: Path) -> None:
     (tmp_path / "mine.yaml").write_text(DEPLOYMENT)
-    path, editor = f"{build.kubectl().parent}:/usr/bin:/bin", "export KUBE_EDITOR='sed -i /replicas:/s/1/2/'"
+    path = f"{build.kubectl().parent}:/usr/bin:/bin"
+    editor = "export KUBE_EDITOR='sed -i /replicas:/s/1/2/'"
     with started(f"{SIMIAN} sandbox", tmp_path) as sandbox:
 
         def kubectl(words: str) -> subprocess.CompletedProcess[str]:

@@ -18,7 +18,8 @@ SPACE = "traffic"
 ROUNDS = int(os.environ.get("TRAFFIC_ROUNDS", "1"))
 
 # The readiness probe requests /, and clients request /products, which exists only after the warm-up.
-READY, WARM_UP = "touch /tmp/www/index.html", "sleep 20; touch /tmp/www/products"
+READY = "touch /tmp/www/index.html"
+WARM_UP = "sleep 20; touch /tmp/www/products"
 START_UPS = {"early": f"{READY}; {WARM_UP}", "fixed": f"{WARM_UP}; {READY}"}
 
 

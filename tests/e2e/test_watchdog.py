@@ -20,7 +20,8 @@ from tools.cluster.waiting import BUSY, CLOCK, until
 
 pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.timeout(300)]
 NODE = "node-a"
-NEVER, OFTEN = 'cron: "0 0 1 1 *"', "every: 1s"
+NEVER = 'cron: "0 0 1 1 *"'
+OFTEN = "every: 1s"
 IN_TIME = timedelta(seconds=5 + BUSY)
 
 

@@ -27,7 +27,8 @@ def testbed(real_node, tmp_path_factory):
 
 
 def test_test_pod_is_isolated_and_deleted_after_a_crash(testbed):
-    node, admin = testbed.node, testbed.node.admin
+    node = testbed.node
+    admin = testbed.node.admin
     testbed.deploy("web", Service("go", redis=CACHE, replicas=2))
     for name, limit in {"min": {"minAvailable": 1}, "max": {"maxUnavailable": 1}}.items():
         admin.create(

@@ -49,7 +49,8 @@ def results(tmp_path_factory):
 
 @pytest.mark.parametrize("name", SLICE)
 def test_weaknesses_patches_and_table_agree_with_a_real_failure(results, name):
-    entry, trial = CATALOGUE[name], results.trial(name, 1)
+    entry = CATALOGUE[name]
+    trial = results.trial(name, 1)
     assert trial, "the trial did not finish"
     reference = score.derive_reference(entry, load_observations()[name], is_fixed=is_fixed(entry))
 

@@ -116,7 +116,8 @@ def patched(api: ProbedApi, name: str, change: Json) -> Json:
     """Patch a new ConfigMap; return its data, or the refusal, which changes nothing."""
     head = {"name": name, "annotations": {"a/b": "c"}}
     before = api.ask("POST", "configmaps", {"metadata": head, "data": DATA}).body
-    answer, after = api.patch(f"configmaps/{name}", change), api.get(f"configmaps/{name}")
+    answer = api.patch(f"configmaps/{name}", change)
+    after = api.get(f"configmaps/{name}")
     assert after == (answer.body if answer.code == 200 else before)
     return after.get("data") if answer.code == 200 else answer.summary
 

@@ -32,7 +32,8 @@ def server() -> Iterator[CloudServer]:
 @pytest.mark.slow
 def test_the_shop_has_a_group_and_two_instances(server: CloudServer) -> None:
     demo_cloud(server.url)
-    world, tags = World(server), {"app": "web", "simian-army/chaos": "enabled"}
+    world = World(server)
+    tags = {"app": "web", "simian-army/chaos": "enabled"}
     assert world.groups() == {"web": {"desired": 3, "suspended": [], "tags": tags}}
     found = [instance["tags"] for instance in world.instances().values()]
     assert len([member for member in found if tags.items() <= member.items()]) == 3
@@ -51,7 +52,9 @@ def test_every_change_is_recorded_and_no_read_and_no_dry_run(server: CloudServer
     def client(service: str) -> Any:
         return boto3.client(service, region_name=REGION, endpoint_url=server.url)
 
-    name, ec2, scheduler = World(server).start(), client("ec2"), client("scheduler")
+    name = World(server).start()
+    ec2 = client("ec2")
+    scheduler = client("scheduler")
     client("sts").assume_role(RoleArn=f"arn:aws:iam::{ACCOUNT}:role/x", RoleSessionName="xx")
     with pytest.raises(ClientError, match="DryRunOperation"):
         ec2.stop_instances(InstanceIds=[name], DryRun=True)
@@ -75,10 +78,12 @@ def test_it_listens_on_loopback_prints_nothing_and_stops_completely(
     capfd: pytest.CaptureFixture[str], caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO)
-    level, server = logging.getLogger("werkzeug").level, CloudServer()
+    level = logging.getLogger("werkzeug").level
+    server = CloudServer()
     server.start()
     World(server).start()
-    address, threads = urlsplit(server.url), threading.active_count()
+    address = urlsplit(server.url)
+    threads = threading.active_count()
     assert address.hostname == "127.0.0.1"
     server.stop()
     server.stop()

@@ -96,7 +96,8 @@ def test_every_denial_says_what_helps(denial: Verdict, expected: str) -> None:
 
 def test_a_guard_of_a_plug_in_may_give_advice_too() -> None:
     class DenyingGuard:
-        name, early = "odd", False
+        name = "odd"
+        early = False
 
         def __init__(self, fix: Any) -> None:
             self.fix = fix

@@ -18,7 +18,8 @@ from simian_army.ledger.ledger import SqlLedger
 from tests.engine.fakes import FakeClock
 from tests.safety.scenes import NOW, WEB, attempt, node, pod
 
-DAY, SECOND = timedelta(days=1), timedelta(seconds=1)
+DAY = timedelta(days=1)
+SECOND = timedelta(seconds=1)
 API = "shop/Deployment/api"
 CANDIDATES = [pod("web-1"), pod("api-1", group=API), node()]
 
@@ -31,7 +32,8 @@ class FakeLedger:
     faults: list[Attempt] = field(default_factory=list)
 
     def with_key(self, beginning: str, *, after: int) -> Iterable[AuditEvent]:
-        data, key = {"rule": OPTED_IN, "group": WEB}, f"{OPTED_IN}/{WEB}"
+        data = {"rule": OPTED_IN, "group": WEB}
+        key = f"{OPTED_IN}/{WEB}"
         events = [AuditEvent(NOW - self.opted_in, "r", Phase.FOUND, "me", key=key, data=data, seq=1)]
         return [event for event in events if event.key.startswith(beginning) and event.seq > after]
 
@@ -116,8 +118,10 @@ def opt_ins(ledger: SqlLedger) -> list[tuple[str, str]]:
 
 
 def test_an_opt_in_is_written_once_however_many_processes_see_it_and_anew_after_an_opt_out(ledger: SqlLedger) -> None:
-    clock, process = FakeClock(), OptInHistory(ledger)
-    event_factory, begun = EventFactory(clock, "me"), clock.now()
+    clock = FakeClock()
+    process = OptInHistory(ledger)
+    event_factory = EventFactory(clock, "me")
+    begun = clock.now()
     for _ in range(2):
         process.remember(CANDIDATES[:1], event_factory, "pods")
         OptInHistory(ledger).remember(CANDIDATES[:1], event_factory, "another monkey")

@@ -69,7 +69,8 @@ def test_only_harm_replaces_the_reason_of_a_halt() -> None:
 
 def test_a_look_that_sees_our_own_revert_does_not_spoil_the_result() -> None:
     setup = HolderSetup(kind=Experiment(slow=1))
-    holder, held = setup.fault_holder(), setup.inject(hold=0)
+    holder = setup.fault_holder()
+    held = setup.inject(hold=0)
     holder.hold(held)
     holder.tick()
     holder.note_effect(held, Evidence(holds=False, detail="stopping", ending=ABORTED))
@@ -81,7 +82,8 @@ def test_a_look_that_sees_our_own_revert_does_not_spoil_the_result() -> None:
 def test_an_effect_that_comes_after_its_time_limit_is_recorded() -> None:
     kind = Experiment(seen=Evidence(holds=False, detail="initiating", under_way=True))
     setup = HolderSetup(kind=kind)
-    holder, held = setup.fault_holder(), setup.inject()
+    holder = setup.fault_holder()
+    held = setup.inject()
     holder.hold(held)
     missing = observe_effect(holder.context, held, lambda: False)
     assert missing

@@ -230,7 +230,8 @@ def test_a_check_that_hangs_delays_neither_reverts_nor_the_end_of_the_agent(monk
 def left_by_earlier_process(phase: Phase, ago: float, limit: float = LIMIT_SECONDS, **data: Any) -> Any:
     """Return the events of a fault in the group ``web`` that ended so many seconds ago."""
     clock = FakeClock()
-    event_factory, run = EventFactory(clock, "other"), Run("run-a", "e", clock.wall, "")
+    event_factory = EventFactory(clock, "other")
+    run = Run("run-a", "e", clock.wall, "")
     target = Target("fake", "lever", "a", "a", "", "web", clock.wall, {})
     fault = Fault("lever", target, undo={"pulled": False}, hold=timedelta(seconds=60))
     begun = event_factory.create(Phase.INTENDED, run, target, **fault_json(fault, clock.wall), recovery_limit=limit)

@@ -17,7 +17,8 @@ from simian_army.results.measurements import Conclusion, to_data
 from simian_army.results.requests import RequestTotals
 from tests.engine.fakes import NOW
 
-WEB, CART = "shop/Deployment/web", "shop/Deployment/cart"
+WEB = "shop/Deployment/web"
+CART = "shop/Deployment/cart"
 
 
 class Events:

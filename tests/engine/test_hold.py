@@ -93,7 +93,8 @@ def test_a_revert_that_the_platform_still_carries_out_is_no_failure_until_it_tak
 
 def test_a_fault_that_is_stopped_before_its_effect_was_seen_proves_nothing() -> None:
     setup = HolderSetup()
-    fault_holder, held = setup.fault_holder(), setup.inject()
+    fault_holder = setup.fault_holder()
+    held = setup.inject()
     fault_holder.hold(held)
     fault_holder.expect_effect(held)
     fault_holder.end(held.run.id, "the steady state is violated")
@@ -213,7 +214,8 @@ def test_an_injection_that_may_have_happened_is_reverted_and_a_refused_one_is_no
 
 
 def test_a_fault_whose_effect_somebody_undid_ends_unless_it_has_not_taken_effect_yet() -> None:
-    there, gone = Evidence(holds=True, detail="2 replicas"), Evidence(holds=False, detail="4 replicas")
+    there = Evidence(holds=True, detail="2 replicas")
+    gone = Evidence(holds=False, detail="4 replicas")
     coming = Evidence(holds=False, detail="3 replicas", under_way=True)
     for seen, code in (
         ([there, there], None),
@@ -231,7 +233,8 @@ def test_a_fault_whose_effect_somebody_undid_ends_unless_it_has_not_taken_effect
 @pytest.mark.parametrize("comes", [True, False])
 def test_an_effect_may_come_late_but_a_fault_without_any_ends(comes: bool) -> None:
     setup = HolderSetup()
-    fault_holder, held = setup.fault_holder(), setup.inject()
+    fault_holder = setup.fault_holder()
+    held = setup.inject()
     fault_holder.hold(held)
     setup.kind.pulled.clear()
     fault_holder.note_effect(held, setup.kind.observe(held.fault))
@@ -259,7 +262,8 @@ class Dynamo(Lever):
 
 
 def test_a_fault_kind_is_told_that_its_fault_may_go_on_while_everybody_consents() -> None:
-    dynamo, other = Dynamo(), Dynamo()
+    dynamo = Dynamo()
+    other = Dynamo()
     hold_for(HolderSetup(kind=dynamo), 59)
     assert dynamo.told == 6
     assert dynamo.pulled == {"a"}, "a call that fails ends nothing"

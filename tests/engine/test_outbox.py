@@ -75,7 +75,8 @@ def outbox_of(ledger: FakeLedger, spool: FakeSpool | None = None) -> Outbox:
 
 
 def test_events_wait_on_disk_for_a_ledger_that_is_away_and_the_next_process_writes_them() -> None:
-    ledger, spool = FakeLedger(away=True), FakeSpool()
+    ledger = FakeLedger(away=True)
+    spool = FakeSpool()
     outbox = outbox_of(ledger, spool)
     outbox.write(event("a"))
     outbox.write(event("b"))
@@ -107,7 +108,8 @@ FAILURES = ["ledger away", "ledger back", "answers get lost", "disk full", "disk
 
 @given(st.lists(st.sampled_from(["write", "write", "retry", "restart", *FAILURES]), max_size=30))
 def test_whatever_fails_each_event_is_written_once_and_in_order(steps: list[str]) -> None:
-    ledger, spool = FakeLedger(), FakeSpool()
+    ledger = FakeLedger()
+    spool = FakeSpool()
     outbox = outbox_of(ledger, spool)
     names = list[str]()
     for step in steps:
@@ -124,7 +126,8 @@ def test_whatever_fails_each_event_is_written_once_and_in_order(steps: list[str]
             case "disk read-only":
                 spool.read_only = not spool.read_only
             case "ledger away" | "ledger back" | "answers get lost":
-                ledger.away, ledger.answers_get_lost = step == "ledger away", step == "answers get lost"
+                ledger.away = step == "ledger away"
+                ledger.answers_get_lost = step == "answers get lost"
     ledger.away = ledger.answers_get_lost = spool.full = spool.read_only = False
     outbox.retry()
     outbox.retry()
@@ -133,7 +136,8 @@ def test_whatever_fails_each_event_is_written_once_and_in_order(steps: list[str]
 
 
 def test_nobody_waits_long_for_a_ledger_that_hangs_for_somebody_else() -> None:
-    asked, released = threading.Event(), threading.Event()
+    asked = threading.Event()
+    released = threading.Event()
 
     class HangingLedger(FakeLedger):
         def append(self, *events: AuditEvent) -> tuple[AuditEvent, ...]:
@@ -141,7 +145,8 @@ def test_nobody_waits_long_for_a_ledger_that_hangs_for_somebody_else() -> None:
             assert released.wait(60)
             return super().append(*events)
 
-    ledger, spool = HangingLedger(), FakeSpool()
+    ledger = HangingLedger()
+    spool = FakeSpool()
     outbox = outbox_of(ledger, spool)
     first = threading.Thread(target=outbox.write, args=(event("a"),))
     first.start()

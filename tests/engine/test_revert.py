@@ -19,7 +19,9 @@ from simian_army.engine.hold import FaultHolder
 from simian_army.engine.revert import BACKOFF, UNDER_WAY_EVERY
 from tests.engine.fakes import HolderSetup, Lever
 
-DONE, FAILED, UNDER_WAY = "done", "failed", "under way"
+DONE = "done"
+FAILED = "failed"
+UNDER_WAY = "under way"
 
 
 @dataclass
@@ -73,7 +75,8 @@ def test_faults_that_end_together_are_reverted_in_one_batch() -> None:
 
 
 def test_each_server_and_each_kind_has_its_own_batch() -> None:
-    kind, other_kind = BatchLever(), BatchLever(name="other")
+    kind = BatchLever()
+    other_kind = BatchLever(name="other")
     setup, fault_holder = hold(kind, "")
     kinds = {"lever": cast(FaultKind, kind), "other": cast(FaultKind, other_kind)}
     fault_holder.context = replace(fault_holder.context, kinds=kinds)

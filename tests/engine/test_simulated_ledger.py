@@ -14,7 +14,8 @@ from simian_army.core.model import Fault, Target
 from simian_army.engine.forecast.ledger import BEGUN, WHOLE, SimulatedLedger
 from tests.engine.fakes import NOW
 
-HOUR, SECOND = timedelta(hours=1), timedelta(seconds=1)
+HOUR = timedelta(hours=1)
+SECOND = timedelta(seconds=1)
 LEVER = Target("fake", "lever", "a", "a", "yard", "yard/Set/g", NOW, {})
 
 

@@ -25,7 +25,8 @@ class LostItsMark(Lever):
 
 @pytest.fixture
 def records(tmp_path):
-    store, fault = FileRecordStore(tmp_path), held(hold=0)
+    store = FileRecordStore(tmp_path)
+    fault = held(hold=0)
     record = Record(fault.run, fault.fault, fault.mark, fault.end)
     store.put(record.name, to_text(KEY, record))
     return SignedRecords(KEY, FLEET, store, FakeClock())

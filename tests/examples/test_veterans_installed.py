@@ -20,7 +20,8 @@ ROOT = Path(__file__).parents[2]
 def test_an_installed_plug_in_is_listed_and_affects_one_pod_that_opted_in_to_it(tmp_path: Path) -> None:
     uv = shutil.which("uv", path=f"{ROOT / '.tools/bin'}:{os.environ['PATH']}")
     assert uv, "make puts uv into .tools/bin"
-    source, site = tmp_path / "source", tmp_path / "site"
+    source = tmp_path / "source"
+    site = tmp_path / "site"
     shutil.copytree(ROOT / "examples/veterans", source, ignore=shutil.ignore_patterns("__pycache__"))
     install = [uv, "pip", "install", "--quiet", "--no-deps", "--python", sys.executable, "--target", site, source]
     subprocess.run(install, check=True, timeout=120)

@@ -36,7 +36,8 @@ class FakePort(OnePort):
         namespace = {} if kind == "node" else {"namespace": "shop"}
         given = {"name": "web", **namespace, "uid": "u1", "resourceVersion": "1", **(metadata or {})}
         super().__init__({"metadata": given, **copy.deepcopy(fields)})
-        self.kind, self.clock = kind, FakeClock()
+        self.kind = kind
+        self.clock = FakeClock()
         self.nearby = defaultdict[str, list[Obj]](list, nearby or {})
         self.pods: list[Target] = []
         self.errors: dict[str, SimianError] = {}

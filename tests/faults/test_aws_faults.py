@@ -287,7 +287,8 @@ def test_an_instance_among_many_that_stops_again_after_its_start_fails_with_the_
         def start_all(self, targets: Sequence[Target]) -> None:
             self.obj["StateReason"] = {"Code": "Server.InsufficientInstanceCapacity", "Message": "no capacity"}
 
-    kind, held = InstanceStop(StoppingAws(instance("stopped", tags(STOP)))), [(STOP, sign(STOP))] * 2
+    kind = InstanceStop(StoppingAws(instance("stopped", tags(STOP))))
+    held = [(STOP, sign(STOP))] * 2
     assert all(result.under_way for result in kind.revert_all(held))
     for result in kind.revert_all(held):
         assert (result.holds, result.under_way) == (False, False)
@@ -295,7 +296,8 @@ def test_an_instance_among_many_that_stops_again_after_its_start_fails_with_the_
 
 
 def test_a_revert_of_many_instances_stops_after_some_seconds_and_is_continued() -> None:
-    clock, mark = FakeClock(), sign(STOP)
+    clock = FakeClock()
+    mark = sign(STOP)
 
     class SlowAws(FakeAws):
         def unmark(self, target: Target, mark: Mark, obj: Json | None = None) -> None:

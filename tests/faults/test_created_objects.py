@@ -94,7 +94,8 @@ def test_the_policy_is_deleted_again_if_the_pod_cannot_be_labelled(pod: FakePort
     with pytest.raises(Conflict):
         kind.inject(fault, mark)
     assert pod.nearby["networkpolicy"] == []
-    pod.before_patch, pod.errors["delete"] = [pod.touch], Forbidden("may not delete")
+    pod.before_patch = [pod.touch]
+    pod.errors["delete"] = Forbidden("may not delete")
     with pytest.raises(Unknown, match="could not be deleted: may not delete"):
         kind.inject(fault, mark)
     pod.nearby["networkpolicy"][0]["metadata"].update(labels={}, annotations={})

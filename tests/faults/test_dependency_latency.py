@@ -34,7 +34,8 @@ def world() -> Iterator[KubernetesWorld]:
 
 
 def test_the_service_names_its_proxy_pods_and_they_lead_to_the_host(world: KubernetesWorld) -> None:
-    harness, port = FaultHarness(DependencyLatency, world, {"ports": [5432]}), world.port()
+    harness = FaultHarness(DependencyLatency, world, {"ports": [5432]})
+    port = world.port()
     fault, mark = harness.struck()
     (second,) = [
         service
@@ -139,9 +140,11 @@ def test_what_cannot_be_measured_says_so(port: int, why: str) -> None:
 
 
 def test_a_tls_server_understands_the_greeting() -> None:
-    greeting, names = find_greeting("db.example.com", [9999], "tls"), list[str | None]()
+    greeting = find_greeting("db.example.com", [9999], "tls")
+    names = list[str | None]()
     assert greeting
-    received, context = ssl.MemoryBIO(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    received = ssl.MemoryBIO()
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.sni_callback = lambda _socket, name, _context: names.append(name)
     received.write(greeting.data)
     with pytest.raises(ssl.SSLError):  # it has no certificate

@@ -23,7 +23,8 @@ from tools.cluster.plane import Cluster
 from tools.cluster.waiting import until
 
 SPACE = "dry-runs"
-CORE, ADMISSION = f"/api/v1/namespaces/{SPACE}", "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolic"
+CORE = f"/api/v1/namespaces/{SPACE}"
+ADMISSION = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolic"
 OBJECTS: Json = {
     "services/web": {"spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": 8080}]}},
     "services/db": {"spec": {"type": "ExternalName", "externalName": "db.example", "ports": [{"port": 5432}]}},

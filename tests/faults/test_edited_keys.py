@@ -20,7 +20,8 @@ class Key:
     """A held fault on the key of a ConfigMap or Secret, whose text the test edits."""
 
     def __init__(self, kind, part, text, params):
-        self.part, self.encoded = part, (kind, part) != ("configmap", "data")
+        self.part = part
+        self.encoded = (kind, part) != ("configmap", "data")
         self.port = FakePort(kind, **{part: {}})
         self.write(text)
         name = "secret-fault" if kind == "secret" else "config-fault"

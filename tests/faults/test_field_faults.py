@@ -41,7 +41,9 @@ class Example:
 CONTAINERS = [{"name": "app", "image": "app:1"}, {"name": "side", "image": "side:1"}]
 IMAGE = ("spec", "containers", 0, "image")
 HOST = {"type": "ExternalName", "externalName": "db.example"}
-DATA, BINARY, SECRET = {"data": {"a": "1", "b": "2"}}, {"binaryData": {"a": "AAEC"}}, {"data": {"a": "dHJ1ZQ=="}}
+DATA = {"data": {"a": "1", "b": "2"}}
+BINARY = {"binaryData": {"a": "AAEC"}}
+SECRET = {"data": {"a": "dHJ1ZQ=="}}
 REMOVE = {"key": "a", "change": "remove"}
 EXAMPLES = [
     Example("scale-down", "deployment", {"spec": {"replicas": 4}}, ("spec", "replicas"), (4, 2, 9, 0), {"to": 1}),
@@ -199,7 +201,8 @@ def test_a_revert_restores_our_change_and_keeps_all_others(data: st.DataObject) 
     injected = port.read()
     for action in data.draw(st.lists(st.sampled_from(ACTIONS), max_size=6)):
         act(port, action, data.draw(st.sampled_from(example.values)))
-    value, was_marked = port.read(), marks.is_marked(port.obj)
+    value = port.read()
+    was_marked = marks.is_marked(port.obj)
     expected = copy.deepcopy(port)
     is_left = value == injected and not was_marked and "simian-army" not in str(injected)  # it may be somebody else's
     expected.write(before if value == injected and not is_left else value)

@@ -119,8 +119,10 @@ def test_the_field_belongs_to_its_release_again(
     real_cluster: Cluster, port: Kubernetes, fault: tuple[Any, Json], obj: Any, change: tuple[str, str, object]
 ) -> None:
     """``change`` is what the next release changes: the field that the fault had changed, and its new value."""
-    (fault_kind, params), (part, field, next_value) = fault, change
-    url, path = url_of(obj), (part, field)
+    fault_kind, params = fault
+    part, field, next_value = change
+    url = url_of(obj)
+    path = (part, field)
     release(real_cluster, url, obj)
     kind, prepared, mark = prepare(port, fault_kind, "one", params, obj["kind"].lower())
     before = real_cluster.admin.get(url)
@@ -186,7 +188,8 @@ def test_the_definitions_of_meshes_and_gateways_accept_every_fault(
 def test_owners_are_restored_while_a_controller_keeps_writing(real_cluster: Cluster, port: Kubernetes) -> None:
     """As during a rollout. The controller's first write adds a field manager, which must not be lost."""
     obj = {**CONFIGMAP, "metadata": {"name": "busy"}}
-    url, writes = url_of(obj), itertools.count()
+    url = url_of(obj)
+    writes = itertools.count()
     release(real_cluster, url, obj)
     before = real_cluster.admin.get(url)
     (target,) = port.find(Selector("configmap", names=("busy",)))

@@ -12,7 +12,8 @@ from simian_army.faults.kubernetes.common.field_owners import OUR_MANAGER, Owner
 from tests.faults.fake_port import FakePort
 
 PATH = ("spec", "replicas")
-HELM, AUTOSCALER = ("helm", "Apply", "", "apps/v1"), ("kube-controller-manager", "Update", "scale", "apps/v1")
+HELM = ("helm", "Apply", "", "apps/v1")
+AUTOSCALER = ("kube-controller-manager", "Update", "scale", "apps/v1")
 OURS = (OUR_MANAGER, "Update", "", "apps/v1")
 UNREADABLE = {"manager": "odd", "fieldsV1": None}
 

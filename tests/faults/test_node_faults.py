@@ -16,7 +16,8 @@ from simian_army.faults.kubernetes.common.evictions import evictable_pods
 from simian_army.faults.kubernetes.node_taint import TAINT_KEY, NodeTaint
 from tests.faults.fake_port import FakePort, pod
 
-WEB, CART = pod("web"), pod("cart", "shop/Deployment/cart")
+WEB = pod("web")
+CART = pod("cart", "shop/Deployment/cart")
 
 
 def node(*pods: Target, **spec: Any) -> FakePort:
@@ -86,7 +87,8 @@ def test_a_revert_that_is_repeated_leaves_the_next_fault_alone() -> None:
 
 @pytest.mark.parametrize("name", ["node-cordon", "node-taint"])
 def test_autoscalers_keep_a_node_while_it_is_empty(name: str) -> None:
-    theirs, ours = "karpenter.sh/do-not-disrupt", "cluster-autoscaler.kubernetes.io/scale-down-disabled"
+    theirs = "karpenter.sh/do-not-disrupt"
+    ours = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
     port = FakePort("node", {"annotations": {theirs: "true"}}, spec={})
     kind, fault, mark = port.inject(name)
     assert port.obj["metadata"]["annotations"][ours] == "true"
@@ -144,7 +146,8 @@ def test_pods_stay_that_would_come_back_at_once_or_never() -> None:
 
 TAINT = {"key": TAINT_KEY, "effect": "NoSchedule"}
 NO_EXECUTE = {"effect": "NoExecute"}
-OTHER, ANY = {"key": "gpu", "operator": "Exists"}, {"operator": "Exists"}
+OTHER = {"key": "gpu", "operator": "Exists"}
+ANY = {"operator": "Exists"}
 OURS = {"key": TAINT_KEY, "operator": "Exists", "effect": "NoExecute"}
 
 
@@ -191,14 +194,17 @@ def test_a_taint_that_somebody_changed_is_kept() -> None:
 
 
 def test_no_execute_is_refused_if_a_pod_would_not_come_back() -> None:
-    static, tolerant = tolerant_pod("static", group="", mirror=True), tolerant_pod("tolerant", ANY, group="")
+    static = tolerant_pod("static", group="", mirror=True)
+    tolerant = tolerant_pod("tolerant", ANY, group="")
     assert node().prepare("node-taint", NO_EXECUTE, [static, tolerant])
     with pytest.raises(Refused, match="pod shop/bare, which has no controller"):
         node().prepare("node-taint", NO_EXECUTE, [static, tolerant_pod("bare", group="")])
 
 
 def test_no_execute_takes_effect_once_all_pods_that_do_not_tolerate_it_have_left() -> None:
-    web, cart, logs = tolerant_pod("web"), tolerant_pod("cart", OTHER), tolerant_pod("logs", ANY)
+    web = tolerant_pod("web")
+    cart = tolerant_pod("cart", OTHER)
+    logs = tolerant_pod("logs", ANY)
     port = node(web, cart, logs)
     kind, fault, _ = port.inject("node-taint", NO_EXECUTE, [web, cart, logs])
     result = kind.observe(fault)

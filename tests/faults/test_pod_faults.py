@@ -30,7 +30,8 @@ class Pod(FakePort):
         super().__init__("pod", spec={"containers": containers, "terminationGracePeriodSeconds": 40, **spec})
         statuses = [{"name": name, "restartCount": 2, "state": {"running": {}}} for name in ("app", "side")]
         self.obj["status"] = {"containerStatuses": statuses}
-        self.result, self.exec_enabled = result, True
+        self.result = result
+        self.exec_enabled = True
         self.commands: list[tuple[str, Sequence[str], float]] = []
 
     def check_exec_enabled(self) -> None:

@@ -68,7 +68,8 @@ def test_the_effect_is_our_toxic_as_we_set_it_on_an_enabled_proxy(
     toxic: Json, enabled: bool, holds: bool, detail: str
 ) -> None:
     params = {"bandwidth": 50, "latency": 100, "toxicity": 0.1234567891}
-    port, fault = FakeToxiproxy(enabled=enabled), replace(FAULT, params=params)
+    port = FakeToxiproxy(enabled=enabled)
+    fault = replace(FAULT, params=params)
     ProxyLatency(port).inject(fault, MARK)
     port.toxics[-1].update(toxic)  # the last of two
     result = ProxyLatency(port).observe(fault)

@@ -31,7 +31,8 @@ def cluster() -> Iterator[KubernetesWorld]:
 
 def inject(harness: FaultHarness, state: str) -> tuple[Fault, Mark]:
     """Inject a fault on a new target, and bring the target into this state."""
-    fault, before = harness.prepared(), harness.world.look()
+    fault = harness.prepared()
+    before = harness.world.look()
     mark = harness.mark(fault, "aaaaaaaaaa")
     if state != "not injected":
         harness.kind().inject(fault, harness.mark(fault, "bbbbbbbbbb") if state == "held by another run" else mark)
@@ -75,7 +76,8 @@ def test_many_faults_are_reverted_at_once_like_one_by_one(fault_kind: Any, make_
 
 def test_ten_nodes_take_three_lists_and_a_patch_each(cluster: KubernetesWorld) -> None:
     harness = FaultHarness(NodeCordon, cluster)
-    held, kind = [inject(harness, "injected") for _ in range(10)], harness.kind()
+    held = [inject(harness, "injected") for _ in range(10)]
+    kind = harness.kind()
     since = len(cluster.asked())
     assert all(result.holds for result in kind.revert_all(held))  # type: ignore[attr-defined]
     requests = Counter((request[0], request[2]) for request in cluster.asked()[since:])
@@ -88,7 +90,8 @@ def test_ten_stopped_instances_are_started_together_and_never_read_in_full() -> 
     cloud = CloudWorld()
     try:
         harness = FaultHarness(InstanceStop, cloud)
-        held, kind = [inject(harness, "injected") for _ in range(10)], harness.kind()
+        held = [inject(harness, "injected") for _ in range(10)]
+        kind = harness.kind()
         since = len(cloud.asked())
         assert all(result.holds for result in kind.revert_all(held))  # type: ignore[attr-defined]
         requests = Counter(request[0] for request in cloud.asked()[since:])
@@ -109,7 +112,8 @@ def test_ten_stopped_instances_are_started_together_and_never_read_in_full() -> 
 def test_a_patch_that_changed_nothing_is_no_revert(
     cluster: KubernetesWorld, answer: SimianError | Json | None, detail: str, under_way: bool
 ) -> None:
-    harness, port = FaultHarness(NodeCordon, cluster), cluster.port()
+    harness = FaultHarness(NodeCordon, cluster)
+    port = cluster.port()
     held = [inject(harness, "injected")]
     port.patch_all = lambda patches: [answer for _ in patches]
     (result,) = NodeCordon(port).revert_all(held)
@@ -118,7 +122,8 @@ def test_a_patch_that_changed_nothing_is_no_revert(
 
 
 def test_no_patch_is_sent_after_the_time_limit_of_the_batch() -> None:
-    clock, node = FakeClock(), FakePort("node").target()
+    clock = FakeClock()
+    node = FakePort("node").target()
 
     def patch_slowly(target: Target, operations: Any) -> Json:
         clock.advance(batch.SENDING + 1)

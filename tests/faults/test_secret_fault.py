@@ -72,7 +72,8 @@ def test_without_a_backup_nothing_is_changed_and_one_that_cannot_be_deleted_is_a
     with pytest.raises(Forbidden):
         kind.inject(fault, mark)
     assert port.acts == []
-    port.before_patch, port.errors["delete"] = [port.touch], PlatformError("away")
+    port.before_patch = [port.touch]
+    port.errors["delete"] = PlatformError("away")
     with pytest.raises(Unknown, match="could not be deleted: away"):
         kind.inject(fault, mark)
     assert kind.revert(fault, mark).holds

@@ -38,7 +38,9 @@ class Cluster(FakeClock):
 
     def __init__(self, world: KubernetesWorld) -> None:
         super().__init__()
-        self.world, self.clock, self.status = world, self, SLOW
+        self.world = world
+        self.clock = self
+        self.status = SLOW
         self.reason_to_stop: Callable[[], str] = lambda: ""
         self.harness = FaultHarness(ServiceLatency, world, {"latency": 300})
         self.kind = ServiceLatency(self)  # type: ignore[arg-type]  # the embedded port has the other methods
@@ -250,8 +252,11 @@ def test_asked_and_measured_values_stand_side_by_side(found: tuple[bool, str], e
     assert found == (holds, detail + COUNTED)
 
 
-FAST, FAILED, HALF_FAILED = during(9, 0, 1, 2), during(9, 9, 0, 0), during(40, 20, 1, 2)
-NONE, OTHER = "so no effect was observed", "all 9 requests failed now, so the effect cannot be confirmed"
+FAST = during(9, 0, 1, 2)
+FAILED = during(9, 9, 0, 0)
+HALF_FAILED = during(40, 20, 1, 2)
+NONE = "so no effect was observed"
+OTHER = "all 9 requests failed now, so the effect cannot be confirmed"
 
 
 @pytest.mark.parametrize(
@@ -311,7 +316,8 @@ def test_the_fault_ends_early_if_no_proxy_pod_is_ready_or_slows_down() -> None:
     gone = describe_effect(reports({}, SLOW, ready=0), NOW)
     assert (gone.detail, gone.under_way) == ("none of the proxy pods is ready", False)
     ended = reports({}, SidecarStatus("ended", "the agent is silent"))
-    early, due = describe_effect(ended, NOW), describe_effect(ended, NOW + HOUR)
+    early = describe_effect(ended, NOW)
+    due = describe_effect(ended, NOW + HOUR)
     assert (early.detail, early.under_way) == (
         "the proxy pods have stopped applying the fault: the agent is silent",
         False,

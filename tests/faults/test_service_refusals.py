@@ -40,7 +40,9 @@ def labels(**matches: str) -> Json:
     return {"matchLabels": matches}
 
 
-WEB, SHOP, ADMITS_PROXIES = labels(app="web"), labels(app="shop"), {"podSelector": {"matchLabels": PROXIES}}
+WEB = labels(app="web")
+SHOP = labels(app="shop")
+ADMITS_PROXIES = {"podSelector": {"matchLabels": PROXIES}}
 DENY_ALL = policy("deny", {}, ingress=[])
 HELD = {"labels": {marks.LABEL: "true"}}
 

@@ -12,7 +12,8 @@ from tests.faults.fake_port import FakePort
 from tests.faults.suites import SUITES
 
 HELD = [name for name, suite in SUITES.items() if suite.fault.reversible and suite.fault.platform == "kubernetes"]
-AUTOSCALER, KARPENTER = "cluster-autoscaler.kubernetes.io/scale-down-disabled", "karpenter.sh/do-not-disrupt"
+AUTOSCALER = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
+KARPENTER = "karpenter.sh/do-not-disrupt"
 
 
 def strip(annotations):
@@ -24,7 +25,9 @@ def test_revert_without_our_annotations(name):
     suite = SUITES[name]
     with closing(suite.opens()) as world:
         harness = FaultHarness(suite.fault, world, suite.ways[0].params, suite.ways[0].target_kind)
-        fault, before, port = harness.prepared(), world.look(), world.port()
+        fault = harness.prepared()
+        before = world.look()
+        port = world.port()
         mark = harness.mark(fault)
         harness.kind().inject(fault, mark)
         annotations = strip(port.get(fault.target)["metadata"].get("annotations", {}))

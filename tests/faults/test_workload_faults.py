@@ -70,7 +70,8 @@ def replicaset(mark: str, owner: str = "u1") -> dict[str, Any]:
 def test_a_revert_removes_the_copies_of_its_own_mark_until_the_controller_can_copy_it_no_more() -> None:
     port = workload()
     kind, fault, mark = port.inject("scale-down", {"to": 2})
-    ours, other_owner = replicaset(marks.to_text(mark)), replicaset(marks.to_text(mark), owner="u2")
+    ours = replicaset(marks.to_text(mark))
+    other_owner = replicaset(marks.to_text(mark), owner="u2")
     other_run = replicaset(marks.to_text(sign(fault, "run-0")))
     port.nearby["replicaset"] = [ours, other_owner, other_run]
     port.obj["metadata"]["generation"] = 3
@@ -174,7 +175,8 @@ def test_the_first_pod_of_a_statefulset_is_that_with_the_lowest_number() -> None
     spec = {"replicas": 2, "ordinals": {"start": 1}, "selector": {"matchLabels": {"app": "db"}}, "template": template}
     world = KubernetesWorld(like={"statefulset": {"apiVersion": "apps/v1", "kind": "StatefulSet", "spec": spec}})
     try:
-        port, database = world.port(), world.target("statefulset")
+        port = world.port()
+        database = world.target("statefulset")
         pods = [port.read(pod) for pod in port.find(Selector("pod", ("shop",), labels="app=db"))]
         spared = [pod.name for pod in pods if SparedMembers(ordinal_zero=True).why(pod, port.health(database))]
         assert (len(pods), spared) == (2, [f"{database.name}-1"])

@@ -9,7 +9,8 @@ import pytest
 from simian_army.gameday.objects.model import Status
 from simian_army.gameday.objects.status import with_conditions
 
-SCHEDULED, SUSPENDED = {"schedule": {"every": "1h"}}, {"suspend": True}
+SCHEDULED = {"schedule": {"every": "1h"}}
+SUSPENDED = {"suspend": True}
 
 
 @pytest.mark.parametrize(

@@ -134,7 +134,8 @@ def log(tmp_path: Path) -> Iterator[GameDayLog]:
 def run_day(
     log: GameDayLog, plan: GameDayPlan, day: GameDayProgress, executor: StepExecutor, stop: threading.Event
 ) -> GameDayProgress:
-    clock, halts = log.event_factory.clock, HaltHistory(log.ledger)
+    clock = log.event_factory.clock
+    halts = HaltHistory(log.ledger)
     steps = RunningSteps(plan, log, executor, lambda *_: None, clock, stop, day, halts)
     return GameDayRunner(steps).run()
 
@@ -154,7 +155,8 @@ def test_a_game_day_is_found_again_and_a_dry_run_of_it_is_another_one(log: GameD
 
 @pytest.mark.slow
 def test_a_pause_goes_on_after_an_interruption(log: GameDayLog) -> None:
-    clock, started = FakeClock(), list[datetime]()
+    clock = FakeClock()
+    started = list[datetime]()
     log = GameDayLog(log.ledger, EventFactory(clock, "ann"))
     plan = GameDayPlan("a day", "day.yaml", "digest", (Step("", monkey="pods", pause=timedelta(hours=1)), Step("")))
 

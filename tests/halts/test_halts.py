@@ -28,7 +28,8 @@ def known_reason(halts: HaltReader, max_wait: float = 0.0) -> str:
 
 
 def test_any_source_halts_the_fleet_and_so_does_one_that_cannot_be_read() -> None:
-    ledger, file = FakeSource("ledger"), FakeSource("file")
+    ledger = FakeSource("ledger")
+    file = FakeSource("file")
     assert halt_reader(ledger, file).read_now().halt is None
     for error in (AWAY, ValueError("garbage")):
         file.error = error
@@ -59,7 +60,8 @@ def test_a_halt_stays_as_it_was_first_seen_while_its_source_cannot_be_read() -> 
 
 @given(st.lists(st.tuples(st.floats(0.1, 20), st.booleans()), max_size=12))
 def test_whoever_asks_may_ignore_a_source_that_fails_for_a_short_time(steps: list[tuple[float, bool]]) -> None:
-    clock, source = FakeClock(), FakeSource(every=0.0)
+    clock = FakeClock()
+    source = FakeSource(every=0.0)
     halts = halt_reader(source, clock=clock)
     failing_since: float | None = None
     for seconds, fails in steps:
@@ -73,8 +75,10 @@ def test_whoever_asks_may_ignore_a_source_that_fails_for_a_short_time(steps: lis
 
 
 def test_a_source_that_hangs_delays_no_other_and_halts_after_a_time() -> None:
-    released, clock = threading.Event(), FakeClock()
-    hanging, other = FakeSource("file", hangs=released), FakeSource("configmap", every=0.0)
+    released = threading.Event()
+    clock = FakeClock()
+    hanging = FakeSource("file", hangs=released)
+    other = FakeSource("configmap", every=0.0)
     halts = halt_reader(hanging, other, clock=clock, spawn=start_thread)
 
     def reason_after_another_look() -> str:
@@ -125,7 +129,8 @@ def test_a_team_halts_only_its_own_scope() -> None:
 
 
 def test_the_scopes_that_somebody_asks_for_are_read_together() -> None:
-    clock, teams = FakeClock(), FakeSource("namespaces", platform="kubernetes")
+    clock = FakeClock()
+    teams = FakeSource("namespaces", platform="kubernetes")
     halts = halt_reader(teams, clock=clock)
     halts.refresh()
     assert teams.reads == []

@@ -27,7 +27,8 @@ class Agent:
     """Reads the sources every few seconds and records what is new."""
 
     def __init__(self, ledger: SqlLedger, *sources: FakeSource) -> None:
-        self.ledger, self.clock = ledger, FakeClock()
+        self.ledger = ledger
+        self.clock = FakeClock()
         event_factory = EventFactory(self.clock, "agent")
         all_sources = [LedgerSource(ledger, event_factory), *sources]
         self.halts = HaltReader(all_sources, self.clock, HaltRecorder(ledger, event_factory), here)
@@ -48,7 +49,8 @@ class Agent:
 
 def test_a_halt_and_its_end_are_recorded_once_by_all_agents_together(ledger: SqlLedger) -> None:
     file = FakeSource()
-    leader, standby = Agent(ledger, file), Agent(ledger, file)
+    leader = Agent(ledger, file)
+    standby = Agent(ledger, file)
     assert leader.record() == standby.record() == []
     file.halt("incident 7")
     assert leader.record() == [("halted", "file", "", "incident 7")]

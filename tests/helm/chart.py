@@ -25,7 +25,8 @@ CHART = Path(__file__).parents[2] / "helm/simian-army"
 RELEASED = sorted((Path(__file__).parent / "released").glob("*.tgz"))
 """The charts of earlier releases."""
 KEY = "5b1f0c7d" * 8
-RELEASE, HOME = "army", "chaos"
+RELEASE = "army"
+HOME = "chaos"
 FULL = f"{RELEASE}-simian-army"
 WHO = ("agent", "watchdog", "leaver")
 Obj = dict[str, Any]

@@ -14,7 +14,8 @@ OPENING = ("container-kill", "exec")
 def same(helm: Helm, said: dict[str, Any], **more: Any) -> dict[str, set[Any]]:
     """What the chart grants to each, once it was compared."""
     made = helm.template(said)
-    ours, theirs = offered(config_of(made, helm.folder), **more), {w: granted(made, f"{FULL}-{w}") for w in WHO}
+    ours = offered(config_of(made, helm.folder), **more)
+    theirs = {w: granted(made, f"{FULL}-{w}") for w in WHO}
     for who in WHO:
         assert theirs[who] == ours[who], who
         assert ours[who] or who != "agent"

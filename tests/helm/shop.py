@@ -30,7 +30,8 @@ from tools.command import Done, run_simian
 SPACE = "granted"
 RBAC = "/apis/rbac.authorization.k8s.io/v1"
 HOOKS = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
-ROLE, ZONE = "role-test", "topology.kubernetes.io/zone"
+ROLE = "role-test"
+ZONE = "topology.kubernetes.io/zone"
 NODES = [f"{SPACE}-{number}" for number in range(1, 7)]
 CHAINS = 4  # more than are read one by one
 CONTAINER = {"name": "app", "image": "example.invalid/app:1"}
@@ -185,7 +186,8 @@ def open_shop(cluster: Cluster, folder: Path) -> Iterator[Shop]:
 
 
 def _targets() -> Iterator[tuple[str, Obj]]:
-    core, apps = f"/api/v1/namespaces/{SPACE}", f"/apis/apps/v1/namespaces/{SPACE}"
+    core = f"/api/v1/namespaces/{SPACE}"
+    apps = f"/apis/apps/v1/namespaces/{SPACE}"
     yield f"{apps}/deployments", workload("Deployment", "web", replicas=4)
     yield f"{apps}/statefulsets", workload("StatefulSet", "db", replicas=3, serviceName="db")
     yield f"{apps}/daemonsets", workload("DaemonSet", "logs")

@@ -298,7 +298,8 @@ ACCOUNT = "ServiceAccount"
 
 
 def test_pods_that_must_complete_get_no_istio_sidecar(rendered: list[dict[str, Any]]) -> None:
-    (job,), (pod,) = of_kind(rendered, "Job"), of_kind(rendered, "Pod")
+    (job,) = of_kind(rendered, "Job")
+    (pod,) = of_kind(rendered, "Pod")
     assert [each["metadata"]["labels"]["sidecar.istio.io/inject"] for each in (job["spec"]["template"], pod)] == [
         "false"
     ] * 2
@@ -324,7 +325,8 @@ def test_comparisons_open_a_port_with_a_service_and_need_a_token(helm: Helm, ren
     comparisons = {"web": {"prometheus": "http://prometheus:9090", "metrics": [metric]}}
     assert "needs config.serve.token" in helm.refused(config(comparisons=comparisons))
     made = helm.template(config(comparisons=comparisons, serve={"token": "t" * 32}))
-    ((service,), (policy,)) = of_kind(made, "Service"), of_kind(made, "NetworkPolicy")
+    (service,) = of_kind(made, "Service")
+    (policy,) = of_kind(made, "NetworkPolicy")
     assert (service["metadata"]["name"], service["spec"]["ports"][0]["port"]) == ("army-simian-army-api", 9106)
     assert policy["spec"]["ingress"] == [{"ports": [{"port": 9106}]}]
     agent = next(each for each in of_kind(made, "Deployment") if each["metadata"]["name"].endswith("agent"))
@@ -400,7 +402,8 @@ def test_on_openshift_pods_run_as_users_of_their_namespace(helm: Helm) -> None:
 
 
 def test_all_pods_have_the_certificates_of_the_company(helm: Helm) -> None:
-    volume, mount = {"name": "company", "configMap": {"name": "ca"}}, {"name": "company", "mountPath": "/etc/company"}
+    volume = {"name": "company", "configMap": {"name": "ca"}}
+    mount = {"name": "company", "mountPath": "/etc/company"}
     made = pods(helm.template({**config(), "volumes": [volume], "volumeMounts": [mount], "key": {}}))
     for spec in made.values():
         assert volume in spec["volumes"]

@@ -99,7 +99,8 @@ def shop(real_cluster: Cluster, tmp_path: Path) -> Iterator[Shop]:
 
 @pytest.mark.slow
 def test_a_team_that_may_do_nothing_else_runs_a_game_day_with_kubectl(helm: Helm, shop: Shop) -> None:
-    cluster, file = shop.cluster, str(helm.values(values(shop.cluster.uid)))
+    cluster = shop.cluster
+    file = str(helm.values(values(shop.cluster.uid)))
     team = cluster.kubeconfig_with(shop.folder / "team.kubeconfig", cluster.service_account(SPACE, "team"))
 
     def run_helm(*words: str) -> str:
@@ -117,7 +118,8 @@ def test_a_team_that_may_do_nothing_else_runs_a_game_day_with_kubectl(helm: Helm
     def wait(condition: str, seconds: int = 90, code: int = 0) -> None:
         kubectl(f"wait gameday/lose-a-pod --for={condition} --timeout={seconds}s", code=code)
 
-    notes, objects = run_helm("install", RELEASE, str(CHART), "-f", file), helm.template(values(cluster.uid))
+    notes = run_helm("install", RELEASE, str(CHART), "-f", file)
+    objects = helm.template(values(cluster.uid))
     shop.install(of_kind(objects, "ConfigMap"))
     kubectl("wait crd/gamedays.simian-army.io --for=condition=Established", kubeconfig=cluster.kubeconfig)
     day = EXAMPLE.read_text().replace("namespace: shop", f"namespace: {SPACE}")

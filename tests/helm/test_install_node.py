@@ -39,8 +39,11 @@ MONKEYS = [
 
 
 def test_a_release_injects_answers_halts_reverts_and_leaves_nothing(release: Release) -> None:
-    node, since, before = release.node, release.node.audit_mark(), release.objects()
-    web, shy = set(release.pods("web")), set(release.pods("shy"))
+    node = release.node
+    since = release.node.audit_mark()
+    before = release.objects()
+    web = set(release.pods("web"))
+    shy = set(release.pods("shy"))
 
     notes = release.apply("install", MONKEYS)
     assert "is LIVE" in notes
@@ -94,7 +97,8 @@ def test_a_release_injects_answers_halts_reverts_and_leaves_nothing(release: Rel
 def test_an_upgrade_from_an_earlier_chart_reverts_what_is_held(release: Release, released: Path) -> None:
     values = release.values([monkey("images", "pod-failure", "app=sick", "5s", hold="1h")])
     values["config"]["leashed"] = values["config"].pop("dry_run")
-    values["undertaker"], values["key"] = values.pop("watchdog"), {"value": KEY}
+    values["undertaker"] = values.pop("watchdog")
+    values["key"] = {"value": KEY}
     wait = ("--wait", "--timeout", "120s")
     release.run("install", RELEASE, str(released), "-f", str(release.helm.values(values)), *wait)
     until("the schedule to give a pod a failing image", release.has_failing_image)
@@ -121,7 +125,8 @@ def test_one_command_installs_a_dry_run_where_no_volume_is_provided(release: Rel
 
 def test_argo_cd_installs_and_deletes_wave_by_wave(release: Release) -> None:
     """Argo CD waits until all of a wave is healthy, and deletes the last wave first."""
-    node, before = release.node, release.objects()
+    node = release.node
+    before = release.objects()
     late = {"metadata": {"name": LATE}, "provisioner": "kubernetes.io/no-provisioner"}
     node.admin.create("/apis/storage.k8s.io/v1/storageclasses", late | {"volumeBindingMode": "WaitForFirstConsumer"})
     node.volume(LATE, LATE)
@@ -151,7 +156,8 @@ def test_argo_cd_installs_and_deletes_wave_by_wave(release: Release) -> None:
 
 
 def test_what_is_held_when_the_namespace_is_deleted_is_reverted_by_the_next_release(release: Release) -> None:
-    node, held = release.node, [monkey("images", "pod-failure", "app=sick", "5s", hold="1h")]
+    node = release.node
+    held = [monkey("images", "pod-failure", "app=sick", "5s", hold="1h")]
     release.apply("install", held)
     until("the schedule to give a pod a failing image", release.has_failing_image)
     release.stop_process("agent")  # or it may revert the fault just before its rights go

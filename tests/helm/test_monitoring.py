@@ -55,10 +55,8 @@ def test_a_monitor_scrapes_the_agents_with_their_token(helm: Helm, option: str, 
         {"port": "metrics", "honorLabels": True, "interval": "30s", "authorization": {"credentials": TOKEN}}
     ]
     (agent,) = [one for one in of_kind(made, "Deployment") if one["metadata"]["name"] == f"{FULL}-agent"]
-    (container,), labels = (
-        agent["spec"]["template"]["spec"]["containers"],
-        agent["spec"]["template"]["metadata"]["labels"],
-    )
+    (container,) = agent["spec"]["template"]["spec"]["containers"]
+    labels = agent["spec"]["template"]["metadata"]["labels"]
     (port,) = container["ports"]
     assert port == {"name": "metrics", "containerPort": 9105}
     (policy,) = of_kind(made, "NetworkPolicy")
@@ -83,7 +81,8 @@ def test_there_are_no_such_objects_unless_somebody_wants_them(helm: Helm) -> Non
 
 
 def test_a_monitor_that_could_not_work_is_refused(helm: Helm) -> None:
-    on, both = {"enabled": True}, values(podMonitor={"enabled": True}, serviceMonitor={"enabled": True})
+    on = {"enabled": True}
+    both = values(podMonitor={"enabled": True}, serviceMonitor={"enabled": True})
     assert "not both" in helm.refused(both)
     written = values(podMonitor=on) | {"env": [{"name": "METRICS_TOKEN", "value": "0123456789abcdef"}]}
     for without_secret in ({"monitoring": {"podMonitor": on}}, written):

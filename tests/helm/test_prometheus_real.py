@@ -102,7 +102,8 @@ def shop(tmp_path: Path) -> Iterator[Shop]:
 @pytest.fixture
 def agent(shop: Shop) -> Iterator[str]:
     """Start an agent that cannot send its notices, and return its address."""
-    address, nobody = f"127.0.0.1:{free_port()}", f"json://127.0.0.1:{free_port()}/"
+    address = f"127.0.0.1:{free_port()}"
+    nobody = f"json://127.0.0.1:{free_port()}/"
     config = shop.configure(
         CORDON_NODES,
         EVICT_PODS,
@@ -121,7 +122,8 @@ def prometheus(agent: str, helm: Helm, tmp_path: Path) -> Iterator[Prometheus]:
     settings = values(podMonitor=on, prometheusRule=on)
     settings["config"]["fleet"] = "test"
     made = helm.template(settings)
-    (monitor,), (rules,) = of_kind(made, "PodMonitor"), of_kind(made, "PrometheusRule")
+    (monitor,) = of_kind(made, "PodMonitor")
+    (rules,) = of_kind(made, "PrometheusRule")
     (endpoint,) = monitor["spec"]["podMetricsEndpoints"]
     (tmp_path / "alerts.json").write_text(json.dumps(rules["spec"]))
     assert endpoint["authorization"]["credentials"]["key"] == "token"

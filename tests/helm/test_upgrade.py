@@ -114,7 +114,8 @@ def test_a_fault_of_an_earlier_release_can_be_reverted(helm: Helm, released: Pat
 
 def test_all_values_of_an_earlier_release_may_be_reused(helm: Helm, released: Path) -> None:
     before = {**values("pod-evict", "shop"), "undertaker": {"grace": 40}}
-    made, chart = helm.template(before), reused(helm, released)
+    made = helm.template(before)
+    chart = reused(helm, released)
     assert names(helm.template(before, chart)) == names(made)
     changed = helm.template({**before, "watchdog": {"labels": {"mesh": "off"}}}, chart)
     (watchdog,) = [one for one in of_kind(changed, "Deployment") if one["metadata"]["name"] == f"{FULL}-watchdog"]

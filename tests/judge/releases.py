@@ -31,7 +31,8 @@ class Pipeline:
     """Judges releases, with a history in memory."""
 
     def __init__(self, **allowed: str) -> None:
-        self.history, self.runs = History(), 0
+        self.history = History()
+        self.runs = 0
         self.allowed = {name: Allowance.parse(text) for name, text in allowed.items()}
 
     def judge(self, new: str, old: str, naming: Naming | None = None, **factors: float | None) -> Compared:

@@ -20,7 +20,8 @@ from simian_army.testing import FakeClock
 from tests.judge.metrics import noisy
 from tests.platforms.aws.world import World
 
-MINUTES, HOLD = 90, 10
+MINUTES = 90
+HOLD = 10
 NAMES = ("i-1", "i-2", "i-3", "i-4")
 
 
@@ -38,7 +39,8 @@ def instance(name: str) -> Target:
 def test_members_are_compared_by_their_mean(world: World, factor: int, *, fine: bool) -> None:
     """The fault on the first two of four instances began 25 minutes ago."""
     now = SystemClock().now().replace(second=30)
-    began, clients = now - timedelta(minutes=25), world.api("cloudwatch")
+    began = now - timedelta(minutes=25)
+    clients = world.api("cloudwatch")
     for number, name in enumerate(NAMES):
         data = [
             {
@@ -51,7 +53,8 @@ def test_members_are_compared_by_their_mean(world: World, factor: int, *, fine: 
         ]
         clients.put_metric_data(Namespace=f"Shop{factor}", MetricData=data)
     busy = CloudMetric(f"Shop{factor}", "Busy", {"InstanceId": "$members"}, "Average")
-    targets, clock = [instance(name) for name in NAMES], FakeClock(began)
+    targets = [instance(name) for name in NAMES]
+    clock = FakeClock(began)
     with world.connected() as aws:
         source = CloudWatchMetrics(aws.finder.lists, (busy,), ("*",))
         run = ComparisonSettings(source, clock, (Metric("busy", role="guard"),), 60, Rules(planned=HOLD))()

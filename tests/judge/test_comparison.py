@@ -27,10 +27,13 @@ from tests.probes.probing import pod
 from tests.stub_server import Answer as HttpAnswer
 from tests.stub_server import Reply, Request, close, serving
 
-EVERY, HOLD = 5, 300
-AFFECTED, GROUP = pod("web-1"), [pod("web-1"), pod("web-2"), pod("web-3")]
+EVERY = 5
+HOLD = 300
+AFFECTED = pod("web-1")
+GROUP = [pod("web-1"), pod("web-2"), pod("web-3")]
 AFFECTED_ONLY = "(web-1)"
-LATENCY, ERRORS = Metric("latency", role="guard"), Metric("errors", role="guard", absolute=0.005)
+LATENCY = Metric("latency", role="guard")
+ERRORS = Metric("errors", role="guard", absolute=0.005)
 PAGE = Path(__file__).parents[2] / "docs/guides/releases/judge.md"
 QUERY = 'max(latency_seconds{pod=~"$members"})'
 
@@ -107,7 +110,8 @@ def test_harm_ends_the_fault_after_a_few_samples() -> None:
 def test_the_ledger_keeps_how_each_metric_went_before_during_and_after_the_fault() -> None:
     judgement = judge_fault(slower(2.0, lasts=45)).judgement
     (latency,) = judgement.metrics
-    before, during = 60, judgement.samples
+    before = 60
+    during = judgement.samples
     evidence = [value for value in latency.evidence if value is not None]
     assert (len(evidence), evidence[0] < 2, evidence[-1] >= judgement.threshold) == (during, True, True)
     assert latency.evidence.index(evidence[0]) == before + 1  # the fault began in the sample between them

@@ -150,7 +150,8 @@ def test_single_prometheus_series_are_paired_whatever_their_labels(read):
 
 
 def test_several_prometheus_series_are_paired_by_labels(read):
-    cart, pay = ({"__name__": "p99", "path": "/cart"}, "3"), ({"__name__": "p99", "path": "/pay"}, "4")
+    cart = ({"__name__": "p99", "path": "/cart"}, "3")
+    pay = ({"__name__": "p99", "path": "/pay"}, "4")
     found = read(prometheus(cart, pay), prometheus(pay, cart))
     assert found.affected == found.unaffected == {'p99{path="/cart"}': [3, 2], 'p99{path="/pay"}': [4, 2]}
 

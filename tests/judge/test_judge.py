@@ -142,7 +142,8 @@ def test_a_large_harm_in_one_of_a_thousand_metrics_fails_whatever_the_others_say
 
 
 def test_the_reason_names_what_is_worse_also_if_it_passes() -> None:
-    passed, unclear = judge_one_of_many(2.0, many=40), judge_one_of_many(2.0, many=10)
+    passed = judge_one_of_many(2.0, many=40)
+    unclear = judge_one_of_many(2.0, many=10)
 
     assert (passed.verdict, unclear.verdict) == ("pass", "inconclusive")
     assert passed.reason.startswith("39 of 40 metrics passed, but m20 regressed: ")
@@ -168,7 +169,8 @@ def test_harm_that_reaches_the_unaffected_members_is_no_pass() -> None:
 
 
 def test_errors_in_every_third_sample_are_harm_although_the_usual_sample_has_none() -> None:
-    sometimes, never = [0.02, 0.0, 0.0] * 20, [0.0] * 60
+    sometimes = [0.02, 0.0, 0.0] * 20
+    never = [0.0] * 60
     rarely = sometimes[:18] + never[18:]
 
     judgement = judge_series([ERRORS], [sometimes], [never])
@@ -186,7 +188,8 @@ def test_a_metric_that_falls_can_be_the_bad_one() -> None:
 
 
 def test_without_any_requests_nobody_knows_whether_there_are_fewer() -> None:
-    throughput, idle = Metric("requests", role="guard", worse="lower"), [0.0] * 60
+    throughput = Metric("requests", role="guard", worse="lower")
+    idle = [0.0] * 60
 
     judgement = judge_series([throughput], [idle], [idle])
 

@@ -18,7 +18,10 @@ from tests.stub_server import Answer, Reply, Request, close, serving
 from tools.command import Done, run_simian
 
 START = 1_700_000_000
-PASS, FAIL, USAGE, UNCLEAR = 0, 1, 2, 4
+PASS = 0
+FAIL = 1
+USAGE = 2
+UNCLEAR = 4
 
 GOOD = noisy(0.1)
 
@@ -37,7 +40,8 @@ def write(file: Path, values: list[Any], start: int = START) -> str:
 def test_a_newcomer_reads_both_values_the_difference_and_the_result(
     tmp_path: Path, typical: float, code: int, result: str
 ) -> None:
-    new, old = write(tmp_path / "new.csv", noisy(typical)), write(tmp_path / "old.csv", noisy(0.1, seed=2))
+    new = write(tmp_path / "new.csv", noisy(typical))
+    old = write(tmp_path / "old.csv", noisy(0.1, seed=2))
     done = run_simian("judge", new, old, cwd=tmp_path)
     heads, row, verdict, *_ = done.stdout.splitlines()
     assert done.returncode == code
@@ -94,7 +98,8 @@ def test_the_answer_says_what_keeps_values_from_being_compared(
 
 
 def test_the_rules_of_kayenta_give_its_score(tmp_path: Path) -> None:
-    new, old = write(tmp_path / "new.csv", noisy(0.2)), write(tmp_path / "old.csv", noisy(0.1, seed=2))
+    new = write(tmp_path / "new.csv", noisy(0.2))
+    old = write(tmp_path / "old.csv", noisy(0.1, seed=2))
     done = run_simian("judge", new, old, "--kayenta", cwd=tmp_path)
     assert (done.returncode, done.stdout.splitlines()[-1]) == (
         FAIL,
@@ -103,7 +108,8 @@ def test_the_rules_of_kayenta_give_its_score(tmp_path: Path) -> None:
 
 
 def test_kayenta_allows_nothing_unless_told_to_and_knows_no_amounts(tmp_path: Path) -> None:
-    new, old = write(tmp_path / "new.csv", noisy(0.106)), write(tmp_path / "old.csv", noisy(0.1, seed=2))
+    new = write(tmp_path / "new.csv", noisy(0.106))
+    old = write(tmp_path / "old.csv", noisy(0.1, seed=2))
     done = run_simian("judge", new, old, "--kayenta", cwd=tmp_path)
     assert (done.returncode, done.stdout.split()[10]) == (FAIL, "nothing")
     assert run_simian("judge", old, new, "--kayenta", cwd=tmp_path).returncode == FAIL, "less is a change, too"
@@ -129,7 +135,8 @@ def test_json_files_and_files_of_different_times_can_be_compared(tmp_path: Path)
     ids=["few", "NaN", "gaps", "stopped half-way", "stopped near the end"],
 )
 def test_missing_samples_never_pass(tmp_path: Path, values: list[Any]) -> None:
-    new, old = write(tmp_path / "new.csv", values), write(tmp_path / "old.csv", GOOD)
+    new = write(tmp_path / "new.csv", values)
+    old = write(tmp_path / "old.csv", GOOD)
     assert run_simian("judge", new, old, cwd=tmp_path).returncode == UNCLEAR
 
 

@@ -16,7 +16,8 @@ from tests.stub_server import serving
 from tools.command import Done, run_simian
 
 CLOCK = SystemClock()
-FAILED, DENIED = 1, 3
+FAILED = 1
+DENIED = 3
 
 
 @pytest.fixture

@@ -45,7 +45,8 @@ def test_the_metrics_get_the_same_score(case: dict[str, Any]) -> None:
 
 def test_it_may_stand_in_for_the_other_judge() -> None:
     metrics = [Metric("latency"), Metric("requests", worse="lower"), Metric("cpu"), Metric("memory")]
-    fine, high = [1.0, 2.0, 3.0, 4.0, 5.0] * 6, [11.0, 12.0, 13.0, 14.0, 15.0] * 6
+    fine = [1.0, 2.0, 3.0, 4.0, 5.0] * 6
+    high = [11.0, 12.0, 13.0, 14.0, 15.0] * 6
 
     judgement = kayenta.judge_series(metrics, [high, high, fine, fine], [fine] * 4, Rules(fail_score=70))
 

@@ -17,7 +17,10 @@ from tests.platforms.aws.world import World
 from tests.stub_server import Reply, Request, serving
 from tools.command import Done, run_simian
 
-PASS, FAIL, USAGE, UNCLEAR = 0, 1, 2, 4
+PASS = 0
+FAIL = 1
+USAGE = 2
+UNCLEAR = 4
 PAGE = Path(__file__).parents[2] / "docs/guides/releases/judge.md"
 ERRORS = 'errors=sum(rate(errors_total{version="$members"}[1m]))'
 
@@ -125,7 +128,8 @@ def world() -> Iterator[World]:
 
 @pytest.mark.parametrize(("failed", "code"), [(30.0, FAIL), (0.0, PASS)])
 def test_cloudwatch_leaves_out_counts_of_0(world: World, tmp_path: Path, failed: float, code: int) -> None:
-    now, balancer = datetime.now(UTC).replace(second=30), f"app/shop/{failed:g}"  # noqa: TID251 - moto keeps recent values only
+    now = datetime.now(UTC).replace(second=30)  # noqa: TID251 - moto keeps recent values only
+    balancer = f"app/shop/{failed:g}"
     data = [
         {
             "MetricName": name,

@@ -66,7 +66,8 @@ def test_the_chance_of_a_mean_agrees_with_scipy() -> None:
 
 
 def test_one_of_many_metrics_that_looks_harmed_may_be_chance() -> None:
-    harmed, fine = MetricResult("m", "scored", "harmed", ""), MetricResult("m", "scored", "ok", "")
+    harmed = MetricResult("m", "scored", "harmed", "")
+    fine = MetricResult("m", "scored", "ok", "")
 
     few = correct_for_chance([MetricConclusion(harmed, 0.008), MetricConclusion(fine), MetricConclusion(fine)])
     many = correct_for_chance([MetricConclusion(harmed, 0.008), *[MetricConclusion(fine)] * 99])
@@ -96,7 +97,8 @@ def test_a_thousand_metrics_with_odd_noise_fail_only_with_harm() -> None:
 def test_the_quick_simulation_judges_as_the_product_does() -> None:
     pytest.importorskip("numpy")
     for seed, harm in enumerate(HARMS.values()):
-        quick, affected_and_unaffected = judge_many(harm, seed), two_releases(harm, seed)
+        quick = judge_many(harm, seed)
+        affected_and_unaffected = two_releases(harm, seed)
 
         full = judge_series(MANY, *(group.tolist() for group in affected_and_unaffected))
 

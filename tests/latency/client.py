@@ -55,7 +55,8 @@ async def ask_anew(host: str) -> None:
 
 async def new(host: str, rate: float) -> None:
     """Send requests at a constant rate."""
-    begin, tasks = time.perf_counter(), set[asyncio.Task[None]]()
+    begin = time.perf_counter()
+    tasks = set[asyncio.Task[None]]()
     for number in range(sys.maxsize):
         await asyncio.sleep(begin + number / rate - time.perf_counter())
         task = asyncio.create_task(ask_anew(host))

@@ -33,7 +33,8 @@ def serve_names(node: Node) -> None:
     node.run("ip", "address", "add", f"{HOST_ADDRESS}/32", "dev", "node0")
     (node.folder / "hosts").write_text(f"{HOST_ADDRESS} {HOST}\n")
     (node.folder / "Corefile").write_text(COREFILE.format(address=ADDRESS, folder=node.folder, ttl=TTL))
-    server, token = f"https://{ADDRESS}:{PORT}", node.tokens["admin"]
+    server = f"https://{ADDRESS}:{PORT}"
+    token = node.tokens["admin"]
     access.kubeconfig(node.folder / "coredns.kubeconfig", server, node.ca, token)
     node._run("coredns", [str(build.coredns()), "-conf", f"{node.folder}/Corefile"])
     node.run("sh", "-c", f"echo nameserver {ADDRESS} > /etc/resolv.conf")

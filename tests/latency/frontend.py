@@ -23,8 +23,11 @@ class Frontend:
     """Serves and counts requests."""
 
     def __init__(self, patience: float, services: dict[str, str]) -> None:
-        self.patience, self.services, self.next = patience, services, cycle(services)
-        self.answers, self.fast = Counter[str](), Counter[str]()
+        self.patience = patience
+        self.services = services
+        self.next = cycle(services)
+        self.answers = Counter[str]()
+        self.fast = Counter[str]()
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Serve the requests on one connection."""
@@ -43,7 +46,8 @@ class Frontend:
 
     async def answer(self) -> str:
         """Handle one request by calling the next Service, with a fallback if the call fails or times out."""
-        start, service = time.perf_counter(), next(self.next)
+        start = time.perf_counter()
+        service = next(self.next)
         try:
             async with asyncio.timeout(self.patience):
                 answer = await ask(self.services[service])

@@ -88,7 +88,8 @@ class Frontends:
 
     def open(self) -> None:
         """Start everything."""
-        node, python = self.shop.node, self.shop.python
+        node = self.shop.node
+        python = self.shop.python
         node.workload(SPACE, OTHER, 1, OPTED_IN, python("shop.py"))
         services = [f"{service}={self._address(service)}" for service in (SERVICE, OTHER)]
         for name, patience in PATIENCE.items():
@@ -136,7 +137,8 @@ class Frontends:
 
     def steady_state(self, name: str, *, tolerated: bool = False) -> str:
         """Return a monkey's steady state: few of this application's responses are slow, and no alert is firing."""
-        query, more = slow_share(".*", f",app='{name}'"), f"tolerated: {str(tolerated).lower()}"
+        query = slow_share(".*", f",app='{name}'")
+        more = f"tolerated: {str(tolerated).lower()}"
         return (
             f"steady_state: [{{prometheus: '{self.prometheus}', query: \"{query}\", max: {TOO_SLOW}, {more}}}, "
             f"{{alertmanager: '{self.alertmanager}', matchers: ['app=\"{name}\"'], {more}}}]"

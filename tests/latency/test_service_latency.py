@@ -26,7 +26,8 @@ MEASURED = 6.0
 
 @pytest.mark.parametrize(("asked", "share"), [(50, 1.0), (300, 0.5), (2000, 1.0)])
 def test_new_connections_are_as_slow_as_asked_and_no_request_fails(shop: Shop, asked: int, share: float) -> None:
-    before, start = shop.service(), CLOCK.now().timestamp()
+    before = shop.service()
+    start = CLOCK.now().timestamp()
 
     command = shop.slow_down("2m", latency=asked, toxicity=share)
     begin = command.since + 2 * FOLLOWS
@@ -177,7 +178,8 @@ def test_clients_that_connect_during_the_fault_and_stay_are_slow_and_survive_its
     command.wait()
     pause(10)
 
-    kept, stream = shop.results("kept-slow"), shop.results("stream-slow")
+    kept = shop.results("kept-slow")
+    stream = shop.results("stream-slow")
     assert errors(kept) == errors(stream) == []
     assert median([result for result in kept if result.at < command.reverts - 1]) >= 300
     assert median([result for result in kept if result.at > command.deadline]) < 300

@@ -25,7 +25,8 @@ from tools.cluster.plane import CORE
 from tools.cluster.process import Part
 from tools.cluster.waiting import CLOCK, until
 
-SPACE, SERVICE = "shop", "search"
+SPACE = "shop"
+SERVICE = "search"
 OPTED_IN = {"simian-army/chaos": "enabled", "simian-army/latency": "enabled"}
 TOXIPROXY = f"simian.local/toxiproxy:{build.TOXIPROXY}"
 PROXIES = "app.kubernetes.io/managed-by=simian-army"

@@ -28,7 +28,8 @@ from simian_army.platforms.kubernetes.settings import ClusterSettings
 from tools.cluster.waiting import until
 
 CLOCK = SystemClock()
-DURATION, RENEW = 4.0, 1.0  # seconds
+DURATION = 4.0  # seconds
+RENEW = 1.0  # seconds
 
 
 @dataclass(frozen=True)

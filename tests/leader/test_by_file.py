@@ -33,7 +33,8 @@ def test_the_leader_is_known_while_it_renews(tmp_path: Path) -> None:
     mine = FileLeaseStore(file, "me@here", CLOCK)
     mine.acquire()
     with ThreadPoolExecutor() as pool:
-        renewing, seen = pool.submit(lambda: [mine.renew() for _ in range(3000)]), set()
+        renewing = pool.submit(lambda: [mine.renew() for _ in range(3000)])
+        seen = set()
         while not seen or not renewing.done():
             seen.add(mine.holder().get("actor"))
     mine.release()
@@ -44,7 +45,8 @@ def test_the_leader_is_known_while_it_renews(tmp_path: Path) -> None:
 def test_a_file_that_is_deleted_or_replaced_is_noticed_before_another_can_lock_the_new_one(
     tmp_path: Path, replaced: bool
 ) -> None:
-    mine, yours = lease(tmp_path), lease(tmp_path)
+    mine = lease(tmp_path)
+    yours = lease(tmp_path)
     mine.acquire()
     (tmp_path / "simian.db.lock").unlink()
     if replaced:

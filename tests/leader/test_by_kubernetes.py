@@ -24,7 +24,8 @@ from tests.leader.contender import CLOCK
 from tools.cluster.waiting import BUSY, pause, until
 
 Answer = tuple[int, Any]
-LASTS, ANSWER = 3.0, 0.8
+LASTS = 3.0
+ANSWER = 0.8
 STATUS = {"kind": "Status", "status": "Failure", "message": "planned by the test"}
 
 
@@ -102,7 +103,8 @@ def test_a_renewal_that_was_carried_out_unheard_loses_nothing(server: Troubled) 
 def test_a_lease_that_is_deleted_under_its_holder_is_not_taken_while_the_holder_may_believe_in_it(
     server: Troubled,
 ) -> None:
-    mine, yours = leader(server, "me"), leader(server, "you")
+    mine = leader(server, "me")
+    yours = leader(server, "you")
     mine.interval = 60  # so that the holder does not learn of it
     mine.acquire()
     server.cluster.store.remove(Key("leases.coordination.k8s.io", "default", "simian-army-shop"))
@@ -166,7 +168,8 @@ def held(port: OneLease, **spec: Any) -> None:
 
 
 def test_a_standby_believes_its_own_monotonic_clock_alone() -> None:
-    port, clock = OneLease(), FakeClock()
+    port = OneLease()
+    clock = FakeClock()
     held(port, renewTime="1970-01-01T00:00:00.000000Z")
     store = standby(port, clock)
     assert not store.acquire(), "by the wall clock it ran out long ago"
@@ -194,7 +197,8 @@ def test_a_standby_believes_its_own_monotonic_clock_alone() -> None:
 def test_what_stands_in_the_lease_keeps_a_standby_out_for_so_long_and_no_longer(
     spec: dict[str, Any], seconds: int
 ) -> None:
-    port, clock = OneLease(), FakeClock()
+    port = OneLease()
+    clock = FakeClock()
     held(port, **spec)
     store = standby(port, clock)
     if seconds:
@@ -206,7 +210,8 @@ def test_what_stands_in_the_lease_keeps_a_standby_out_for_so_long_and_no_longer(
 
 
 def test_a_lease_that_makes_no_sense_is_watched_like_one_that_is_held() -> None:
-    port, clock = OneLease(), FakeClock()
+    port = OneLease()
+    clock = FakeClock()
     port._put({"metadata": {}, "spec": []})
     store = standby(port, clock)
     assert not store.acquire()
@@ -216,9 +221,11 @@ def test_a_lease_that_makes_no_sense_is_watched_like_one_that_is_held() -> None:
 
 
 def test_of_two_who_saw_the_same_version_one_gets_it() -> None:
-    port, clock = OneLease(), FakeClock()
+    port = OneLease()
+    clock = FakeClock()
     held(port, holderIdentity="")
-    one, two = standby(port, clock), standby(port, clock)
+    one = standby(port, clock)
+    two = standby(port, clock)
     two.identity = "two@there/2/c"
     stale = port.lease
     assert one.acquire()

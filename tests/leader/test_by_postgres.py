@@ -71,7 +71,8 @@ def test_a_server_that_hangs_lets_the_time_run_out_and_keeps_nobody_waiting(post
 @pytest.mark.slow
 def test_on_a_server_that_just_started_nobody_takes_what_a_living_holder_may_believe_in(postgres: Postgres) -> None:
     url = postgres.database()
-    mine, yours = leader(url, duration=9.0), leader(url, "you@there", duration=9.0)
+    mine = leader(url, duration=9.0)
+    yours = leader(url, "you@there", duration=9.0)
     mine.acquire()
     postgres.kill()
     until("the end to be noticed", lambda: mine.seconds_left() == 0.0, 5, 0.001)
@@ -86,7 +87,8 @@ def test_on_a_server_that_just_started_nobody_takes_what_a_living_holder_may_bel
 
 def test_fleets_in_one_database_do_not_keep_each_other_out(postgres: Postgres) -> None:
     url = postgres.database()
-    one, two = leader(url, fleet="one"), leader(url, fleet="two")
+    one = leader(url, fleet="one")
+    two = leader(url, fleet="two")
     one.acquire()
     two.acquire()
     assert one.seconds_left() > 0 and two.seconds_left() > 0

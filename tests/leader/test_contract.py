@@ -51,7 +51,8 @@ class Contract:
         release_first_lease(place)
         with place.lease(duration=BUSY) as lease:
             lease.acquire()
-            since, left = CLOCK.monotonic(), [lease.seconds_left()]
+            since = CLOCK.monotonic()
+            left = [lease.seconds_left()]
 
             def renewed() -> bool:
                 left.append(lease.seconds_left())

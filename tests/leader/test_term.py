@@ -135,7 +135,8 @@ def test_a_lease_that_is_lost_or_given_back_counts_no_more_before_others_are_tol
 
 def test_who_takes_it_by_hand_waits_for_one_that_is_gone_and_not_for_one_that_lives() -> None:
     lease, store, clock = made()
-    store.answer, store.others = False, True
+    store.answer = False
+    store.others = True
     with pytest.raises(NotLeader, match="somebody holds the store"):
         lease.acquire()
     assert store.calls == ["acquire"]
@@ -158,8 +159,10 @@ def test_it_never_says_more_than_the_last_good_answer_allows(steps: list[tuple[b
     allowed = clock.ticks + 15.0
     for answer, slow, pause in steps:
         clock.advance(pause)
-        store.answer, store.slow = answer, slow
-        asked, ran_out = clock.ticks, lease.seconds_left() == 0.0
+        store.answer = answer
+        store.slow = slow
+        asked = clock.ticks
+        ran_out = lease.seconds_left() == 0.0
         lease.renew()
         if answer is False or ran_out:
             allowed = 0.0

@@ -22,7 +22,8 @@ from simian_army.results.resilience_history import read_tests
 from tests.ledger.places import NOW, Place, note, opened
 from tests.results.experiments import fails, passes
 
-WEB, CART = "shop/Deployment/web", "shop/Deployment/cart"
+WEB = "shop/Deployment/web"
+CART = "shop/Deployment/cart"
 NUMBERS = count()
 
 
@@ -106,7 +107,8 @@ def test_revisions(ledger: SqlLedger, kind: str, revision: str | None, image: st
 
 def test_grouped_tests_give_the_same_result_as_all_of_them(ledger: SqlLedger, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(latest_outcomes, "SEARCHED_AT_ONCE", 150)
-    rng, ids = Random(1), ("no-timeout", "no-reconnect")
+    rng = Random(1)
+    ids = ("no-timeout", "no-reconnect")
 
     def random_test(dependency: str) -> ResilienceTest:
         findings = {each: rng.choice(("found", "ruled out", "", "")) for each in ids}

@@ -190,7 +190,8 @@ def test_faults_that_no_guard_looks_back_at_are_forgotten(tmp_path: Path, monkey
 
 def test_two_processes_remember_of_faults_what_the_ledger_has(tmp_path: Path) -> None:
     """Each keeps those that have ended, whoever ended them, and however far back it was asked before."""
-    chance, later = Random(7), (Phase.INJECTED, Phase.STUCK, Phase.REVERTED, Phase.CLOSED, Phase.DENIED)
+    chance = Random(7)
+    later = (Phase.INJECTED, Phase.STUCK, Phase.REVERTED, Phase.CLOSED, Phase.DENIED)
     with opened(File(tmp_path / "simian.db")) as one, opened(File(tmp_path / "simian.db")) as other:
         for number in range(150):
             now = NOW + timedelta(hours=number)

@@ -188,7 +188,8 @@ def test_many_calls_to_a_server_that_hangs_all_fail_in_time(served: Served) -> N
 
 
 def test_an_attempt_to_connect_that_never_ends_is_left_and_closed_when_it_does() -> None:
-    answer, closed = threading.Event(), threading.Event()
+    answer = threading.Event()
+    closed = threading.Event()
 
     class LateConnection:
         def __init__(self) -> None:
@@ -252,7 +253,8 @@ def test_what_is_written_again_after_a_lost_answer_stands_once(served: Served, m
 
 @pytest.mark.slow
 def test_a_process_that_hangs_in_mid_transaction_keeps_the_others_out_for_seconds_only(served: Served) -> None:
-    entered, go_on = threading.Event(), threading.Event()
+    entered = threading.Event()
+    go_on = threading.Event()
     errors: list[LedgerError] = []
 
     def hang(_a: object, _h: object) -> list[object]:

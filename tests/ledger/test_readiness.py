@@ -17,7 +17,8 @@ from simian_army.results.readiness import Readiness, check_ready
 from simian_army.testing.fakes import FakeClock
 from tests.ledger.places import NOW, Place, opened
 
-WEB, CART = "shop/Deployment/web", "shop/StatefulSet/cart"
+WEB = "shop/Deployment/web"
+CART = "shop/StatefulSet/cart"
 NODE = Target("kubernetes", "node", "uid-n1", "n1", "", "", None, {})
 REGION = "123456789012/eu-west-1"
 INSTANCE = Target("aws", "instance", "arn:i-1", "i-1", REGION, f"{REGION}/AutoScalingGroup/shop/api", None, {})

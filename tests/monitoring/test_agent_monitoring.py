@@ -88,7 +88,8 @@ class RunningAgent:
 def start_agent(shop: Shop, settings: str = LISTEN) -> Iterator[RunningAgent]:
     config = shop.configure(CORDON_NODES)
     config.write_text(settings + config.read_text())
-    loaded, logged = read_config(config), list[AuditEvent]()
+    loaded = read_config(config)
+    logged = list[AuditEvent]()
     with (
         start_monitoring(loaded, logged.append) as monitoring,
         open_context(loaded, listener=monitoring.handle) as context,
@@ -241,7 +242,8 @@ def test_simian_run_says_where_it_answers(shop: Shop) -> None:
         try:
             events = (json.loads(line)["event"] for line in agent.stderr)
             urls = {"metrics" in event: event.split()[-1] for event in islice((e for e in events if "http://" in e), 2)}
-            url, api = urls[True], urls[False]
+            url = urls[True]
+            api = urls[False]
             assert urlopen(f"{api}/v1/ready/shop/web?allow_new=true", timeout=30).status == 200
             assert 'simian_build_info{fleet="test",version="' in urlopen(f"{url}/metrics", timeout=30).read().decode()
         finally:

@@ -120,7 +120,8 @@ def test_an_agent_that_does_not_answer_is_unhealthy(
 
 @pytest.mark.real
 def test_a_watchdog_writes_its_heartbeat_until_it_ends(tmp_path: Path) -> None:
-    config, file = configure(tmp_path, "{}"), tmp_path / "beat"
+    config = configure(tmp_path, "{}")
+    file = tmp_path / "beat"
     assert health(config=tmp_path / "none.yaml", beat=file) == 1, "it needs no configuration"
     with (tmp_path / "log").open("w") as log:
         watchdog = subprocess.Popen([str(SIMIAN), "watchdog", "-c", str(config), "--beat", str(file)], stderr=log)

@@ -26,7 +26,8 @@ COMMAND = "kubectl annotate node n1 simian-army/spare-on=2026-12-22 --overwrite"
 def run_on(target: Target, *ends: tuple[Phase, dict[str, str]], clock: FakeClock | None = None) -> list[AuditEvent]:
     """Return the audit events of a run that holds a fault on a target for an hour."""
     clock = clock or FakeClock()
-    factory, fault = EventFactory(clock, "ann@laptop"), Fault("node-cordon", target, hold=timedelta(hours=1))
+    factory = EventFactory(clock, "ann@laptop")
+    fault = Fault("node-cordon", target, hold=timedelta(hours=1))
     intent = fault_json(fault, clock.now() + fault.hold)
     events = [
         factory.create(Phase.INTENDED, RUN, target, **intent, spare=COMMAND),
@@ -65,7 +66,9 @@ def test_the_command_is_whole_however_long_the_rest_is() -> None:
 
 
 def test_news_wait_for_a_ledger_that_is_away() -> None:
-    events, written, answers = run_on(node()), list[ObjectEvent](), [LedgerError("away"), LedgerError("away")]
+    events = run_on(node())
+    written = list[ObjectEvent]()
+    answers = [LedgerError("away"), LedgerError("away")]
 
     def read(run: str) -> Iterable[AuditEvent]:
         assert run == RUN.id

@@ -20,7 +20,10 @@ from tools.cluster.waiting import until
 def test_it_reports_open_faults_and_to_the_leader_new_events_of_others(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    clock, faults, events, leads = FakeClock(), list[Attempt](), list[AuditEvent](), [True]
+    clock = FakeClock()
+    faults = list[Attempt]()
+    events = list[AuditEvent]()
+    leads = [True]
     another_process = EventFactory(clock, "ann@host")
     with SqlLedger.open(f"sqlite:///{tmp_path / 'simian.db'}", b"k" * 32) as ledger:
         reader = LedgerReader(ledger, clock, faults.extend, events.append, lambda: leads[0])

@@ -193,7 +193,8 @@ NODE = FaultLabels("node-cordon", "", "n1")
 
 
 def test_a_fault_is_open_from_its_intent_to_its_end_and_each_step_is_timed() -> None:
-    counts, intended = OpenFaultCounts(), intent("node n1", kind="node-cordon")
+    counts = OpenFaultCounts()
+    intended = intent("node n1", kind="node-cordon")
     counts.handle(replace(intended, dry_run=True))
     assert counts.by_target() == {}, "a dry run opens nothing"
     counts.handle(intended)
@@ -236,7 +237,8 @@ def test_a_stuck_fault_is_stuck_until_it_ends_and_the_ledger_corrects_the_counts
 def test_a_fault_has_namespace_and_workload_of_its_target_and_of_others_that_it_affects(
     intended: AuditEvent, affected: list[tuple[str, str]], tmp_path: Path
 ) -> None:
-    counts, labels = OpenFaultCounts(FakeClock()), [FaultLabels("pod-evict", *pair) for pair in affected]
+    counts = OpenFaultCounts(FakeClock())
+    labels = [FaultLabels("pod-evict", *pair) for pair in affected]
     counts.handle(intended)
     assert counts.by_target() == {labels[0]: 1}, "the sum is the number of faults"
     assert counts.affected() == set(labels)

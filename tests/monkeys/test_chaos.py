@@ -13,7 +13,8 @@ from hypothesis import strategies as st
 from simian_army import Fault, Monkey, Target
 from simian_army.monkeys.chaos import ChaosMonkey
 
-EVICT, DELETE = {"fault": "pod-evict", "weight": 3}, {"fault": "pod-delete"}
+EVICT = {"fault": "pod-evict", "weight": 3}
+DELETE = {"fault": "pod-delete"}
 
 
 def pods(count: int) -> list[Target]:

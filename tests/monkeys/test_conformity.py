@@ -13,9 +13,12 @@ from simian_army import Finding, Level, Monkey, Target
 from simian_army.monkeys.conformity import ConformityMonkey
 
 RULES = ("replicas", "readiness-probe", "liveness-probe", "resource-requests", "disruption-budget")
-CONTAINERS, LABELS = "spec.template.spec.containers", "spec.template.metadata.labels"
+CONTAINERS = "spec.template.spec.containers"
+LABELS = "spec.template.metadata.labels"
 RESOURCES = "spec.template.spec.resources"
-USE, ONE_RULE, OPT_OUT = "simian-army/conformity", "simian-army/conformity.replicas", "simian-army/opt-out"
+USE = "simian-army/conformity"
+ONE_RULE = "simian-army/conformity.replicas"
+OPT_OUT = "simian-army/opt-out"
 
 
 TCP = {"tcpSocket": {"port": 80}}

@@ -14,7 +14,8 @@ from tools.cluster.plane import Cluster
 from tools.cluster.waiting import until
 
 POLICIES = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies"
-NAME, SPACE = "expressions.example.com", "expressions"
+NAME = "expressions.example.com"
+SPACE = "expressions"
 
 
 @pytest.fixture

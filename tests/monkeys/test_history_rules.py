@@ -51,7 +51,8 @@ def test_the_number_of_days_is_checked(days: Any) -> None:
 
 
 def test_a_bad_fault_counts_until_one_of_its_kind_was_clean() -> None:
-    bad, other = fault(3, "bad"), fault(1, kind="pod-delete")
+    bad = fault(3, "bad")
+    other = fault(1, kind="pod-delete")
     (finding,) = find([other, bad])
     assert (finding.rule, finding.severity, finding.remedy) == ("last-fault", "error", "simian report run3")
     assert broken(fault(1), bad) == []
@@ -65,7 +66,9 @@ def recoveries(*seconds: float) -> list[PastFault]:
 def test_a_recovery_is_slower_only_if_all_of_the_latest_are() -> None:
     (finding,) = find(recoveries(24, 20, 31, 9, 11, 10, 30))
     assert "pod-evict rose from 10 s to 24 s" in finding.detail
-    one_noisy_run, too_few, little = (60, 10, 60, 9, 11, 10, 9), (60, 60, 60, 9, 9, 9), (6, 6, 6, 2, 2, 2, 2)
+    one_noisy_run = (60, 10, 60, 9, 11, 10, 9)
+    too_few = (60, 60, 60, 9, 9, 9)
+    little = (6, 6, 6, 2, 2, 2, 2)
     assert [find(recoveries(*seconds)) for seconds in (one_noisy_run, too_few, little)] == [[], [], []]
 
 

@@ -56,7 +56,8 @@ def test_the_labels_set_pace_and_number(given: dict[str, str], days: float, coun
 
 
 def test_random_max_percent_is_any_number_up_to_the_percentage() -> None:
-    monkey, members = ChaosMonkey(labels="kube-monkey"), pods(labels("1", "random-max-percent", "50"))
+    monkey = ChaosMonkey(labels="kube-monkey")
+    members = pods(labels("1", "random-max-percent", "50"))
     assert {monkey.want(members, Random(seed)) for seed in range(200)} == {0, 1, 2}
 
 

@@ -44,7 +44,8 @@ def find(target: Target, rules: Sequence[str] = RULES) -> list[Finding]:
     return list(ConformityMonkey(list(rules)).propose([target], Random("0")))
 
 
-TWO_MAY_GO, ONE_MAY_GO = Floor("PDB shop/web", 2, "2 allowed"), Floor("PDB shop/web", 1, "1 allowed")
+TWO_MAY_GO = Floor("PDB shop/web", 2, "2 allowed")
+ONE_MAY_GO = Floor("PDB shop/web", 1, "1 allowed")
 
 
 @pytest.mark.parametrize(
@@ -80,7 +81,8 @@ def test_a_problem_is_reported_once_but_each_rule_finds_it_alone() -> None:
 
 
 def test_the_advice_fits_the_cause() -> None:
-    uneven, too_few = find(workload({"a": 2, "b": 1}, must_stay=2)), find(workload({"a": 1, "b": 1}, must_stay=2))
+    uneven = find(workload({"a": 2, "b": 1}, must_stay=2))
+    too_few = find(workload({"a": 1, "b": 1}, must_stay=2))
     assert uneven[0].detail.startswith(
         "2 of 3 ready pods run on node a, so losing that node would leave too few pods: 2 must stay"
     )

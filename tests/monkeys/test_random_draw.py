@@ -39,7 +39,8 @@ def test_a_mode_selects_this_many_targets(mode: Any, size: int, count: int) -> N
 
 
 def test_random_max_percent_selects_every_percentage_equally_often() -> None:
-    count, targets = count_for({"random-max-percent": 9}), pods(*"a" * 100)
+    count = count_for({"random-max-percent": 9})
+    targets = pods(*"a" * 100)
     counts = Counter(count(targets, Random(str(seed))) for seed in range(2000))
     assert sorted(counts) == list(range(10))
     assert chi_square(counts) < 27.9

@@ -86,7 +86,8 @@ def test_a_rule_says_nothing_of_what_is_unknown(rule: Rule) -> None:
 @given(st.lists(ANYTHING, min_size=3, max_size=3), st.fixed_dictionaries(TYPED), st.integers())
 def test_no_rule_raises(values: list[Any], typed: dict[str, Any], seed: int) -> None:
     """All rules share each example, because drawing one takes a hundred times as long as checking it."""
-    rng, well_formed = Random(seed), msgspec.to_builtins(typed)
+    rng = Random(seed)
+    well_formed = msgspec.to_builtins(typed)
     for rule in RULES * 2:
         names = [name for name in (*rule.facts, HISTORY) if rng.random() < 0.8]
         facts = {name: rng.choice(values) for name in names}

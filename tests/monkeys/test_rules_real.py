@@ -21,7 +21,8 @@ from tools.cluster.waiting import until
 from tools.cluster.world import budget, deployment
 
 SPACE = "conformity"
-HOST, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
+HOST = "kubernetes.io/hostname"
+ZONE = "topology.kubernetes.io/zone"
 ZONES = {"node-1": "a", "node-2": "a", "node-3": "a", "node-4": "b"}
 RULES = ["liveness-probe", "blocked-drain", "one-node", "one-zone", "node-loss", "zone-loss"]
 PROBES = {name: {"httpGet": {"path": "/", "port": 80}} for name in ("livenessProbe", "readinessProbe")}

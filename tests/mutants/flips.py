@@ -44,7 +44,8 @@ class Flip:
 
 def flips(module: str, source: str) -> Iterator[Flip]:
     """Yield every flip of a module, in order."""
-    tree, seen = ast.parse(source), Counter[tuple[str, str, str]]()
+    tree = ast.parse(source)
+    seen = Counter[tuple[str, str, str]]()
     for number, (where, node) in enumerate(_comparisons(tree)):
         text = " ".join(ast.unparse(node).split())
         for index, sign, change in _changes(node):

@@ -40,7 +40,8 @@ class Job(NamedTuple):
 
 def noticed(jobs: Sequence[Job], workers: int) -> Iterator[tuple[int, bool]]:
     """Yield the number of each job and whether its tests failed, as they end; ``workers`` run at a time."""
-    clock, waiting = SystemClock(), list(enumerate(jobs))
+    clock = SystemClock()
+    waiting = list(enumerate(jobs))
     running: dict[int, tuple[int, float]] = {}
     while waiting or running:
         while waiting and len(running) < workers:
@@ -87,7 +88,8 @@ class _Instead(MetaPathFinder, Loader):
     """Imports one module from a tree."""
 
     def __init__(self, module: str, tree: ast.Module) -> None:
-        self.module, self.tree = module, tree
+        self.module = module
+        self.tree = tree
 
     def find_spec(self, name: str, _path: object = None, _target: object = None) -> ModuleSpec | None:
         return spec_from_loader(name, self, origin=file_of(name)) if name == self.module else None

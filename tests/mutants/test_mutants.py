@@ -35,7 +35,8 @@ def test_every_comparison_is_flipped_both_at_its_limit_and_as_a_whole() -> None:
 
 @pytest.mark.slow
 def test_a_flip_is_noticed_and_the_module_as_it_is_passes() -> None:
-    guard, tests = "simian_army.safety.protected", (("tests/safety/test_guards.py", "-k", "protected"),)
+    guard = "simian_army.safety.protected"
+    tests = (("tests/safety/test_guards.py", "-k", "protected"),)
     flip, *_ = flips(guard, Path(file_of(guard)).read_text())
     assert dict(noticed([Job(guard, None, tests), Job(guard, flip.make_tree(), tests)], 2)) == {0: False, 1: True}
 

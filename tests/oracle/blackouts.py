@@ -22,7 +22,8 @@ class UnknownError(Exception):
 
 def blackout(case: Case) -> bool:
     """No window of the fleet for this monkey covers now, and no calendar that anything harmed chooses."""
-    config, scene = case.config, case.scene
+    config = case.config
+    scene = case.scene
     windows = [
         window for window in config.safety.get("blackouts", ()) if scene.entry in window.get("monkeys", [scene.entry])
     ]
@@ -56,7 +57,9 @@ def covers(config: Config, window: Mapping[str, Any], now: datetime, zone: ZoneI
 
 def _start_days(daily: Any, local: datetime) -> list[date]:
     """Return the days on which the times of day that hold now started."""
-    today, at, found = local.date(), local.time(), []
+    today = local.date()
+    at = local.time()
+    found = []
     for start, end in map(_daily, _listed(daily)):
         if start <= at and (at < end or end < start):
             found.append(today)
@@ -124,7 +127,8 @@ def _is_in_yearly_range(text: str, day: date) -> bool:
     if text[0].isalpha():
         return text == f"{day:%b} {day.day}"
     first, _, last = text.partition("..")
-    last, this = last or first, f"{day:%m-%d}"
+    last = last or first
+    this = f"{day:%m-%d}"
     return first <= this <= last if first <= last else this >= first or this <= last
 
 

@@ -12,7 +12,8 @@ from simian_army.core.events import Attempt, Phase
 from tests.oracle.blackouts import UnknownError, is_holiday
 from tests.oracle.case import Case, duration, harmed, places
 
-HOUR, DAY = timedelta(hours=1), timedelta(days=1)
+HOUR = timedelta(hours=1)
+DAY = timedelta(days=1)
 DEFAULTS = {"concurrent": 3, "per_day": 20, "per_group": 1, "max_percent": 34, "cooldown": "1h"}
 
 
@@ -32,7 +33,8 @@ def _fleet_limits(case: Case) -> Mapping[str, Any]:
 
 
 def _has_room(case: Case, limits: Mapping[str, Any], counted: Sequence[Attempt]) -> bool:
-    target, now = case.target, case.scene.now
+    target = case.target
+    now = case.scene.now
     still_open = [fault for fault in counted if fault.open]
     group = [fault for fault in still_open if in_same_group(case, fault)]
     in_namespace = target.platform == "kubernetes" and bool(target.scope)
@@ -58,7 +60,8 @@ def in_same_group(case: Case, fault: Attempt) -> bool:
     All nodes are one group, and nothing else has no scope. Other targets without a group are counted with their peers,
     and with everything in their scope that has no group either.
     """
-    target, is_peer = case.target, any(fault.target == peer.id for peer in case.scene.peers)
+    target = case.target
+    is_peer = any(fault.target == peer.id for peer in case.scene.peers)
     if target.kind == "node":
         return not fault.scope or is_peer
     if target.group:
@@ -98,7 +101,8 @@ def _in_place(case: Case, still_open: Sequence[Attempt], kind: str, limit: int |
 
 def _share_of_group(case: Case, faults: Sequence[Attempt], percent: int | None) -> bool:
     """For a workload it is the share of its pods: those that stop at once, and those that have a fault."""
-    target, scene = case.target, case.scene
+    target = case.target
+    scene = case.scene
     if target.kind == "asg" and target.group.endswith(f"/{target.name}") and not scene.health:
         return True  # it is the group, and none of its instances stops
     if target.kind != "deployment" or percent is None:
@@ -116,7 +120,8 @@ def _share_of_group(case: Case, faults: Sequence[Attempt], percent: int | None) 
 
 def _shares_of_others(case: Case, still_open: Sequence[Attempt], percent: int) -> bool:
     """Of every other group, the members that stop at once, and those that have a fault, are that share or only one."""
-    scene, own = case.scene, case.target.group if case.target.kind == "deployment" else ""
+    scene = case.scene
+    own = case.target.group if case.target.kind == "deployment" else ""
     if scene.group_health is None or percent == 100:
         return True
     stopping = [other for other in harmed(scene.blast_radius) if not other.facts.get("terminating")]
@@ -154,9 +159,11 @@ def _cooled_down(case: Case, begun: Sequence[datetime], cooldown: str | None) ->
 def _working_days_later(case: Case, moment: datetime, count: int) -> datetime:
     """The same local time so many working days later. On a day off it counts from the midnight before the next one."""
     local = moment.astimezone(case.config.zone)
-    day, at = local.date(), local.time()
+    day = local.date()
+    at = local.time()
     if _is_day_off(case, day):
-        day, at = _next_working_day(case, day), time(0)
+        day = _next_working_day(case, day)
+        at = time(0)
     for _ in range(count):
         day = _next_working_day(case, day)
     found = [datetime.combine(day, at.replace(fold=fold), case.config.zone) for fold in (0, 1)]
@@ -172,5 +179,6 @@ def _next_working_day(case: Case, day: date) -> date:
 
 def _is_day_off(case: Case, day: date) -> bool:
     limits = _fleet_limits(case)
-    workdays, holidays = limits.get("workdays", ("mon", "tue", "wed", "thu", "fri")), limits.get("holidays")
+    workdays = limits.get("workdays", ("mon", "tue", "wed", "thu", "fri"))
+    holidays = limits.get("holidays")
     return f"{day:%a}".lower() not in workdays or (holidays is not None and is_holiday(holidays, day))

@@ -20,7 +20,10 @@ from tests.oracle.case import KINDS, Case, Config, Outside, stopped_by
 from tests.oracle.random_config import CALENDARS, MONKEYS, platform_of
 from tests.oracle.rules import RULES, denying
 
-SECOND, MINUTE, HOUR, DAY = timedelta(seconds=1), timedelta(minutes=1), timedelta(hours=1), timedelta(days=1)
+SECOND = timedelta(seconds=1)
+MINUTE = timedelta(minutes=1)
+HOUR = timedelta(hours=1)
+DAY = timedelta(days=1)
 REGION = "123456789012/eu-west-1"
 SCOPES = {"pod": "shop", "deployment": "shop", "node": "", "instance": REGION, "asg": REGION, "proxy": "127.0.0.1:8474"}
 OWNERS = {"pod": "Deployment", "deployment": "Deployment", "instance": "AutoScalingGroup", "asg": "AutoScalingGroup"}
@@ -127,7 +130,9 @@ def members(group: str) -> tuple[Target, ...]:
 def allowed_draft(rng: Random, config: Config, entry: str, now: datetime) -> Draft:
     """Return a draft that all guards allow, as far as the configuration can be satisfied."""
     kind, fault = MONKEYS[entry]
-    platform, name, workload = platform_of(kind), f"shop-{rng.randint(1, 999)}", rng.choice(("web", "api", "cart"))
+    platform = platform_of(kind)
+    name = f"shop-{rng.randint(1, 999)}"
+    workload = rng.choice(("web", "api", "cart"))
     group = f"{SCOPES[kind]}/{OWNERS[kind]}/{workload}" if kind in OWNERS else ""
     clock = ClockReading(now, now, timedelta(0), timedelta(0), 0.0)
     draft = Draft(
@@ -151,7 +156,9 @@ def allowed_draft(rng: Random, config: Config, entry: str, now: datetime) -> Dra
         draft.labels |= draft.opt_in
     if kind == "deployment":
         draft.levels[0] = Level("PodTemplate", "x", {"version": "2.1", "app": rng.choice(("web", "policy"))})
-        draft.name, draft.replaced, draft.most_unavailable = workload, False, 1
+        draft.name = workload
+        draft.replaced = False
+        draft.most_unavailable = 1
     if fault == "node-taint":
         draft.params = {"effect": rng.choice(("NoExecute", "NoExecute", "NoSchedule", "PreferNoSchedule"))}
     if kind != "proxy":
@@ -197,7 +204,8 @@ def random_time(rng: Random) -> datetime:
     if rng.random() < 0.05:
         return datetime(2026, *rng.choice(CLOCK_CHANGES), tzinfo=UTC) + 15 * MINUTE * rng.randint(-16 * 4, 10 * 4)
     begin = datetime(2024, 6, 1, tzinfo=UTC) if rng.random() < 0.97 else WITHOUT_HOLIDAYS
-    minutes, seconds = rng.choice((0, 0, 30, 15, rng.randint(0, 59))), rng.choice((0, 0, 0, 59, rng.randint(0, 59)))
+    minutes = rng.choice((0, 0, 30, 15, rng.randint(0, 59)))
+    seconds = rng.choice((0, 0, 0, 59, rng.randint(0, 59)))
     return begin + timedelta(rng.randint(0, 1500), seconds, hours=rng.randint(0, 23), minutes=minutes)
 
 
@@ -275,7 +283,8 @@ def myself(rng: Random, draft: Draft) -> None:
 def controlled(rng: Random, draft: Draft) -> None:
     draft.replaced = False
     if draft.kind != "deployment" and rng.random() < 0.7:
-        draft.group, draft.health = "", None
+        draft.group = ""
+        draft.health = None
 
 
 def irreversible(rng: Random, draft: Draft) -> None:
@@ -310,7 +319,8 @@ def budget(rng: Random, draft: Draft) -> None:
     draft.scope_size = rng.choice((None, 1, 3, 8, 10, 20, 40))
     if draft.kind == "proxy" or rng.random() < 0.7:
         return
-    places, kind = dict(draft.facts["places"]), rng.choice(("node", "zone", "region"))
+    places = dict(draft.facts["places"])
+    kind = rng.choice(("node", "zone", "region"))
     places[kind] = rng.choice((None, None, [], ["zone-a", "zone-b"]))
     draft.facts["places"] = {kind: found for kind, found in places.items() if found is not None}
 
@@ -321,7 +331,8 @@ OVER = (Phase.REVERTED, Phase.REVERTED, Phase.CLOSED, Phase.FAILED, Phase.UNKNOW
 
 
 def _counted_fault(rng: Random, draft: Draft) -> Attempt:
-    still, near = rng.random() < 0.45, rng.random() < 0.5
+    still = rng.random() < 0.45
+    near = rng.random() < 0.5
     ago = rng.choice(AGES) if rng.random() < 0.6 else rng.randint(0, 6000) * MINUTE
     other = rng.choice(members(draft.group)).id
     own_places = draft.facts.get("places", {})
@@ -358,7 +369,8 @@ def _neighbour(rng: Random, draft: Draft, number: int) -> Target:
         return Target(
             "aws", "instance", f"uid-h{number}", f"h-{number}", draft.scope, group, None, labels, replaced=True
         )
-    owner, scope = rng.choice(("Deployment", "Deployment", "DaemonSet")), rng.choice(("shop", "shop", "team", "simian"))
+    owner = rng.choice(("Deployment", "Deployment", "DaemonSet"))
+    scope = rng.choice(("shop", "shop", "team", "simian"))
     above = None if rng.random() < 0.02 else _labels(rng, draft) if rng.random() < 0.2 else {}
     levels = [Level("Namespace", scope, above)]
     phase = rng.choice(("Running", "Running", "Running", "Succeeded", "Failed", "Pending"))
@@ -366,8 +378,10 @@ def _neighbour(rng: Random, draft: Draft, number: int) -> Target:
     if owner == "DaemonSet":
         facts["swept"] = rng.random() < 0.5
         if rng.random() < 0.3:
-            owner, levels = "Operator", [Level("DaemonSet", "logs", {}), *levels]
-    uid, group = "uid-us" if rng.random() < 0.03 else f"uid-h{number}", f"{scope}/{owner}/h{number}"
+            owner = "Operator"
+            levels = [Level("DaemonSet", "logs", {}), *levels]
+    uid = "uid-us" if rng.random() < 0.03 else f"uid-h{number}"
+    group = f"{scope}/{owner}/h{number}"
     about = ("kubernetes", "pod", uid, f"h-{number}", scope, group, None)
     return Target(*about, labels, tuple(levels), facts, replaced=True)
 
@@ -391,7 +405,8 @@ def identity(rng: Random, draft: Draft) -> None:
 
 def skew(rng: Random, draft: Draft) -> None:
     difference = rng.choice((0, 4.9, 5, 5.1, 7, 7.1, 60, 3600)) * rng.choice((SECOND, -SECOND))
-    doubt, age = rng.choice((0, 0, 2, 5, 5.1, 6)) * SECOND, rng.choice((0, 0, 59, 60, 61)) * SECOND
+    doubt = rng.choice((0, 0, 2, 5, 5.1, 6)) * SECOND
+    age = rng.choice((0, 0, 59, 60, 61)) * SECOND
     reading = None if rng.random() < 0.1 else ClockReading(draft.now, draft.now + difference, doubt, age, 0.0)
     draft.identity = draft.identity and replace(draft.identity, clock=reading)
 
@@ -410,7 +425,8 @@ def stuck(rng: Random, draft: Draft) -> None:
         kind = rng.choice((draft.fault, "node-cordon", "asg-suspend"))
         group = rng.choice((draft.group, "team/Deployment/other"))
         phase = rng.choice((Phase.REVERTED, Phase.STUCK, Phase.STUCK, Phase.STUCK))
-        still, ago = phase is Phase.STUCK, rng.choice((3 * DAY, 30 * DAY))
+        still = phase is Phase.STUCK
+        ago = rng.choice((3 * DAY, 30 * DAY))
         draft.recent.append(earlier_fault(draft, ago, phase, still=still, kind=kind, group=group))
 
 
@@ -449,7 +465,8 @@ def quorum(rng: Random, draft: Draft) -> None:
 
 
 def _add_open_fault(rng: Random, draft: Draft, target: str, group: str, kinds: Sequence[str]) -> None:
-    kind, phase = rng.choice(kinds), rng.choice((Phase.INTENDED, Phase.INJECTED, Phase.INJECTED, Phase.INJECTED))
+    kind = rng.choice(kinds)
+    phase = rng.choice((Phase.INTENDED, Phase.INJECTED, Phase.INJECTED, Phase.INJECTED))
     draft.recent.append(earlier_fault(draft, 5 * DAY, phase, still=True, target=target, group=group, kind=kind))
 
 
@@ -469,15 +486,18 @@ def _drain(rng: Random, draft: Draft) -> None:
 def _drained_pod(rng: Random, draft: Draft, group: str, number: int) -> Target:
     facts = {"swept": rng.random() < 0.6, "terminating": rng.random() < 0.1}
     labels = {**draft.opt_in, **({"role": rng.choice(("leader", "replica"))} if rng.random() < 0.15 else {})}
-    name, levels = f"p-{number}", tuple[Level, ...]()
+    name = f"p-{number}"
+    levels = tuple[Level, ...]()
     if rng.random() < 0.1:
-        name, levels = f"set-{rng.randint(0, 1)}", (Level("StatefulSet", "set", {}),)
+        name = f"set-{rng.randint(0, 1)}"
+        levels = (Level("StatefulSet", "set", {}),)
     pod = replace(_harmed_pod(draft), id=f"{group}@{number}", name=name, group=group)
     return replace(pod, labels=labels, levels=levels, facts=facts)
 
 
 def _health_of_drained_group(rng: Random, ids: list[str]) -> Health | None:
-    chance, floors = rng.random(), _floors(rng, rng.choice((0, 0, 0, 1)), unknown=0.05)
+    chance = rng.random()
+    floors = _floors(rng, rng.choice((0, 0, 0, 1)), unknown=0.05)
     if chance < 0.1:
         return None if chance < 0.03 else Health(None, 0, 0, "unknown", floors)
     up = frozenset(ids if rng.random() < 0.7 else rng.sample(ids, rng.randint(0, len(ids))))
@@ -494,7 +514,8 @@ def _floors(rng: Random, count: int, unknown: float) -> tuple[Floor, ...]:
 def _health(rng: Random, draft: Draft) -> Health | None:
     wanted = rng.choice((0, 1, 2, 3, 4, 6, 8))
     ready = max(0, wanted - rng.choice((0, 0, 0, 0, 1, 2)))
-    chance, floors = rng.random(), _floors(rng, rng.choice((0, 0, 1, 2)), unknown=0.04)
+    chance = rng.random()
+    floors = _floors(rng, rng.choice((0, 0, 1, 2)), unknown=0.04)
     if chance < 0.15:
         return None if chance < 0.05 else Health(None, 0, 0, "unknown", floors)
     health = healthy(draft, ready, wanted, floors, "rolling out" if rng.random() < 0.1 else "")
@@ -610,7 +631,8 @@ class RandomScenes:
     """Endless cases for one configuration."""
 
     def __init__(self, rng: Random, config: Config) -> None:
-        self.rng, self.config = rng, config
+        self.rng = rng
+        self.config = config
         self.free_times = {entry: self._times_without_blackout(entry) for entry in MONKEYS}
         segments = {entry: config.monkey(entry).get("segment", {}) for entry in MONKEYS}
         in_zones = tuple(entry for entry, segment in segments.items() if "zones" in segment)

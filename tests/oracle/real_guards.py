@@ -86,7 +86,8 @@ def make_guards(config: Config, folder: Path) -> RealGuards:
         folder.joinpath(name).write_text(CALENDAR.format(text))
     file = folder / "simian.yaml"
     file.write_text(yaml.safe_dump(json.loads(json.dumps(config.settings)), sort_keys=False))
-    loaded, outside = read_config(file), FakeOutside()
+    loaded = read_config(file)
+    outside = FakeOutside()
     safety = loaded.settings.safety
     probes = [
         ConfiguredProbe(str(number), _probe(section, outside), frozenset(section.monkeys), section.held)

@@ -19,7 +19,8 @@ from simian_army.core.targets import annotation_key
 from tests.oracle import blackouts, budget
 from tests.oracle.case import KINDS, PREFIX, Case, Kind, duration, harmed, labels_by_level, matches, places, stopped_by
 
-MAX_CLOCK_DIFFERENCE, MAX_CLOCK_AGE = timedelta(seconds=5), timedelta(minutes=1)
+MAX_CLOCK_DIFFERENCE = timedelta(seconds=5)
+MAX_CLOCK_AGE = timedelta(minutes=1)
 OPT_OUT = f"{PREFIX}opt-out"
 NO_WORKLOAD = ("pod", "ReplicaSet", "Namespace")
 PROTECTED = ("kube-system", "kube-public", "kube-node-lease")
@@ -39,7 +40,8 @@ def opted_in(case: Case, target: Target) -> bool:
 def _decision(case: Case, target: Target, kind: str, labels: Mapping[str, str]) -> bool | None:
     """Return what one level decides, or None. Labels of other tools count where ours are missing."""
     use = f"{PREFIX}{case.scene.use}"
-    value, for_single_faults = labels.get(use), [key for key in labels if key.startswith(f"{use}.")]
+    value = labels.get(use)
+    for_single_faults = [key for key in labels if key.startswith(f"{use}.")]
     if value is not None and value != "enabled":
         return False
     if for_single_faults:
@@ -138,7 +140,8 @@ def irreversible(case: Case) -> bool:
 
 def identity(case: Case) -> bool:
     """Server, cluster or account, and region must be those of the configuration; in a dry run only the server must."""
-    here, target = case.scene.identity, case.target
+    here = case.scene.identity
+    target = case.target
     if here is None or here.platform != target.platform:
         return False
     settings = case.config.settings["platforms"][target.platform]
@@ -186,7 +189,8 @@ def recovery(case: Case) -> bool:
 
 
 def segment(case: Case) -> bool:
-    settings, target = case.config.monkey(case.scene.entry).get("segment", {}), case.target
+    settings = case.config.monkey(case.scene.entry).get("segment", {})
+    target = case.target
     if "namespaces" in settings:
         return bool(target.scope) and matches(settings["namespaces"], target.scope)
     if "version" in settings:
@@ -216,7 +220,8 @@ def zone(case: Case) -> bool:
 
 def quorum(case: Case) -> bool:
     """Check the target's group, or every group in reach if the fault stops all of these."""
-    stops, settings = stopped_by(case.scene.fault), case.config.safety.get("quorum", {})
+    stops = stopped_by(case.scene.fault)
+    settings = case.config.safety.get("quorum", {})
     if stops == "reach":
         return _all_groups_can(case, settings)
     if stops != "target":
@@ -237,7 +242,8 @@ def _all_groups_can(case: Case, settings: Mapping[str, Any]) -> bool:
     if any(_is_spared(member, settings.get("spare", {})) for member in going):
         return False
     for group in {member.group for member in going}:
-        health, members = case.scene.group_health.get(group), {member.id for member in going if member.group == group}
+        health = case.scene.group_health.get(group)
+        members = {member.id for member in going if member.group == group}
         count = len(members) if case.scene.most_unavailable is None else min(case.scene.most_unavailable, len(members))
         if health is None or not all(_can(case, group, health, some) for some in combinations(sorted(members), count)):
             return False
@@ -267,7 +273,9 @@ def _limits_have_room(case: Case, group: str, health: Health, going: Collection[
 
 def _enough_stay(case: Case, group: str, health: Health, going: Collection[str]) -> bool:
     settings = case.config.safety.get("quorum", {})
-    keep, lone, whole = settings.get("keep", 1), settings.get("spare_lone", True), settings.get("whole", True)
+    keep = settings.get("keep", 1)
+    lone = settings.get("spare_lone", True)
+    whole = settings.get("whole", True)
     if health.whole is None:
         return not (keep or lone or whole)
     if lone and health.wanted <= 1:
@@ -329,7 +337,8 @@ def probes(case: Case) -> bool:
 
 
 def _prometheus(case: Case, probe: Mapping[str, Any]) -> bool:
-    outside, value = case.outside, float(case.outside.value)
+    outside = case.outside
+    value = float(case.outside.value)
     if not _has_values(case.target, probe["query"]) or "prometheus" in outside.away:
         return False
     if outside.series != 1 or outside.warns or abs(outside.clock_ahead) > 300 or not math.isfinite(value):

@@ -30,7 +30,8 @@ from tests.oracle.rules import RULES, denying
 SCENES = int(os.environ.get("SIMIAN_SCENES", "25000"))
 SEED = os.environ.get("SIMIAN_SEED", "part 4")
 """`make soak` compares a million scenes with another seed each time."""
-PARTS, SCENES_PER_CONFIG = 4, 250
+PARTS = 4
+SCENES_PER_CONFIG = 250
 
 
 WITHOUT_RULE = {"select", "conformity", "policies", "overlap", "callers"}
@@ -47,9 +48,11 @@ def test_every_guard_has_a_rule() -> None:
 @pytest.mark.timeout(0)
 @pytest.mark.parametrize("part", [0, *(pytest.param(part, marks=pytest.mark.slow) for part in range(1, PARTS))])
 def test_the_guards_and_the_oracle_agree(part: int, tmp_path: Path) -> None:
-    rng, count = Random(f"{SEED}/{part}"), Counter[frozenset[str]]()
+    rng = Random(f"{SEED}/{part}")
+    count = Counter[frozenset[str]]()
     while count.total() < SCENES // PARTS:
-        config, folder = random_config(rng, count.total()), tmp_path / str(count.total())
+        config = random_config(rng, count.total())
+        folder = tmp_path / str(count.total())
         folder.mkdir()
         real = make_guards(config, folder)
         for case, expected in islice(RandomScenes(rng, config), SCENES_PER_CONFIG):
@@ -68,11 +71,13 @@ def test_the_guards_and_the_oracle_agree(part: int, tmp_path: Path) -> None:
 def test_members_of_a_group_get_one_answer_unless_a_guard_says_that_one_differs(tmp_path: Path) -> None:
     rng = Random("groups")
     for number in range(10):
-        config, folder = random_config(rng, number), tmp_path / str(number)
+        config = random_config(rng, number)
+        folder = tmp_path / str(number)
         folder.mkdir()
         guards = [guard for guard in make_guards(config, folder).guards.values() if GuardOptions.of(guard).early]
         for case, _ in islice(RandomScenes(rng, config), 200):
-            scene, target = case.scene, case.scene.fault.target
+            scene = case.scene
+            target = case.scene.fault.target
             young = replace(target, id="young", name="young", created=scene.now, facts={})
             scenes = [
                 replace(scene, blast_radius=(), fault=replace(scene.fault, target=one)) for one in (target, young)

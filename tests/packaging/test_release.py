@@ -48,7 +48,8 @@ def test_the_same_sources_give_the_same_files_in_another_folder_and_later(tmp_pa
 def build_in(folder: Path) -> dict[str, str]:
     """The files that are cheap to build, by name without version, and their digests."""
     for name in (*agent_image.SOURCES, "helm", "tools/cluster", "tools/__init__.py"):
-        source, copy = HOME / name, folder / name
+        source = HOME / name
+        copy = folder / name
         copy.parent.mkdir(parents=True, exist_ok=True)
         if source.is_dir():
             shutil.copytree(source, copy, symlinks=True, copy_function=shutil.copy)

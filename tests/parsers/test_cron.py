@@ -16,7 +16,8 @@ from simian_army.scheduler.windows import MONTHS, WEEKDAYS
 
 def field(first: int, last: int) -> st.SearchStrategy[str]:
     """Return ``*``, ``5``, ``5-9``, ``*/2``, ``5-9/2``, ``5/2`` or a list of these."""
-    number, step = st.integers(first, last), st.integers(1, 3)
+    number = st.integers(first, last)
+    step = st.integers(1, 3)
     ends = st.tuples(number, number).map(sorted)
     part = st.one_of(
         st.just("*"),

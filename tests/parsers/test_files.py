@@ -24,7 +24,8 @@ TEXT = st.text(st.characters(exclude_categories=["Cs"]))
 
 @given(TEXT.filter(lambda text: not text.startswith("\ufeff")))
 def test_text_is_the_same_in_every_encoding(text: str) -> None:
-    little, big = "\ufeff".encode("utf-16-le"), "\ufeff".encode("utf-16-be")
+    little = "\ufeff".encode("utf-16-le")
+    big = "\ufeff".encode("utf-16-be")
     contents = [
         text.encode(),
         text.encode("utf-8-sig"),

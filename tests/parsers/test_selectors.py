@@ -56,7 +56,8 @@ def take_word(tokens: list[str], allowed: re.Pattern[str]) -> str:
 
 def take_values(tokens: list[str]) -> list[str]:
     end = tokens.index(")")
-    inside, tokens[: end + 1] = tokens[:end], []
+    inside = tokens[:end]
+    tokens[: end + 1] = []
     if inside[:1] != ["("]:
         raise ValueError("a list stands in parentheses")
     values = [value.strip() for value in " ".join(inside[1:]).split(",")]

@@ -217,7 +217,8 @@ def job(name: str, **changed: Any) -> dict[str, Any]:
 
 
 def test_gitlab_examples_share_one_setup():
-    setup, pipeline = yaml.safe_load(TEST_GITLAB), yaml.safe_load(GITLAB)
+    setup = yaml.safe_load(TEST_GITLAB)
+    pipeline = yaml.safe_load(GITLAB)
     assert (pipeline["include"], pipeline["variables"]) == (setup["include"], setup["variables"])
 
 

@@ -202,7 +202,8 @@ def test_every_call_that_is_not_answered_well_is_an_error_that_says_where(adapte
         serving(lambda _: answer) as server,
         adapter.connect(server.url, clock=FakeClock(), timeout=timeout) as platform,
     ):
-        kind, mark = adapter.fault_kind(platform), toxiproxy.MARK
+        kind = adapter.fault_kind(platform)
+        mark = toxiproxy.MARK
         target = {"node": NODE, "instance": INSTANCE}.get(kind.target_kind) or toxiproxy.at(server.url, "p")
         fault = Fault(kind.name, target, {"latency": 50} if kind.target_kind == "proxy" else {}, undo=adapter.undo)
         for call in (
@@ -225,7 +226,8 @@ DENIED = 'admission webhook "gate.example.com" denied the request: no hogs'
 QUOTA = 'pods "hog" is forbidden: exceeded quota: small, requested: cpu=1, used: cpu=0, limited: cpu=500m'
 POLICY = "pods \"hog\" is forbidden: ValidatingAdmissionPolicy 'calm' with binding 'all' denied request: no"
 ROLE = r'add to a Role in namespace shop: .*"pods/eviction".*verbs: \["create"\]'
-status, ec2_error = kubernetes.status, aws.ec2_error
+status = kubernetes.status
+ec2_error = aws.ec2_error
 REFUSALS: list[tuple[str, Reply, type[SimianError], str]] = [
     ("kubernetes", status(403, "User x cannot"), Forbidden, ROLE),
     ("kubernetes", status(409, "Precondition failed: UID in precondition: a, UID in object meta: b"), Gone, "UID"),
@@ -311,7 +313,8 @@ def test_a_list_waits_for_an_overloaded_kubernetes_as_long_as_its_time_limit_all
 
 def wait_for(headers: Sequence[str], read: Callable[[Kubernetes], object]) -> float:
     """Return how many seconds a read waits in all for a server that sends these values of Retry-After."""
-    retry_after, clock = iter(headers), FakeClock(ticks=0)
+    retry_after = iter(headers)
+    clock = FakeClock(ticks=0)
     overloaded = status(429, "too many")
     with serving(lambda _: replace(overloaded, headers={"Retry-After": next(retry_after)})) as server:
         with kubernetes.connected(server.url, clock=clock, timeout=10.0) as cluster:
@@ -357,7 +360,8 @@ PERHAPS_SENT = [
     ("errors", "kind"), [(NOT_SENT, PlatformError), (NO_CREDENTIALS, Forbidden), (PERHAPS_SENT, Unknown)]
 )
 def test_only_a_change_that_was_sent_may_have_happened(errors: list[Exception], kind: type[SimianError]) -> None:
-    change, read = Call("ec2", "StopInstances", act=True), Call("ec2", "DescribeInstances")
+    change = Call("ec2", "StopInstances", act=True)
+    read = Call("ec2", "DescribeInstances")
     for error in errors:
         assert type(error_of(change, error)) is kind, error
         assert type(error_of(read, error)) is (PlatformError if kind is Unknown else kind), error

@@ -31,7 +31,8 @@ from tests.platforms.toxiproxy import stub as toxiproxy
 from tools.cluster.links import Links
 from tools.cluster.plane import Cluster
 
-FLEET, KEY = "contract", b"contract-key-of-32-characters-xx"
+FLEET = "contract"
+KEY = b"contract-key-of-32-characters-xx"
 
 
 @dataclass(frozen=True)
@@ -258,7 +259,8 @@ def test_each_fault_changes_only_its_target_and_its_revert_restores_it(server: S
     server.fill(5)
     with server.connected() as platform:
         for case in server.cases:
-            before, writes = server.state(), server.writes()
+            before = server.state()
+            writes = server.writes()
             kind, fault, mark = prepared(server, platform, case)
             if kind.reversible:
                 assert kind.revert(fault, mark).holds, "there is nothing to undo yet"
@@ -284,7 +286,8 @@ def check_mark(server: Server, platform: Any, kind: FaultKind, fault: Fault) -> 
     """Check that a held fault is found by its mark, which keeps other runs from the target."""
     found = {(target.id, mark.run) for target, mark in platform.marked() if mark}
     assert (fault.target.id, mark_of(fault).run) in found
-    held, mark_of_another_run = server.state(), mark_of(fault, "klmnopqrst")
+    held = server.state()
+    mark_of_another_run = mark_of(fault, "klmnopqrst")
     with pytest.raises(Refused):
         kind.prepare(fault)
     with pytest.raises(Refused):

@@ -30,7 +30,8 @@ def running(name: str, folder: Path, config: str, *options: str) -> Iterator[str
     (folder / "config.yaml").write_text(config)
     port = free_port()
     options = (f"--config.file={folder / 'config.yaml'}", f"--web.listen-address=127.0.0.1:{port}", *options)
-    part, url = Part([binary(name), *options], folder / "log.txt"), f"http://127.0.0.1:{port}"
+    part = Part([binary(name), *options], folder / "log.txt")
+    url = f"http://127.0.0.1:{port}"
 
     def is_ready() -> bool:
         part.check()

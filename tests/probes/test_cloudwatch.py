@@ -19,7 +19,8 @@ from tests.platforms.aws.world import HOME, World, connected
 from tests.probes.probing import CLOCK, run_probe
 from tests.stub_server import serving
 
-EU, US = "eu-west-1", "us-east-1"
+EU = "eu-west-1"
+US = "us-east-1"
 
 
 @pytest.fixture(scope="module")
@@ -103,7 +104,8 @@ def test_the_newest_value_of_a_metric_must_be_within_its_limits(world: World, aw
         reader = MetricReader(aws.finder.lists)
         return run_probe(CloudWatchMetricProbe(reader, metric, (f"*/{region}",), None, most, CLOCK, 20.0))
 
-    at, dimensions = CLOCK.now() - timedelta(seconds=90), [{"Name": "Path", "Value": "/pay"}]
+    at = CLOCK.now() - timedelta(seconds=90)
+    dimensions = [{"Name": "Path", "Value": "/pay"}]
     datum = {"MetricName": "Errors", "Dimensions": dimensions, "Value": 3.0, "Timestamp": at}
     world.api("cloudwatch", EU).put_metric_data(Namespace="Shop", MetricData=[datum])
     result = probe(most=2)

@@ -15,14 +15,18 @@ TEXT = st.text(st.characters(exclude_categories=["Cs"])) | st.text("\\\"'`$.*+?|
 
 def unquote(text: str) -> str:
     """Return what a Go string literal means; nothing may follow it."""
-    quote, rest, meaning = text[0], text[1:], ""
+    quote = text[0]
+    rest = text[1:]
+    meaning = ""
     while rest[0] != quote:
         assert rest[0] != "\n"
         if rest[0] != "\\":
-            meaning, rest = meaning + rest[0], rest[1:]
+            meaning = meaning + rest[0]
+            rest = rest[1:]
             continue
         assert rest[1] in ("\\", "n", quote)
-        meaning, rest = meaning + ("\n" if rest[1] == "n" else rest[1]), rest[2:]
+        meaning = meaning + ("\n" if rest[1] == "n" else rest[1])
+        rest = rest[2:]
     assert rest == quote
     return meaning
 
@@ -31,7 +35,8 @@ def unquote(text: str) -> str:
 def test_in_a_label_any_value_is_itself(value: str, quote: str) -> None:
     query = parse(f'sum(up{{a={quote}pre-$name{quote}, b="b"}}) > 0 # c')
     filled = query.fill({"name": value})
-    before, after = "sum(up{a=", ', b="b"}) > 0 # c'
+    before = "sum(up{a="
+    after = ', b="b"}) > 0 # c'
     assert filled.startswith(before) and filled.endswith(after)
     assert unquote(filled[len(before) : -len(after)]) == f"pre-{value}"
 

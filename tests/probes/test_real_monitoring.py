@@ -33,7 +33,8 @@ def prometheus(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 
 @pytest.fixture(scope="module")
 def alertmanager(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    folder, config = tmp_path_factory.mktemp("alertmanager"), "{route: {receiver: nobody}, receivers: [{name: nobody}]}"
+    folder = tmp_path_factory.mktemp("alertmanager")
+    config = "{route: {receiver: nobody}, receivers: [{name: nobody}]}"
     options = (f"--storage.path={folder / 'data'}", "--cluster.listen-address=")
     with running("prometheus-alertmanager", folder, config, *options) as url:
         yield url

@@ -93,7 +93,8 @@ def test_an_old_answer_does_not_count() -> None:
 
 
 def test_a_failed_request_is_a_problem_until_the_next_one() -> None:
-    server, errors = FakeServer(), iter([PlatformError("nobody is there"), ValueError("nonsense")])
+    server = FakeServer()
+    errors = iter([PlatformError("nobody is there"), ValueError("nonsense")])
 
     def fail() -> ProbeResult:
         raise next(errors)
@@ -111,7 +112,8 @@ def test_after_the_machine_had_no_thread_left_the_next_request_works() -> None:
     def no_thread(_: Callable[[], None]) -> None:
         raise RuntimeError("can't start new thread")
 
-    start_thread, server.runner.spawn = server.runner.spawn, no_thread
+    start_thread = server.runner.spawn
+    server.runner.spawn = no_thread
     for _ in range(THREADS + 1):
         with pytest.raises(RuntimeError):
             server.now("a")
@@ -121,14 +123,16 @@ def test_after_the_machine_had_no_thread_left_the_next_request_works() -> None:
 
 
 def test_many_threads_with_the_same_request_share_one() -> None:
-    requests, released = list[str](), threading.Event()
+    requests = list[str]()
+    released = threading.Event()
 
     def ask() -> ProbeResult:
         requests.append("once")
         released.wait(BUSY)
         return FINE
 
-    runner, request = ProbeRunner(CLOCK), ProbeRequest(("a",), "server", BUSY, ask)
+    runner = ProbeRunner(CLOCK)
+    request = ProbeRequest(("a",), "server", BUSY, ask)
     with ThreadPoolExecutor(20) as pool:
         results = pool.map(lambda _: runner.now([request] * 20), range(20))
         released.set()
@@ -137,7 +141,9 @@ def test_many_threads_with_the_same_request_share_one() -> None:
 
 
 def test_some_requests_run_at_once_but_not_too_many() -> None:
-    together, running, counts = threading.Barrier(5, timeout=BUSY), list[int](), list[int]()
+    together = threading.Barrier(5, timeout=BUSY)
+    running = list[int]()
+    counts = list[int]()
 
     def ask() -> ProbeResult:
         running.append(1)

@@ -117,7 +117,8 @@ def test_the_password_of_a_url_is_sent_and_never_shown() -> None:
 
 
 def test_a_certificate_must_be_from_a_trusted_authority_and_for_that_host(tmp_path: Path) -> None:
-    authority, tls = Authority(tmp_path), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority = Authority(tmp_path)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(*authority.issue("page", hosts=["127.0.0.1"]))
     ca = str(authority.file)
     with serving(lambda _: WELL, tls) as page:

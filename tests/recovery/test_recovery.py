@@ -169,7 +169,8 @@ def test_a_fault_is_taken_over_when_it_is_found_twice_and_nobody_is_injecting_it
 
 
 def test_recovery_is_repeated_whatever_breaks_until_it_is_stopped() -> None:
-    runs, three = list[int](), Event()
+    runs = list[int]()
+    three = Event()
 
     class Breaking:
         def run_once(self) -> int:

@@ -14,7 +14,8 @@ def revert(world: World, run: str = "", seconds: float = 30) -> tuple[list[str],
     """Return the targets that were reverted, why others were not, and which places are in doubt."""
     records = SignedRecords(KEY, FLEET, world.records, world.clock)
     command = LedgerlessRevert(world.platforms, {"lever": cast(FaultKind, world.kind)}, records, world.clock)
-    found, reverted = command.find(run), list[RevertedFault]()
+    found = command.find(run)
+    reverted = list[RevertedFault]()
     left = command.revert(found, seconds, reverted.append)
     names = sorted(fault.orphan.fault.target.id for fault in reverted)
     return names, [fault.proof.detail for fault in left], found.doubts

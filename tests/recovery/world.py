@@ -27,7 +27,9 @@ from simian_army.recovery.watchdog.record import Record, SignedRecords, record_n
 from tests.engine.fakes import NOW, FakeClock, FakeWatchdog, HolderSetup, Lever
 from tests.marks import signed
 
-KEY, FLEET, HOLD = b"recovery-key", "test", 60.0
+KEY = b"recovery-key"
+FLEET = "test"
+HOLD = 60.0
 
 
 def fault_on(name: str, scope: str = "") -> Fault:
@@ -50,7 +52,8 @@ class MarkedLevers:
     def marked(self, scopes: Collection[str] = ()) -> Iterator[tuple[Target, Mark | None]]:
         self.scopes.append(frozenset(scopes))
         for name, text in list(self.marks.items()):
-            target, mark = fault_on(name).target, marks.from_text(text)
+            target = fault_on(name).target
+            mark = marks.from_text(text)
             is_genuine = mark is not None and marks.verify(KEY, mark, target, FLEET)
             yield (target, mark) if is_genuine else (replace(target, facts={"mark": text}), None)
         self.while_listing()
@@ -87,7 +90,8 @@ class World:
     """What outlives an agent, and the ``recovery`` and ``fault_holder`` of the one that runs."""
 
     def __init__(self, folder: Path) -> None:
-        self.clock, self.levers = FakeClock(), MarkedLevers()
+        self.clock = FakeClock()
+        self.levers = MarkedLevers()
         self.kind = MarkedLever(levers=self.levers)
         self.records = FileRecordStore(folder / "records")
         self.ledger = SqlLedger.open(f"sqlite:///{folder / 'ledger.db'}", KEY)
@@ -115,7 +119,8 @@ class World:
 
     def add_events(self, run: str, name: str, *phases: Phase, scope: str = "") -> Mark:
         """Write what the ledger has of a fault that began now. Returns its mark, which is not on the lever yet."""
-        fault, deadline = fault_on(name, scope), self.clock.now() + timedelta(seconds=HOLD)
+        fault = fault_on(name, scope)
+        deadline = self.clock.now() + timedelta(seconds=HOLD)
         for phase in phases:
             data = fault_json(fault, deadline) if phase is Phase.INTENDED else {}
             self.ledger.append(self.event_factory.create(phase, Run(run, "e", NOW, ""), fault.target, **data))
@@ -128,7 +133,8 @@ class World:
 
     def add_record(self, run: str, name: str, scope: str = "") -> str:
         """Write the watchdog's record of a fault that began now; returns its name."""
-        mark, fault = self.add_events(run, name, scope=scope), fault_on(name, scope)
+        mark = self.add_events(run, name, scope=scope)
+        fault = fault_on(name, scope)
         record = Record(Run(run, "e", NOW, ""), fault, mark, mark.deadline)
         self.records.put(record.name, to_text(KEY, record))
         return record.name

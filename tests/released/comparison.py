@@ -67,12 +67,14 @@ def _renamed(described: Any, older: Names) -> Any:
 
 
 def _command(what: str, released: Described, today: Described) -> Iterator[str]:
-    before, now = released["arguments"], today["arguments"]
+    before = released["arguments"]
+    now = today["arguments"]
     if len(now) < len(before):
         yield f"{what} takes {len(now)} arguments, and took {len(before)}"
     for number, argument in enumerate(now):
         yield from _input(f"{what}: argument {number + 1}", before[number] if number < len(before) else {}, argument)
-    known, there = _by_name(released["options"]), _by_name(today["options"])
+    known = _by_name(released["options"])
+    there = _by_name(today["options"])
     yield from _each(known, there, f"{what}: option {{}}", _input)
     for option in today["options"]:
         if option.get("required") and not known.keys() & set(option["names"]):
@@ -134,7 +136,8 @@ def _class(what: str, released: Described, today: Described) -> Iterator[str]:
             yield f"{what}.{name} is {today['values'][name]!r}, and was {value!r}"
     if "parameters" in released:
         yield from _parameters(what, released["parameters"], today["parameters"])
-    before, now = _members(released), _members(today)
+    before = _members(released)
+    now = _members(today)
     still_read = {name: None for name in today.get("optional", ()) if name in before}
     yield from _each(before, still_read | now, f"{what}.{{}}", _member)
     if released.get("written by others"):

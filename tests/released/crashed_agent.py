@@ -26,7 +26,8 @@ def cluster_after_the_crash(folder: Path) -> Iterator[KubeServer]:
     """Start the cluster with every object as it was, uids and marks included; `folder` gets the way to it."""
     server = KubeServer(startup=0.05)
     for one in json.loads((SAVED / "cluster.json").read_text(encoding="utf-8")):
-        kind, metadata = server.cluster.kinds.of(one["apiVersion"], one["kind"]), one["metadata"]
+        kind = server.cluster.kinds.of(one["apiVersion"], one["kind"])
+        metadata = one["metadata"]
         assert kind is not None
         server.cluster.store.put(Key(kind.id, metadata.get("namespace", ""), metadata["name"]), one)
     with server:

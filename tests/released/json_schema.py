@@ -27,7 +27,8 @@ def _key(field: FieldInfo) -> dict[str, Any]:
 
 
 def _type(kind: Any) -> dict[str, Any]:
-    origin, parts = get_origin(kind), get_args(kind)
+    origin = get_origin(kind)
+    parts = get_args(kind)
     if isinstance(kind, type) and issubclass(kind, Section):
         return schema_of(kind)
     if isinstance(kind, type) and issubclass(kind, Enum):

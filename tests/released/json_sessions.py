@@ -71,7 +71,8 @@ def simian(shop: Shop, name: str, arguments: str = "", *, option: str = "--json"
     """Run the command that ``name`` starts with, and parse the JSON documents in its output."""
     words = shlex.split(f"{name.partition(':')[0]} {arguments} {option}")
     done = run_simian(*words, cwd=shop.folder, typed=typed)
-    text, documents = done.stdout.strip(), []
+    text = done.stdout.strip()
+    documents = []
     assert text, f"{name}: {done.stderr}"
     while text:
         document, end = json.JSONDecoder().raw_decode(text)

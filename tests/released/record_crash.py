@@ -30,7 +30,8 @@ from tests.released.crashed_agent import SAVED, changeable, connect, json_lines,
 from tools.cluster.waiting import until
 
 Json = dict[str, Any]
-HOST, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
+HOST = "kubernetes.io/hostname"
+ZONE = "topology.kubernetes.io/zone"
 SLOW_IMPORTS = ("simian_army.app.build", "kubernetes.client", "alembic.command")
 SECONDS = 300  # a busy machine needs long for so many processes
 CONFIG = """\

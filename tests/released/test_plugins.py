@@ -34,7 +34,10 @@ class EarlierFault(PowerCut):
     """Declares what it affects by the older names, with a parameter that is only explained in words."""
 
     params: Mapping[str, str] = {"grace": "seconds until the pod is killed"}
-    also, stops, bears, anew = ("node",), "reach", ("service",), True
+    also = ("node",)
+    stops = "reach"
+    bears = ("service",)
+    anew = True
 
     def stops_by(self, fault: object) -> str:
         return "reach" if fault else "nobody"
@@ -55,13 +58,15 @@ def test_a_fault_loads_with_the_options_that_it_declares_by_older_names() -> Non
 
 
 class TodaysFault(PowerCut):
-    target_kind, unavailable = "pod", "nobody"
+    target_kind = "pod"
+    unavailable = "nobody"
 
 
 class MixedFault(TodaysFault):
     """Declares by older names what its base class does by today's, and some of it for each object."""
 
-    strikes, stops = "node", "reach"
+    strikes = "node"
+    stops = "reach"
 
     def __init__(self, port: Any) -> None:
         super().__init__(port)

@@ -7,7 +7,8 @@ from collections.abc import Iterator
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
-NUMBER, TEXT = r"\d+(\.\d+)?", r"(?s).*"
+NUMBER = r"\d+(\.\d+)?"
+TEXT = r"(?s).*"
 NAME = r"\S(.*\S)?"
 ATTRIBUTES = {
     "testsuites": {},

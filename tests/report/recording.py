@@ -39,7 +39,8 @@ class Recorder:
     """Writes what happens to one pod to the ledger, as an agent does."""
 
     def __init__(self, ledger: SqlLedger, pod: str = "web-1") -> None:
-        self.ledger, self.clock = ledger, FakeClock(NOON)
+        self.ledger = ledger
+        self.clock = FakeClock(NOON)
         self.pod = Target("kubernetes", "pod", "web-1", pod, "shop", "shop/Deployment/web", None, {})
         self.about = subjects_data([Subject(self.pod.group, {"web": IMAGE}, "4")], CLUSTER).data
 
@@ -91,7 +92,8 @@ class Recorder:
 def record_failed_run(recorder: Recorder, run: str) -> None:
     """Record a run with everything that a report can show: a slow page, a comparison, a cause, and spared targets."""
     recorder.fault(run, outcome="bad", detail="3 of 4 are ready", recovered=None)
-    start, end = NOON.timestamp(), recorder.clock.now().timestamp()
+    start = NOON.timestamp()
+    end = recorder.clock.now().timestamp()
     slow = [Sample(start + second, 40.0 + 15 * second, fine=second < 31) for second in range(0, 60, 2)]
     recorder.steady_state(run, "broken", *slow, Sample(end - 1, None, fine=None))
     pods = Measurement("workload shop/web", "during", (Sample(start, 4.0, fine=True), Sample(end, 3.0, fine=True)))

@@ -49,7 +49,8 @@ def data(compared: Compared) -> Any:
 def test_the_50_worst_get_a_chart_and_each_other_a_row() -> None:
     factors = {f"m{number}": 1.0 for number in range(60)} | {"m7": 2, "m58": 5, "m3": 1.1, "m9": 0.5, "m20": None}
     compared = compare(measured("v2", "v1", factors), {})
-    metrics, page = data(compared)["metrics"], Html(compared)
+    metrics = data(compared)["metrics"]
+    page = Html(compared)
     names = [metric["name"] for metric in metrics]
     assert (names[:4], names[-1], sorted(names)) == (["m58", "m7", "m20", "m3"], "m9", sorted(factors))
     assert ["lines" in metric for metric in metrics] == [True] * 50 + [False] * 10
@@ -119,7 +120,8 @@ def test_losses_come_first_if_only_they_are_worse() -> None:
 
 def test_names_stay_text() -> None:
     name = "\"'><script>alert(1)</script><img src=//evil.example>{{ 7 * 7 }}&amp;\u202e\ud800"
-    pipeline, factors = Pipeline(), {f"{name}{number}": 1.07 for number in range(52)}
+    pipeline = Pipeline()
+    factors = {f"{name}{number}": 1.07 for number in range(52)}
     pipeline.judge(f"{name}1", name, None, **factors)
     compared = pipeline.judge(f"{name}2", f"{name}1", None, **factors)
     compared = replace(compared, measured=replace(compared.measured, notes=[name]))

@@ -68,7 +68,8 @@ def opened(browser: Browser, file: Path, size: tuple[int, int] = DESKTOP, scheme
 
 def test_the_page_loads_nothing_and_has_no_errors(browser: Browser, file: Path) -> None:
     page = browser.new_page(offline=True)
-    loaded, said = list[str](), list[str]()
+    loaded = list[str]()
+    said = list[str]()
     page.on("request", lambda request: loaded.append(request.url))
     page.on("console", lambda message: said.append(message.text))
     page.on("pageerror", lambda error: said.append(str(error)))
@@ -127,7 +128,8 @@ def test_everything_fits_and_can_be_told_apart(
 @pytest.fixture(scope="module")
 def comparison(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The page about the last of three releases, named by their commits, that each got slower."""
-    pipeline, file = Pipeline(), tmp_path_factory.mktemp("comparison") / "judge.html"
+    pipeline = Pipeline()
+    file = tmp_path_factory.mktemp("comparison") / "judge.html"
     factors = {f'latency{{path="/api/customers/orders/{number}"}}': 1.06 if number < 20 else 1 for number in range(55)}
     for number in range(3):
         compared = pipeline.judge(f"{number + 1}" * 40, f"{number}" * 40, None, **factors, queue=None)

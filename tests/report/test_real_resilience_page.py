@@ -55,7 +55,8 @@ def test_fix_can_be_copied(tabs: Tabs, tmp_path: Path) -> None:
 
 
 def test_page_needs_no_script_and_loads_nothing(browser: Browser, tmp_path: Path) -> None:
-    page, loaded = browser.new_page(java_script_enabled=False, offline=True), list[str]()
+    page = browser.new_page(java_script_enabled=False, offline=True)
+    loaded = list[str]()
     page.on("request", lambda request: loaded.append(request.url))
     page.goto(url := saved(TESTS, tmp_path))
     expect(page.get_by_text("kubectl -n shop patch")).to_be_visible()

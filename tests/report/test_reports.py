@@ -158,7 +158,8 @@ def test_what_tenants_write_stays_text_in_every_format(ledger: SqlLedger) -> Non
     recorder.fault("run", outcome="bad", detail=HOSTILE)
     recorder.record("run", Phase.ANALYSED, whys=[{"why": HOSTILE, "remedy": HOSTILE, "owner": HOSTILE}])
     report = recorder.report("run")
-    page, period = write(report, Format.HTML), read_period(ledger, NOON, NOON, HOSTILE)
+    page = write(report, Format.HTML)
+    period = read_period(ledger, NOON, NOON, HOSTILE)
     for text in (page, write(period, Format.HTML)):
         tags = Tags(text)
         assert tags.active == set()
@@ -203,7 +204,8 @@ def test_the_page_names_every_chart_in_words_and_marks_the_bad_answer(ledger: Sq
 
 
 def test_requests_are_plotted_over_the_pod_events(ledger: SqlLedger) -> None:
-    recorder, at = Recorder(ledger), int(NOON.timestamp())
+    recorder = Recorder(ledger)
+    at = int(NOON.timestamp())
     changes = {0: PodChange.EVICTED, 2: PodChange.TERMINATED, 3: PodChange.REPLACEMENT_READY}
     events = [PodEvent(NOON + timedelta(seconds=after), each, "shop/web-1", "") for after, each in changes.items()]
     recorder.fault("run", outcome="clean", pods=msgspec.to_builtins(PodReport(tuple(events))))

@@ -94,7 +94,8 @@ def test_report_of_an_earlier_version_needs_no_checks_or_plots():
 
 @pytest.mark.parametrize("form", FORMATS, ids=str)
 def test_weakness_of_a_later_version_is_shown(form):
-    checks, found = (CheckResult("new-one", "failed", "It broke"),), (Weakness("new-one", "It broke", "Repair it."),)
+    checks = (CheckResult("new-one", "failed", "It broke"),)
+    found = (Weakness("new-one", "It broke", "Repair it."),)
     tests = (ResilienceTest("shutdown", weaknesses=found, checks=checks),)
     page = write(report_of(ResilienceReport("shop/Deployment/web", tests=tests)), form)
     assert all(words in page for words in ("new-one", "It broke", "Repair it."))
@@ -122,8 +123,10 @@ def plot(stage: str, *marks: Mark, failed: tuple[int, ...] = (0, 1, 1)) -> Plot:
 
 
 def test_each_weakness_shows_the_stage_in_which_it_appeared():
-    restarted, repeated = plot("refusal", Mark("probe", 2)), plot("refusal")
-    hang, failover = plot("hangs", failed=(0, 0)), plot("failover")
+    restarted = plot("refusal", Mark("probe", 2))
+    repeated = plot("refusal")
+    hang = plot("hangs", failed=(0, 0))
+    failover = plot("failover")
 
     def shown(weakness):
         return plots_showing([restarted, repeated, hang, failover], all_checks()[weakness].shown_by)

@@ -22,7 +22,8 @@ from tests.report.markup import HOSTILE
 from tests.stories.resilience_results import DROPS, PATCH
 
 EXEMPT = "exempt until 2099-01-01: long polling"
-REFUSES, NEVER = "refuses connections 0.07 s after deletion", "the pod never connected"
+REFUSES = "refuses connections 0.07 s after deletion"
+NEVER = "the pod never connected"
 ZEROS = (0, 0, 0, 0)
 
 
@@ -88,7 +89,8 @@ HOSTILE_TESTS = results_with(f"/{'long' * 40}{HOSTILE}", HOSTILE, HOSTILE, f"</p
 
 def report_of(*tests: ResilienceReport) -> model.Report:
     """Return the report of a run with these results."""
-    found, at = report_result(tests[0]), datetime(2026, 11, 23, 12, tzinfo=UTC)
+    found = report_result(tests[0])
+    at = datetime(2026, 11, 23, 12, tzinfo=UTC)
     status = model.STATUS_OF_WORD[found.word]
     return model.Report(
         id="ab12",

@@ -70,13 +70,21 @@ class Cluster:
     """
 
     def __init__(self, *objects, lists=None, **settings):
-        self.objects, self.lists, self.settings = objects, lists or {}, ResilienceSettings(**settings)
-        self.missing, self.tried, self.clock, self.seconds = [], None, self, 0.0
-        self.errors, self.webhook = {}, lambda _pod: None
+        self.objects = objects
+        self.lists = lists or {}
+        self.settings = ResilienceSettings(**settings)
+        self.missing = []
+        self.tried = None
+        self.clock = self
+        self.seconds = 0.0
+        self.errors = {}
+        self.webhook = lambda _pod: None
 
     def fault(self, **params):
         first = self.objects[0]
-        kind, name, uid = first["kind"], first["metadata"]["name"], first["metadata"]["uid"]
+        kind = first["kind"]
+        name = first["metadata"]["name"]
+        uid = first["metadata"]["uid"]
         target = Target("kubernetes", kind.lower(), uid, name, "shop", f"shop/{kind}/{name}", None, {})
         return Fault(TEST_POD, target, params, hold=timedelta(minutes=30))
 
@@ -137,7 +145,8 @@ class Cluster:
         return self.missing + [f"list {each}" for each in listed if each.removesuffix("s") in self.errors]
 
     def admit(self, _kind, manifest):
-        self.tried, admitted = manifest, deepcopy(manifest)
+        self.tried = manifest
+        admitted = deepcopy(manifest)
         self.webhook(admitted)
         return admitted
 

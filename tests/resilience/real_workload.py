@@ -78,7 +78,8 @@ class Web:
     @contextmanager
     def load(self, total):
         """Serve the metrics API, in which the real replicas share ``total`` bytes of memory and a test pod is idle."""
-        web, admin = self, self.cluster.admin
+        web = self
+        admin = self.cluster.admin
 
         class Handler(BaseHTTPRequestHandler):
             def do_GET(self):

@@ -5,7 +5,8 @@ import math
 from contextlib import closing, suppress
 from dataclasses import dataclass
 
-HOST, NEVER = "127.0.0.1", math.inf
+HOST = "127.0.0.1"
+NEVER = math.inf
 
 
 @dataclass(frozen=True)
@@ -59,10 +60,16 @@ class Process:
     """One run of the application. ``exit`` is a future with its exit code."""
 
     def __init__(self, app, port, store_port):
-        self.app, self.port, self.store_port = app, port, store_port
+        self.app = app
+        self.port = port
+        self.store_port = store_port
         self.loop = asyncio.get_running_loop()
-        self.exit, self.workers = self.loop.create_future(), asyncio.Semaphore(app.workers)
-        self.server, self.tasks, self.writers, self.pool = None, set(), set(), []
+        self.exit = self.loop.create_future()
+        self.workers = asyncio.Semaphore(app.workers)
+        self.server = None
+        self.tasks = set()
+        self.writers = set()
+        self.pool = []
         self.began = self.last_call = self.loop.time()
         self.responses = self.busy = self.failures = self.refusals = 0
         self.received = []
@@ -165,14 +172,13 @@ class Process:
     async def _call_store(self):
         if not self.store_port:
             return True
-        needs_validation, self.last_call = (
-            self.loop.time() - self.last_call > self.app.validates_after,
-            self.loop.time(),
-        )
+        needs_validation = self.loop.time() - self.last_call > self.app.validates_after
+        self.last_call = self.loop.time()
         if not self.is_broken and await self._ping_with_retries(1 if needs_validation else self.app.timeout):
             self.failures = 0
             return True
-        self.failures, self.is_broken = self.failures + 1, self.is_broken or not self.app.reconnects
+        self.failures = self.failures + 1
+        self.is_broken = self.is_broken or not self.app.reconnects
         self.has_failed = True
         if self.failures >= self.app.exits_after_failures:
             self.end(1)

@@ -27,7 +27,8 @@ from simian_army.resilience.timeline import Restart
 from tests.resilience.scripted_app import HOST, Process
 from tests.resilience.virtual_time import VirtualLoop
 
-PERIOD, FAILURES = 5, 3
+PERIOD = 5
+FAILURES = 3
 WINDOW = PERIOD * FAILURES + 2
 
 
@@ -64,11 +65,18 @@ class SimulatedReplica(Replica):
 
     def __init__(self, world, setup):
         super().__init__(world.loop, world)
-        self.world, self.pod, self.setup = world, world.pod_with(setup.fixes), setup
+        self.world = world
+        self.pod = world.pod_with(setup.fixes)
+        self.setup = setup
         self.is_signalled_directly = world.signal_takes is not None
         self.app = world.apps.get(len(world.replicas), world.app)
-        self.step, self.log, self.history, self.processes = setup.step, [], [], []
-        self.failures, self.is_ready, self.is_gone = {"/ready": 0, "/alive": 0}, False, False
+        self.step = setup.step
+        self.log = []
+        self.history = []
+        self.processes = []
+        self.failures = {"/ready": 0, "/alive": 0}
+        self.is_ready = False
+        self.is_gone = False
         forwards = [Forward(HOST, world.proxy_port, HOST, world.store_port)] if setup.dependency else []
         plan = world.plan
         endpoint = values.replace(plan.endpoint, port=world.port)
@@ -76,7 +84,8 @@ class SimulatedReplica(Replica):
         self.sidecar = Sidecar(HOST, spec, lambda: encode(self.step), self.log.append, self)
         if not world.can_fail_over:
             self.sidecar.unsupported = ["fail over", "unreachable"]
-        self.measuring, self.kubelet = world.loop.create_task(self.sidecar.run()), world.loop.create_task(self._run())
+        self.measuring = world.loop.create_task(self.sidecar.run())
+        self.kubelet = world.loop.create_task(self._run())
 
     def lifecycle(self):
         pod = self.pod
@@ -100,7 +109,9 @@ class SimulatedReplica(Replica):
         return self.world.log_in(self)
 
     def stop(self, grace):
-        loop, process, pod = self.world.loop, self.processes[-1], self.pod
+        loop = self.world.loop
+        process = self.processes[-1]
+        pod = self.pod
         self.kubelet.cancel()
         if self.is_signalled_directly:
             return self._signal(process, grace)
@@ -208,17 +219,24 @@ class World:
     def __init__(
         self, app, pod=None, *, paths=("/products",), need="", protocol="http", exempt=(), max_writes=None, **settings
     ):
-        self.app, self.pod, self.replicas, self.reports = app, pod or Pod(), [], []
-        self.stops_at, self.is_stopped = lambda _report, _activity: False, False
+        self.app = app
+        self.pod = pod or Pod()
+        self.replicas = []
+        self.reports = []
+        self.stops_at = lambda _report, _activity: False
+        self.is_stopped = False
         self.kubelet_delays = iter(())
         self.signal_takes = None  # seconds, if the replicas are signalled directly instead of through a kubelet
-        self.peers, self.can_fail_over, self.history = (), True, {}
+        self.peers = ()
+        self.can_fail_over = True
+        self.history = {}
         self.apps = {}  # for the replicas that behave differently, by their position
         self.busy_until = 0
         self.overlaps = Overlaps()
         self.sees_closed = True
         self.lock = threading.Lock()
-        self.discovery, self.secret_headers = None, ()
+        self.discovery = None
+        self.secret_headers = ()
         self.plan = Plan(
             Endpoint(8080, tuple(paths), protocol, ("/ready",), requests=tuple(map(HttpRequest.parse, paths))),
             dependencies=[Dependency("cache", need, (6379,))],

@@ -15,7 +15,8 @@ from tests.resilience.objects import Cluster, obj, replica, service, web, web_se
 
 CACHE = service("cache", 6379, clusterIP="10.96.0.20", selector={"app": "cache"})
 DB = service("db", 5432, namespace="data", clusterIP="10.96.0.30")
-TO_CACHE, TO_DB = Peer("10.96.0.20", 6379), Peer("10.96.0.30", 5432)
+TO_CACHE = Peer("10.96.0.20", 6379)
+TO_DB = Peer("10.96.0.30", 5432)
 SETTINGS = obj("ConfigMap", "settings", data={"CACHE": "redis://cache:6379", "DB": "db.data:5432"})
 FROM_SETTINGS = {"envFrom": [{"configMapRef": {"name": "settings"}}]}
 
@@ -174,7 +175,8 @@ def test_address_in_an_unreadable_namespace_is_only_listed():
 
 def test_services_are_listed_if_the_server_cannot_select_by_address():
     cluster = web(DB)
-    discovery, listed = discovery_in(cluster), cluster.listed
+    discovery = discovery_in(cluster)
+    listed = cluster.listed
 
     def without_the_field(kind, labels="", fields=(), scope=""):
         if kind == "service" and fields:
@@ -231,7 +233,8 @@ def test_drain_option_replaces_the_setting():
 
 
 def test_suggested_annotations_make_a_scheduled_test_match():
-    others, named = (CACHE, DB, SETTINGS, service("queue", 5672)), {"simian-army/dependencies": "queue"}
+    others = (CACHE, DB, SETTINGS, service("queue", 5672))
+    named = {"simian-army/dependencies": "queue"}
     attended = web(*others, app=FROM_SETTINGS, metadata={"annotations": named}).plan(attended=True, request="/products")
     scheduled = web(*others, metadata={"annotations": attended.report.annotations}).plan()
     assert (scheduled.plan.endpoint.paths, {*scheduled.redirects}) == (("/products",), {"queue", "cache", "db.data"})
@@ -243,7 +246,8 @@ def test_nothing_is_suggested_if_everything_was_named():
 
 def test_probe_path_and_unreached_dependency_are_not_suggested():
     discovery = discovery_in(web(CACHE, DB, SETTINGS, app={**FROM_SETTINGS, **PROBED}), only=["dependency"])
-    report, candidates = discovery.planned.report, discovery.planned.plan.endpoint.candidates
+    report = discovery.planned.report
+    candidates = discovery.planned.plan.endpoint.candidates
     tests = (replace(report.tests[0], facts=DependencyFacts("cache")), report.tests[1])
     suggested = discovery.annotations(replace(report, tests=tests, finished=2, paths=candidates[1:2]))
     assert suggested == {"simian-army/dependencies": "cache"}

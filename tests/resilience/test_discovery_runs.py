@@ -12,7 +12,8 @@ from tests.resilience.simulation import Pod, World
 
 READY = RequestPath("/ready", Source("probe", "readiness probe"))
 ALIVE = RequestPath("/alive", Source("probe", "liveness probe"))
-CACHE, OUTSIDE = ("10.96.0.7", 6379), ("203.0.113.5", 443)
+CACHE = ("10.96.0.7", 6379)
+OUTSIDE = ("203.0.113.5", 443)
 NO_ROOT = {"missing": ("/",)}
 
 
@@ -36,7 +37,8 @@ class Directory:
 def without_dependencies(app, *peers, **options):
     world = World(app, **options)
     world.plan = replace(world.plan, dependencies=[], watches_connections=True)
-    world.peers, world.discovery = peers, Directory()
+    world.peers = peers
+    world.discovery = Directory()
     return world
 
 

@@ -209,7 +209,8 @@ def test_throttled_route_fails_in_the_table_but_is_not_accused():
 @pytest.mark.slow
 def test_only_a_busy_connection_counts_as_a_migration(busy_until, waits):
     world = World(App(connects_at_start="gives up", readiness_uses_store=True), **QUICK)
-    world.peers, world.busy_until = [("10.0.0.5", 5432)], busy_until
+    world.peers = [("10.0.0.5", 5432)]
+    world.busy_until = busy_until
     test = world.fail("cold_start")
     assert (found(test), test.seconds > 400) == ({"needs-dependency-to-start"}, waits)
 

@@ -173,7 +173,8 @@ def test_network_tables_give_refusals_and_outside_peers(tmp_path):
     ]
     (tmp_path / "tcp").write_text("\n".join(rows))
     (tmp_path / "tcp6").write_text("0: 0000000000000000FFFF00000500C80A:D004 0000000000000000FFFF00000900600A:1538 01")
-    tables, missing = KernelTables(str(tmp_path), [9100]), KernelTables(str(tmp_path / "missing"))
+    tables = KernelTables(str(tmp_path), [9100])
+    missing = KernelTables(str(tmp_path / "missing"))
     is_open = {("10.96.0.7", 6379): True, ("10.96.0.8", 80): False, ("10.96.0.9", 5432): True}
     assert (tables.refusals(), tables.peers()) == (37, is_open)
     assert (missing.refusals(), missing.peers()) == (-1, {})

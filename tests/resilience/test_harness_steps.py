@@ -222,7 +222,8 @@ def test_burst_fills_the_pool_before_normal_traffic(rig):
     rig.begin(burst=20, delay=5, rate=10, limits=[1, 0, 1])
     assert not rig.after(0.5).burst.is_over
     assert rig.after(1.5).burst == Burst(is_over=True, sent=20, failed=0, concurrent=20, peak=8)
-    burst, normal = rig.requests[:20], rig.requests[20:]
+    burst = rig.requests[:20]
+    normal = rig.requests[20:]
     assert [request.route for request in burst] == [0, 2] * 10
     assert normal[0].start - burst[-1].start == pytest.approx(0.7, abs=0.02)
     assert max(request.seconds for request in normal) < 0.01

@@ -21,8 +21,11 @@ class SlowStore(World):
     def __init__(self, activity, seconds, app=SOUND, *, after=0.01, is_noticed=True):
         super().__init__(app, **QUICK)
         self.plan = replace(self.plan, failures=("refusal", "hang"))
-        self.activity, self.seconds, self.after = activity, seconds, after
-        self.begins, self.checked = inf, 0
+        self.activity = activity
+        self.seconds = seconds
+        self.after = after
+        self.begins = inf
+        self.checked = 0
         if is_noticed:
             self.overlaps = Overlaps(self.find, self._remove_replica)
 
@@ -39,7 +42,8 @@ class SlowStore(World):
         return 1.5 if self.begins <= self.loop.time() < self.begins + self.seconds else 0
 
     def find(self):
-        since, self.checked = self.checked, self.loop.time()
+        since = self.checked
+        self.checked = self.loop.time()
         return FAULT if self.begins <= self.checked and since < self.begins + self.seconds else ""
 
     def ever_reported(self):

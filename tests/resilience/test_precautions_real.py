@@ -28,7 +28,9 @@ from tools.cluster.api import ApiSaidError
 from tools.cluster.fleet import FleetOptions, fleet
 from tools.cluster.waiting import BUSY, until
 
-PASSED, REFUSED, INCONCLUSIVE = 0, 3, 4
+PASSED = 0
+REFUSED = 3
+INCONCLUSIVE = 4
 NODES = [f"{POOL}-{number}" for number in range(3)]
 ADMISSION = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolic"
 NAMESPACES = (f"{POOL}-{number}" for number in count())
@@ -195,7 +197,8 @@ def test_drain_completes_and_ends_the_test(web, simian_test, has_budget):
 @pytest.fixture
 def required_label(web):
     """An admission policy that requires the label app.kubernetes.io/name of every pod in the namespace."""
-    admin, name = web.cluster.admin, {"metadata": {"name": web.namespace}}
+    admin = web.cluster.admin
+    name = {"metadata": {"name": web.namespace}}
     rules = [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}]
     check = {"expression": "'app.kubernetes.io/name' in object.metadata.labels", "message": "name it"}
     here = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": web.namespace}}}
@@ -242,7 +245,8 @@ def test_pod_is_admitted_under_strict_policies(web, simian_test, required_label)
 
 def test_role_without_the_optional_reads_is_enough(web, monkeypatch):
     web.deploy()
-    here, everywhere = [], [rights.rule("", "namespaces", "get")]
+    here = []
+    everywhere = [rights.rule("", "namespaces", "get")]
     required = [each for each in ResilienceTests.permissions if each not in ResilienceTests.optional_permissions]
     for verb, group, *resource in required:
         rules = everywhere if (verb, group, *resource) in ResilienceTests.cluster_permissions else here
@@ -257,7 +261,8 @@ def test_role_without_the_optional_reads_is_enough(web, monkeypatch):
             lambda: not port.missing_permissions(web.namespace, required, ResilienceTests.cluster_permissions),
         )
         (target,) = port.find(Selector("deployment", (web.namespace,)))
-        kind, fault = ResilienceTests(port), Fault(TEST_POD, target, {}, hold=timedelta(minutes=20))
+        kind = ResilienceTests(port)
+        fault = Fault(TEST_POD, target, {}, hold=timedelta(minutes=20))
         assert kind.prepare(fault)
         assert sum(note.startswith("Not checked") for note in kind.plan_tests(fault).notes) == 5
     finally:

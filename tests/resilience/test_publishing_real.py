@@ -58,7 +58,8 @@ def revisions(web):
 
 @contextmanager
 def policy_that_edits_templates(web):
-    admin, name = web.cluster.admin, {"metadata": {"name": NAMESPACE}}
+    admin = web.cluster.admin
+    name = {"metadata": {"name": NAMESPACE}}
     rules = [{"apiGroups": ["apps"], "apiVersions": ["v1"], "operations": ["UPDATE"], "resources": ["deployments"]}]
     edit = "[JSONPatch{op: 'add', path: '/spec/template/metadata/labels/injected', value: 'yes'}]"
     spec = {"matchConstraints": {"resourceRules": rules}, "reinvocationPolicy": "Never"}
@@ -83,7 +84,9 @@ def test_publishing_never_starts_a_rollout(web, tmp_path, monkeypatch):
     commands = fleet(web.cluster, tmp_path, FleetOptions(namespaces=NAMESPACE))
     commands.config.write_text(commands.config.read_text().replace("namespaces:", "timeout: 30s, namespaces:"))
     test = ("test", f"{NAMESPACE}/web", "--only", "shutdown")
-    before, running, known = web.get("deployments"), replicas(web), revisions(web)
+    before = web.get("deployments")
+    running = replicas(web)
+    known = revisions(web)
 
     done = commands.simian(*test)
 

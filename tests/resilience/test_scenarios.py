@@ -12,10 +12,13 @@ from simian_army.resilience.registry import all_checks
 from tests.resilience.scripted_app import NEVER, App
 from tests.resilience.simulation import Pod, World
 
-LIVE, SLEEPS = Pod(liveness="http"), Pod(sleep=5, grace=35)
-SLOW, BOTH = ("/slow",), ("/products", "/slow")
+LIVE = Pod(liveness="http")
+SLEEPS = Pod(sleep=5, grace=35)
+SLOW = ("/slow",)
+BOTH = ("/products", "/slow")
 STOPS = App(listens_after_sigterm=0)
-DROPS, IN_FLIGHT = "drops-requests-on-shutdown", "cuts-requests-in-flight"
+DROPS = "drops-requests-on-shutdown"
+IN_FLIGHT = "cuts-requests-in-flight"
 
 
 def found(tests):

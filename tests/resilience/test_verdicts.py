@@ -22,9 +22,14 @@ from simian_army.resilience.timeline import Period
 from simian_army.resilience.traffic import Route
 from tests.resilience.outages import PRODUCTS, outage
 
-DROPS, HOOK, IN_FLIGHT = "drops-requests-on-shutdown", "prestop-hook-fails", "cuts-requests-in-flight"
-KEEP_ALIVE, SIGTERM, GRACE = "cuts-keep-alive-connections", "ignores-sigterm", "grace-period-too-short"
-EXITED, KILLED = Termination(30, ended=6), Termination(30, ended=30, killed=("app",))
+DROPS = "drops-requests-on-shutdown"
+HOOK = "prestop-hook-fails"
+IN_FLIGHT = "cuts-requests-in-flight"
+KEEP_ALIVE = "cuts-keep-alive-connections"
+SIGTERM = "ignores-sigterm"
+GRACE = "grace-period-too-short"
+EXITED = Termination(30, ended=6)
+KILLED = Termination(30, ended=30, killed=("app",))
 SLOW = replace(PRODUCTS, latency=2, usual_latency=2)
 
 
@@ -53,7 +58,8 @@ def hook_failed(at):
 
 
 LISTENS = steady(0, 2.5, status=0, route=CONNECT)
-SERVES, REFUSES = [*steady(0, 2.5), *LISTENS], steady(0.1, 2.5, error=REFUSED)
+SERVES = [*steady(0, 2.5), *LISTENS]
+REFUSES = steady(0.1, 2.5, error=REFUSED)
 CLOSES_AT_5 = [*SERVES, Request(5, 5, CONNECT, error=REFUSED)]
 CUT_STREAM = Request(1, 6, status=200, error=TRUNCATED)
 SHUTDOWNS = {
@@ -150,7 +156,8 @@ SHUTDOWNS = {
 REDIRECT = Route(0, "/account", frozenset({302}))
 FAILS = Period(0, 45, steady(0, 45, 503), refusals=(100, 100))
 WORKS = Period(0, 45, steady(0, 45), refusals=(100, 100))
-CRASHES, DEAD = "crashes-without-dependency", "keeps-dead-connections"
+CRASHES = "crashes-without-dependency"
+DEAD = "keeps-dead-connections"
 OUTAGES = {
     "login redirect": (
         outage("hang", Period(0, 45, steady(0, 45, 302)), routes=[REDIRECT], calling=frozenset()),

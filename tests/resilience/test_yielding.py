@@ -110,7 +110,8 @@ def test_pod_that_a_drain_has_removed_yields_immediately(others, error):
 
 
 def test_next_pod_is_not_created_if_the_test_must_yield():
-    cluster, created = web(CORDONED), []
+    cluster = web(CORDONED)
+    created = []
     lookout = watching(cluster)
     gone = YieldingPod(lookout, NoWaiting(), POD)
     gone.is_gone = True

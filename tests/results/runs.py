@@ -31,7 +31,9 @@ class Recording:
     """Writes the events of one run. Times are seconds since it began."""
 
     def __init__(self, ledger: Ledger, factory: EventFactory, run: Run) -> None:
-        self.ledger, self.factory, self.run = ledger, factory, run
+        self.ledger = ledger
+        self.factory = factory
+        self.run = run
         self.began = factory.clock.now()
         # a new pod for each run: the ledger takes no second open fault on one target
         self.pod = Target("kubernetes", "pod", f"uid-{run.id}", "web-1", "shop", WEB, None, {})

@@ -16,7 +16,8 @@ from simian_army.results.affected_callers import affected_callers
 from simian_army.results.caller_outcomes import with_crashed_callers, with_measured_callers
 from simian_army.results.measurements import Conclusion, ProbeConclusion
 
-CART, REDIS = "shop/Deployment/cart", "shop/StatefulSet/redis"
+CART = "shop/Deployment/cart"
+REDIS = "shop/StatefulSet/redis"
 EVENTS = EventFactory(SystemClock(), "ana")
 
 

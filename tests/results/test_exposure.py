@@ -6,7 +6,9 @@ from simian_army.core.proxy_faults import Errors
 from simian_army.results.exposure import DelayWindow, combine_routes, judge_exposure
 from simian_army.results.requests import SentRequest
 
-FAST, SLOW, FAILED = 5.0, 305.0, None
+FAST = 5.0
+SLOW = 305.0
+FAILED = None
 
 
 def exposure(during, before=(FAST,) * 20, after=(), lead_in=0.0, **params):

@@ -11,7 +11,8 @@ from simian_army.core.resilience import Cell, DependencyFacts, ResilienceReport,
 from simian_army.results.dependency_effects import Effects, effects_of
 from simian_army.results.published import MAX_SIZE, parse_summary, write_summary
 
-NOW, MAX_AGE = datetime(2026, 11, 2, 12, tzinfo=UTC), timedelta(days=30)
+NOW = datetime(2026, 11, 2, 12, tzinfo=UTC)
+MAX_AGE = timedelta(days=30)
 DROPS = Weakness("drops-requests-on-shutdown", "38 of 40 requests failed", "Add a preStop hook.")
 WEAK = ResilienceTest("shutdown", weaknesses=(DROPS,), is_complete=True)
 FIXED = ResilienceTest("shutdown", ruled_out=(DROPS.id,), is_complete=True)
@@ -92,7 +93,8 @@ def test_invalid_summary_is_rejected(text):
     assert parse_summary(text, NOW) is None
 
 
-WORKS, FAILS = Cell("works", 0.1), Cell("fails", 0.1)
+WORKS = Cell("works", 0.1)
+FAILS = Cell("fails", 0.1)
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,8 @@ from simian_army.results.request_stream import RequestSource, RequestStream, Res
 from simian_army.results.requests import Percentiles, RequestTotals, evidence_text, percentiles
 from tests.engine.fakes import FakeClock
 
-OK, ERROR = Response(fine=True, took=2.0), Response(fine=False, detail="502", took=1.0)
+OK = Response(fine=True, took=2.0)
+ERROR = Response(fine=False, detail="502", took=1.0)
 THROTTLED = Response(fine=False, detail="429", is_throttled=True)
 
 
@@ -20,7 +21,8 @@ class Page:
     """A stream to a page whose response is ``respond(seconds since the injection)``. Nothing runs in a thread."""
 
     def __init__(self, respond, rate=10):
-        self.clock, self.sent = FakeClock(), []
+        self.clock = FakeClock()
+        self.sent = []
         injected = self.clock.monotonic()
 
         def send():
@@ -75,7 +77,8 @@ def test_three_failures_within_2_seconds_or_one_at_the_low_rate_break_it(moments
 
 
 def test_failures_count_across_samples():
-    page, found = failing_at(0.8, 0.9, 1), []
+    page = failing_at(0.8, 0.9, 1)
+    found = []
     for _ in range(2):
         page.stream.speed_up(1)
         found.append(page.stream.sample().sample.fine)
@@ -118,7 +121,8 @@ def test_totals_compare_response_times_with_the_baseline():
 
 
 def test_evidence_names_what_was_sent():
-    requests, connections = RequestTotals("a", 412, 0), RequestTotals("b", 300, 0, "connections")
+    requests = RequestTotals("a", 412, 0)
+    connections = RequestTotals("b", 300, 0, "connections")
     assert evidence_text([requests]) == "0 of 412 requests failed"
     assert evidence_text([requests, connections]) == "0 of 412 requests and 0 of 300 connections failed"
     assert evidence_text([RequestTotals("a", 412, 0, tolerated=True)]) == "no requests were measured"

@@ -69,7 +69,8 @@ class Measured(HolderSetup):
 
     def begin(self, hold: float = 60) -> tuple[FaultHolder, HeldFault]:
         """Inject a fault, measured before."""
-        fault_holder, held = self.fault_holder(), self.inject(hold=hold)
+        fault_holder = self.fault_holder()
+        held = self.inject(hold=hold)
         with fault_holder.measurements.begin(held.run, held.fault) as problem:
             assert problem == ""
             fault_holder.hold(held)
@@ -129,7 +130,8 @@ class FakePage(FakeProbe):
 
 
 def test_the_rate_rises_for_an_injection_and_after_a_revert(monkeypatch: pytest.MonkeyPatch) -> None:
-    setup, raised = Measured(), list[float]()
+    setup = Measured()
+    raised = list[float]()
     setup.probe = FakePage(setup.clock)
     monkeypatch.setattr(RequestStream, "speed_up", lambda *_: raised.append(setup.clock.monotonic()))
     fault_holder, _ = setup.begin(hold=60)
@@ -184,7 +186,8 @@ def test_one_bad_or_missing_answer_is_enough(fine: bool | None, result: str, out
 def test_nothing_starts_in_an_unsteady_state_and_what_is_tolerated_decides_nothing() -> None:
     setup = Measured()
     setup.probe.fine = None
-    fault_holder, held = setup.fault_holder(), setup.inject()
+    fault_holder = setup.fault_holder()
+    held = setup.inject()
     with fault_holder.measurements.begin(held.run, held.fault) as problem:
         assert problem == "the steady state is unknown: the page is None"
     assert fault_holder.measurements.pending() == 0

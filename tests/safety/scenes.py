@@ -45,7 +45,8 @@ def node(name: str = "n1", labels: Mapping[str, str] | None = None) -> Target:
 
 def instance(labels: Mapping[str, str] | None = None, *, replaced: bool = False) -> Target:
     """Return an EC2 instance, an hour old; in an Auto Scaling group if it is replaced."""
-    arn, scope = "arn:aws:ec2:eu-west-1:123456789012:instance/i-0a1b", "123456789012/eu-west-1"
+    arn = "arn:aws:ec2:eu-west-1:123456789012:instance/i-0a1b"
+    scope = "123456789012/eu-west-1"
     group = f"{scope}/AutoScalingGroup/web" if replaced else ""
     return Target("aws", "instance", arn, "i-0a1b", scope, group, NOW - HOUR, labels or {}, replaced=replaced)
 

@@ -19,7 +19,8 @@ from simian_army.safety.budget import BudgetGuard, Limits
 from simian_army.scheduler.working_days import Rate, WorkingDays, WorkingWeek
 from tests.safety.scenes import HOUR, NOW, WEB, allowed, attempt, denied, instance, node, pod, proxy, scene
 
-DAY, SECOND = timedelta(days=1), timedelta(seconds=1)
+DAY = timedelta(days=1)
+SECOND = timedelta(seconds=1)
 WEEK = WorkingWeek(ZoneInfo("Europe/Berlin"))
 TEN_PODS = tuple(pod(f"web-{number}") for number in range(10))
 IN_ZONE_A = pod(facts={"places": {"zone": ["a"]}})
@@ -204,7 +205,8 @@ def test_a_denial_names_five_of_the_groups_that_lose_too_many() -> None:
 
 
 def test_a_cooldown_of_working_days_skips_weekends_and_holidays() -> None:
-    good_friday, easter_monday = date(2026, 4, 3), date(2026, 4, 6)
+    good_friday = date(2026, 4, 3)
+    easter_monday = date(2026, 4, 6)
     week = replace(WEEK, is_holiday=lambda day: day in (good_friday, easter_monday))
     guard = BudgetGuard(Limits(cooldown=WorkingDays(1)), week)
     thursday = replace(attempt(), at=datetime(2026, 4, 2, 9, tzinfo=WEEK.zone))

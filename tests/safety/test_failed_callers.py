@@ -11,7 +11,8 @@ from simian_army.core.targets import group_as_target
 from simian_army.safety.recovery import RecoveryGuard
 
 NOW = datetime(2026, 11, 23, 12, tzinfo=UTC)
-REDIS, CART = "shop/StatefulSet/redis", "shop/Deployment/cart"
+REDIS = "shop/StatefulSet/redis"
+CART = "shop/Deployment/cart"
 
 
 @pytest.mark.parametrize(

@@ -311,7 +311,8 @@ def test_a_halt_denies_everything_and_says_who_set_it() -> None:
 
 
 def test_a_halt_of_a_namespace_denies_what_harms_it() -> None:
-    guard, teams = HaltGuard(), (Halt("kubectl-annotate", "our launch", NOW, "namespaces", "shop"),)
+    guard = HaltGuard()
+    teams = (Halt("kubectl-annotate", "our launch", NOW, "namespaces", "shop"),)
     reason = "halted in shop by kubectl-annotate at 2026-03-04 12:00 UTC: our launch"
     assert (
         denied(guard(scene(scope_halts=teams)))
@@ -328,7 +329,8 @@ def stuck(group: str = WEB, kind: str = "node-cordon", target: str = "uid-x") ->
 
 
 def test_a_fault_that_could_not_be_reverted_denies_its_group_and_its_kind() -> None:
-    guard, cart = StuckGuard(3), "shop/Deployment/cart"
+    guard = StuckGuard(3)
+    cart = "shop/Deployment/cart"
     verdict = guard(scene(recent=[stuck()]))
     assert denied(verdict) == (
         "node-cordon on node uid-x could not be reverted and has been stuck since 2026-03-04 11:55:00+00:00 (run run-uid-x)"
@@ -362,7 +364,8 @@ def failed_run(group: str = WEB, target: str = "uid-x", also_stopped: tuple[str,
 
 
 def test_a_group_that_did_not_recover_is_denied_until_the_cause_is_recorded() -> None:
-    guard, cart = RecoveryGuard(), "shop/Deployment/cart"
+    guard = RecoveryGuard()
+    cart = "shop/Deployment/cart"
     verdict = guard(scene(recent=[failed_run()]))
     assert denied(verdict) == (
         "faults on shop/Deployment/web have been blocked since 2026-01-23 12:00:00 UTC, because run run-uid-x "

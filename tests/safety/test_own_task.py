@@ -12,7 +12,8 @@ from simian_army.testing import FakeClock
 from tests.safety.scenes import NOW, allowed, denied, instance, scene
 from tests.stub_server import Reply, serving
 
-OWN, OTHER = "a" * 32, "b" * 32
+OWN = "a" * 32
+OTHER = "b" * 32
 TASKS = "arn:aws:ecs:eu-west-1:123456789012:task/ops"
 
 
@@ -50,7 +51,8 @@ def test_else_the_metadata_endpoint_is_asked_once() -> None:
 
 @pytest.mark.parametrize("first", [Reply(500), Reply(200, "<html>"), Reply(200, {"TaskARN": 1}), Reply(200, [])])
 def test_all_tasks_are_denied_until_the_endpoint_answers(first: Reply) -> None:
-    replies, clock = [first, Reply(200, {"TaskARN": f"{TASKS}/{OWN}"})], FakeClock()
+    replies = [first, Reply(200, {"TaskARN": f"{TASKS}/{OWN}"})]
+    clock = FakeClock()
     with serving(lambda _: replies.pop(0)) as endpoint:
         myself = guard(clock, ECS_CONTAINER_METADATA_URI=endpoint.url)
         for _ in range(2):

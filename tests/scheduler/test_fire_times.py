@@ -14,7 +14,9 @@ from simian_army.scheduler.fire_times import CronSchedule, IntervalSchedule, Mtb
 from simian_army.scheduler.windows import DailyWindow
 
 BERLIN = ZoneInfo("Europe/Berlin")
-DAY, HOUR, MINUTE = timedelta(days=1), timedelta(hours=1), timedelta(minutes=1)
+DAY = timedelta(days=1)
+HOUR = timedelta(hours=1)
+MINUTE = timedelta(minutes=1)
 A_MONDAY = date(2026, 6, 1)
 WORKING_HOURS = DailyWindow.parse("09:00-16:00")
 

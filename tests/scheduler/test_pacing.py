@@ -21,7 +21,8 @@ from simian_army.scheduler.windows import DailyWindow
 from simian_army.scheduler.working_days import WholeDays, WorkingWeek
 
 BERLIN = ZoneInfo("Europe/Berlin")
-DAY, HOUR = timedelta(days=1), timedelta(hours=1)
+DAY = timedelta(days=1)
+HOUR = timedelta(hours=1)
 DAILY = IntervalSchedule(DAY, jitter=5 * HOUR)
 HOURLY = IntervalSchedule(HOUR, DailyWindow(time(9), time(16)), jitter=timedelta(minutes=20))
 WEEKLY = CronSchedule(Cron.parse("0 10 * * wed"))
@@ -50,7 +51,8 @@ def runs(schedule: Schedule, days: int) -> Iterator[Run]:
     ids=["daily", "every day of the week", "weekly"],
 )
 def test_the_mean_and_the_minimum_are_kept(schedule: Schedule, pace: Pace) -> None:
-    pacer, minimum = pacing(schedule), WholeDays(pace.least, pace.working)
+    pacer = pacing(schedule)
+    minimum = WholeDays(pace.least, pace.working)
     faults: dict[str, list[datetime]] = {f"group-{number}": [] for number in range(6)}
     for run in runs(schedule, 10_000):
         for group, times in faults.items():
@@ -70,7 +72,8 @@ def test_the_mean_and_the_minimum_are_kept(schedule: Schedule, pace: Pace) -> No
 
 @pytest.mark.parametrize(("mean_days", "a_day"), [(0.4, 2.5), (0.01, 7.0)])
 def test_a_pace_may_be_several_faults_a_day_but_not_more_than_there_are_runs(mean_days: float, a_day: float) -> None:
-    pacer, turns = pacing(HOURLY), Counter[date]()
+    pacer = pacing(HOURLY)
+    turns = Counter[date]()
     for run in runs(HOURLY, 1000):
         turns[run.at.date()] += not pacer.reason_to_skip(pacer.turn(run), "g", Pace(mean_days))
     assert turns.total() / sum(map(WEEK.is_working_day, turns)) == pytest.approx(a_day, rel=0.08)

@@ -47,7 +47,8 @@ def test_working_days_end_at_the_same_local_time(zone: str, start: str, count: i
 def test_faults_older_than_the_guard_looks_back_are_over(
     now: datetime, ago: timedelta, gap: Gap, zone: str, holidays: frozenset[date]
 ) -> None:
-    week, start = WorkingWeek(ZoneInfo(zone), lambda day: day in holidays), now - ago
+    week = WorkingWeek(ZoneInfo(zone), lambda day: day in holidays)
+    start = now - ago
     end = week.end_of_gap(start, gap)
     assert end is not None and end >= start
     assert start >= week.look_back(now, gap) or end <= now

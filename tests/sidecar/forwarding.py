@@ -23,7 +23,8 @@ def forwarding(
 ) -> Iterator[int]:
     """Forward connections to the ports. The value is where the forwarder listens for the first of them."""
     first_port = first_port or free_port()
-    listens, loops = threading.Event(), list[tuple[asyncio.AbstractEventLoop, asyncio.Task[None]]]()
+    listens = threading.Event()
+    loops = list[tuple[asyncio.AbstractEventLoop, asyncio.Task[None]]]()
 
     async def run() -> None:
         task = asyncio.create_task(forward(ports, upstreams, first_port, client_seen))

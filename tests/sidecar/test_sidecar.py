@@ -172,7 +172,8 @@ def test_an_outside_host_is_greeted_seldom_and_that_counts_as_no_client(
     sidecar = pod.start(outside=OutsideHost("db.example.com", ()), request=None, greeting=greeting)
     began = pod.clock.monotonic()
     until("two greetings through toxiproxy", lambda: (during := pod.run(sidecar, 3).during) and during.requests >= 2)
-    before, during = pod.reports[-1].before, pod.reports[-1].during
+    before = pod.reports[-1].before
+    during = pod.reports[-1].during
     assert before and (before.requests, before.failed) == (5, 0)
     assert during and during.requests <= 1 + (pod.clock.monotonic() - began) / 5
     pod.connect(clients=0, total=4)

@@ -36,7 +36,8 @@ TOLERANCE = 5.0
 TWO_RECOVERIES = 130.0
 """Seconds in which an agent finds a fault that the ledger does not know of."""
 
-NEVER, LONG_AGO = float("inf"), float("-inf")
+NEVER = float("inf")
+LONG_AGO = float("-inf")
 
 
 @dataclass
@@ -115,7 +116,8 @@ class Expectations:
     def _hold(self, write: Write, mark: Mark, node: Node) -> None:
         now = self.clock.monotonic()
         remaining = (mark.deadline - self.clock.now()).total_seconds()
-        before, text = fields_of(node)[CHANGED[mark.kind][0]], marks.to_text(mark)
+        before = fields_of(node)[CHANGED[mark.kind][0]]
+        text = marks.to_text(mark)
         times = (now, now + remaining, write.delayed)
         fault = HeldFault(mark.run, mark.kind, text, before, [before], *times, undisturbed=self.undisturbed)
         self.held[write.uid] = fault
@@ -162,7 +164,8 @@ class Expectations:
 
     def end(self, node: Node) -> None:
         """End the fault on a node: nobody of ours will touch it any more."""
-        uid, fields = uid_of(node), fields_of(node)
+        uid = uid_of(node)
+        fields = fields_of(node)
         fault = self.held.pop(uid)
         if fields[fault.field] not in fault.allowed:
             self._report(
@@ -186,7 +189,8 @@ class Expectations:
         return [*self.problems, *(problem for node in nodes for problem in self._check_node(node))]
 
     def _check_node(self, node: Node) -> Iterator[str]:
-        uid, fields = uid_of(node), fields_of(node)
+        uid = uid_of(node)
+        fields = fields_of(node)
         fault = self.held.get(uid)
         for name, expected in self.fields[uid].items():
             possible = fault.possible if fault and fault.field == name else [expected]
@@ -229,7 +233,8 @@ class Uptime:
 
     def find_overdue(self, expectations: Expectations, server: Server) -> list[str]:
         """Return the faults that should have ended by now, each once."""
-        now, overdue = self.clock.monotonic(), []
+        now = self.clock.monotonic()
+        overdue = []
         for uid, fault in expectations.held.items():
             reasons = [
                 f"{reason} at {due:.2f}" for reason, due in self._due(uid, fault, server) if now > due + TOLERANCE

@@ -24,7 +24,8 @@ from simian_army.faults.kubernetes.pod_delete import PodDelete
 from simian_army.platforms.kubernetes import marks as kubernetes_marks
 from simian_army.testing import FakeClock
 
-KEY, FLEET = b"simulation-key", "test"
+KEY = b"simulation-key"
+FLEET = "test"
 POOLS = {"north": ("north-1", "north-2", "north-3"), "south": ("south-1", "south-2", "south-3")}
 NAMES = tuple(name for names in POOLS.values() for name in names)
 REPLACED_AFTER = 5.0
@@ -130,7 +131,8 @@ class Server:
 
     def carry_out_delayed(self) -> None:
         """Carry out the delayed writes, in order. Those that do not apply any more change nothing."""
-        writes, self.delayed = self.delayed, []
+        writes = self.delayed
+        self.delayed = []
         for write in writes:
             try:
                 self._carry_out(write)
@@ -141,7 +143,8 @@ class Server:
         node = self.node(write.uid)
         if node is None:
             raise Gone("no such node, or another with its name")
-        name, changed = node["metadata"]["name"], self._patched(node, write)
+        name = node["metadata"]["name"]
+        changed = self._patched(node, write)
         if write.mark:
             self.observer.before_injection(write, deepcopy(node))
         self.writes += 1
@@ -192,7 +195,8 @@ class MemoryPlatform:
     def marked(self, scopes: Collection[str] = ()) -> Iterator[tuple[Target, Mark | None]]:
         self.server.check_reachable()
         for node in [node for node in self.server.nodes.values() if marks.has_mark_label(node)]:
-            text, target = marks.mark_text(node), target_of(node)
+            text = marks.mark_text(node)
+            target = target_of(node)
             mark = marks.from_text(text) if text is not None else None
             if mark is not None and mark.fleet != FLEET:
                 continue
@@ -328,7 +332,8 @@ class SetSize(KubernetesFault):
         return {"size": self._read(fault)["spec"]["size"]}
 
     def inject(self, fault: Fault, mark: Mark) -> None:
-        node, before = self._read(fault), (fault.undo or {})["size"]
+        node = self._read(fault)
+        before = (fault.undo or {})["size"]
         self.port.patch(fault.target, [*self.port.mark(node, mark), *_change_size(before, INJECTED_SIZE)])
 
     def observe(self, fault: Fault) -> Evidence:

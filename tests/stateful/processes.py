@@ -93,7 +93,9 @@ class Store:
     """A store as one process uses it, which may die before and after each of these writes."""
 
     def __init__(self, real: Any, countdown: Countdown, writes: Collection[str]) -> None:
-        self.real, self.countdown, self.writes = real, countdown, writes
+        self.real = real
+        self.countdown = countdown
+        self.writes = writes
 
     def __getattr__(self, name: str) -> Any:
         attribute = getattr(self.real, name)
@@ -132,7 +134,9 @@ class LinkedLedger:
     """The real ledger, as one process reaches it."""
 
     def __init__(self, real: SqlLedger, link: LedgerLink, countdown: Countdown) -> None:
-        self.real, self.link, self.countdown = real, link, countdown
+        self.real = real
+        self.link = link
+        self.countdown = countdown
 
     def __getattr__(self, name: str) -> Any:
         method = getattr(self.real, name)
@@ -157,7 +161,8 @@ class LinkedLedger:
         if self.link.state is LedgerState.UNREACHABLE:
             raise LedgerError("the ledger cannot be reached")
         if not self.link.is_fresh:
-            self.link.halt, self.link.is_fresh = self.real.halted(), True
+            self.link.halt = self.real.halted()
+            self.link.is_fresh = True
         return self.link.halt
 
 
@@ -238,7 +243,9 @@ class AgentProcess:
     """Everything that a start of the agent creates."""
 
     def __init__(self, environment: Environment, ledger: SqlLedger | None = None) -> None:
-        self.environment, self.countdown, self.closing = environment, Countdown(), ExitStack()
+        self.environment = environment
+        self.countdown = Countdown()
+        self.closing = ExitStack()
         clock = environment.clock
         real_ledger = ledger or self.closing.enter_context(SqlLedger.open(environment.ledger_url, KEY))
         self.kinds = fault_kinds(Port(environment.server, "agent", self.countdown.step))
@@ -263,14 +270,16 @@ class AgentProcess:
             record_scan=RecordScan(SignedRecords(KEY, FLEET, records, clock), orphans),
             mark_scan=MarkScan({"memory": self.platform}, orphans),
         )
-        self.is_ready, self.next_recovery = False, 0.0
+        self.is_ready = False
+        self.next_recovery = 0.0
 
     def recover(self) -> None:
         """Do what an agent does first, and tries again while the ledger is unreachable."""
         self.fault_holder._outbox.retry()
         with suppress(LedgerError):
             self.recovery.recover()
-            self.is_ready, self.next_recovery = True, self.environment.clock.monotonic() + RECOVERY_INTERVAL
+            self.is_ready = True
+            self.next_recovery = self.environment.clock.monotonic() + RECOVERY_INTERVAL
 
     def work(self) -> None:
         """Do what the threads of an agent do after some time."""

@@ -41,8 +41,10 @@ from tests.stateful.processes import (
 from tests.stateful.tenant import Tenant
 
 MEMORY = Path("/dev/shm")
-STEP_WHILE_HELD, STEP = 2.0, 30.0
-"""Seconds between two rounds of all processes, while a fault is held and while none is."""
+
+# Seconds between two rounds of all processes, while a fault is held and while none is.
+STEP_WHILE_HELD = 2.0
+STEP = 30.0
 
 PATIENCE = 300.0
 """Seconds in which everything must be over once all works again."""
@@ -76,9 +78,12 @@ class Simulation:
         self.uptime = Uptime(self.clock)
         self.agent: AgentProcess | None = None
         self.watchdog: WatchdogProcess | None = None
-        self.can_start_watchdog, self.halted, self.agent_first = True, False, True
+        self.can_start_watchdog = True
+        self.halted = False
+        self.agent_first = True
         self.runs: list[tuple[str, datetime]] = []
-        self._is_working, self._checked = False, 0
+        self._is_working = False
+        self._checked = 0
 
     def close(self) -> None:
         """End all processes, and delete all files."""
@@ -89,7 +94,8 @@ class Simulation:
     def start_agent(self) -> None:
         """Start an agent. It recovers; to recover once more, in this process or another, writes nothing."""
         with self.agent_may_die():
-            self.agent, last_seq = AgentProcess(self.environment), self.ledger.last_seq()
+            self.agent = AgentProcess(self.environment)
+            last_seq = self.ledger.last_seq()
             self.agent.recover()
             if self._has_deferred_mark(last_seq):
                 self.agent.recover()
@@ -135,7 +141,8 @@ class Simulation:
 
     def lose_watchdog(self) -> None:
         """End the watchdog, and let no other start."""
-        self.can_start_watchdog, self.watchdog = False, None
+        self.can_start_watchdog = False
+        self.watchdog = None
         self.note_uptime()
 
     @contextmanager
@@ -190,7 +197,9 @@ class Simulation:
 
     def halt(self, *, by_file: bool) -> None:
         """Halt the fleet by a file, or in the ledger if that works."""
-        self.halted, self.uptime.halted, self.environment.link.is_fresh = True, self.clock.monotonic(), False
+        self.halted = True
+        self.uptime.halted = self.clock.monotonic()
+        self.environment.link.is_fresh = False
         if by_file or self.environment.link.state is not LedgerState.WORKS:
             self.environment.halt_file.write("enough")
             return
@@ -198,7 +207,9 @@ class Simulation:
 
     def resume(self) -> None:
         """End every halt."""
-        self.halted, self.uptime.halted, self.environment.link.is_fresh = False, NEVER, False
+        self.halted = False
+        self.uptime.halted = NEVER
+        self.environment.link.is_fresh = False
         self.environment.halt_file.path.unlink(missing_ok=True)
         if self.ledger.halted():
             self.ledger.append(EventFactory(self.clock, "ann").create(Phase.RESUMED, reason="go on"))
@@ -328,7 +339,8 @@ class Simulation:
 
     def repair_all(self) -> None:
         """Let network, ledger and watchdog work again, and start an agent unless one runs."""
-        self.server.network, self.environment.link.state = Network.WORKS, LedgerState.WORKS
+        self.server.network = Network.WORKS
+        self.environment.link.state = LedgerState.WORKS
         self.can_start_watchdog = True
         self.start_watchdog()
         self.note_uptime()

@@ -33,7 +33,8 @@ class Tenant:
             return
         injected = CHANGED[fault.kind][1]
         is_ours = value == injected  # nobody can tell it from ours
-        fault.allowed, fault.overridden = ([fault.before, injected] if is_ours else [value]), not is_ours
+        fault.allowed = [fault.before, injected] if is_ours else [value]
+        fault.overridden = not is_ours
 
     def change_label(self, node: Node, name: str, value: str | None) -> None:
         """Set a label; None removes it."""
@@ -51,7 +52,9 @@ class Tenant:
 
     def remove_mark(self, node: Node, *, label: bool, annotation: bool) -> None:
         """Remove the mark, or a part of it. Either part is enough for the fault to be reverted."""
-        uid, metadata, fault = uid_of(node), node["metadata"], self.expectations.held.get(uid_of(node))
+        uid = uid_of(node)
+        metadata = node["metadata"]
+        fault = self.expectations.held.get(uid_of(node))
         if label:
             metadata["labels"].pop(marks.LABEL, None)
             self.expectations.foreign_labels.discard(uid)
@@ -73,7 +76,8 @@ class Tenant:
 
     def write_mark(self, node: Node, text: str) -> None:
         """Write any text as the mark, with its label."""
-        uid, metadata = uid_of(node), node["metadata"]
+        uid = uid_of(node)
+        metadata = node["metadata"]
         fault = self.expectations.held.get(uid)
         metadata["labels"][marks.LABEL] = "true"
         metadata["annotations"] = {**(metadata.get("annotations") or {}), marks.ANNOTATION: text}
@@ -90,7 +94,8 @@ class Tenant:
 
     def _repeat(self, node: Node, text: str) -> None:
         """Adapt the expectations to an old mark of ours, which has been written again."""
-        uid, fault = uid_of(node), self.expectations.held.get(uid_of(node))
+        uid = uid_of(node)
+        fault = self.expectations.held.get(uid_of(node))
         _, old = self.expectations.known_marks[text]
         if fault and fault.run == old.run:
             return
@@ -98,7 +103,8 @@ class Tenant:
         if self.is_over(old.run, uid):
             return
         # somebody may still have to end that run: its fault may have been injected late
-        now, value = self.expectations.clock.monotonic(), fields_of(node)[old.field]
+        now = self.expectations.clock.monotonic()
+        value = fields_of(node)[old.field]
         allowed = [value, old.before, *old.allowed]
         self.expectations.held[uid] = HeldFault(
             old.run, old.kind, text, value, allowed, now, now, delayed=True, must_end=False

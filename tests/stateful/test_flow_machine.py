@@ -50,7 +50,8 @@ PROFILE = settings(
 TIME_LIMIT = 3600 if ALL else 300  # seconds, with the search for a shorter history of what breaks
 pytestmark = [pytest.mark.crash, pytest.mark.slow, pytest.mark.timeout(TIME_LIMIT)]
 
-names, indexes = st.sampled_from(NAMES), st.integers(0, 1000)
+names = st.sampled_from(NAMES)
+indexes = st.integers(0, 1000)
 FIELDS = [("size", 0), ("size", 5), ("size", 7), ("unschedulable", True), ("unschedulable", False), ("note", "a")]
 MARK_CHANGES = [None, ("deadline", "2099-01-01T00:00:00+00:00"), ("undo", {"size": 9}), ("fleet", "theirs")]
 

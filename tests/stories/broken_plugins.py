@@ -120,7 +120,9 @@ class HangingFault(PodDelete):
 
 
 class IncompleteFault:
-    name, platform, strikes = "theirs", "kubernetes", "pod"
+    name = "theirs"
+    platform = "kubernetes"
+    strikes = "pod"
 
 
 class FaultPosingAsTest(PodEvict):

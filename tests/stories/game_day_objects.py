@@ -24,7 +24,8 @@ from tests.stories.shop import EVICT_PODS, Clock, Json, Shop, monkey, running_ag
 from tools.cluster.waiting import until
 
 SCALE_DOWN = monkey("scale", "scale-down, params: {to: 3}", hold="1h", schedule="{manual: true}")
-EVICT, HOLD = {"monkey": "pods", "target": "web"}, {"monkey": "scale", "target": "web"}
+EVICT = {"monkey": "pods", "target": "web"}
+HOLD = {"monkey": "scale", "target": "web"}
 DENIED = {"monkey": "pods", "target": "checkout", "expect": "denied"}
 """Steps: one that passes, one that lasts until it is stopped, and one that is over at once."""
 

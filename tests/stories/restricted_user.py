@@ -67,7 +67,8 @@ def restricted_to(shop: Shop, roles: Roles) -> Iterator[None]:
     """Allow HTTP clients only these rules, by namespace; ``""`` is cluster-wide. ``shop`` stays the administrator."""
     if not shop.server.cluster.kinds.named("PriorityClass"):
         shop.create(PRIORITY_CLASS_API)
-    answer, watch = shop.server.answer, server.watch
+    answer = shop.server.answer
+    watch = server.watch
 
     def restricted_answer(request: Request) -> tuple[int, Json | str]:
         if "host" not in request.headers or not (access := _access_of(request)):

@@ -52,7 +52,8 @@ DONE, FAILED, REFUSED, INCONCLUSIVE = (EXIT_CODES[word] for word in ("passed", "
 """The exit codes of ``simian once``."""
 
 KEY = "0123456789abcdef0123456789abcdef"
-OPT_IN, OPT_OUT = "simian-army/chaos", "simian-army/opt-out"
+OPT_IN = "simian-army/chaos"
+OPT_OUT = "simian-army/opt-out"
 ALWAYS_BLACKOUT = "blackouts: [{weekdays: [mon, tue, wed, thu, fri, sat, sun]}]"
 
 

@@ -80,7 +80,9 @@ class Team:
 @contextmanager
 def leading_day(shop: Shop, *steps: str, steady_state: str = "[]", **options: Any) -> Iterator[Team]:
     """Let ann lead a game day with these steps, and stop it at the end if it still runs."""
-    loaded, stop, begun = read_config(shop.config), threading.Event(), list[str]()
+    loaded = read_config(shop.config)
+    stop = threading.Event()
+    begun = list[str]()
     plan = load_gameday(write_steps(shop, *steps, steady_state=steady_state), known_names(loaded))
 
     def lead() -> Result:

@@ -69,7 +69,8 @@ def test_an_agent_that_stops_reverts_what_it_holds(shop: Shop, scheduler_breaks:
 
 @pytest.mark.slow
 def test_no_revert_waits_for_the_immune_system(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    reverted, waited = threading.Event(), list[bool]()
+    reverted = threading.Event()
+    waited = list[bool]()
 
     class SlowProbes:
         def run_once(self) -> None:
@@ -81,7 +82,8 @@ def test_no_revert_waits_for_the_immune_system(shop: Shop, monkeypatch: pytest.M
     with shop.app() as app:
         app.context.lease.release()  # the agent takes it itself
         agent = build_agent(app)
-        agent.make_trigger, agent.make_immune_system = lambda _: NoSchedule(), SlowProbes
+        agent.make_trigger = lambda _: NoSchedule()
+        agent.make_immune_system = SlowProbes
         assert agent.run() == 0
         assert "reverted" in phases(app)
         assert waited == []
@@ -215,7 +217,8 @@ def test_a_request_during_recovery_is_answered_unless_its_command_gave_up(
 def test_an_agent_survives_a_ledger_that_fails_right_after_the_recovery(
     shop: Shop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    answer_earlier, failures = RequestReader.answer_earlier, [LedgerError("the database restarts")]
+    answer_earlier = RequestReader.answer_earlier
+    failures = [LedgerError("the database restarts")]
 
     def fail_once(reader: RequestReader, leader_since: datetime) -> None:
         if failures:

@@ -53,7 +53,8 @@ def reason_for_denial(app: App, run: str) -> str:
 def test_the_namespace_of_a_pod_approves_by_the_printed_command(shop: Shop) -> None:
     with shop.app() as app:
         outcome = run_monkey(app, "pods")
-        (waiting,), run = outcome.waiting, outcome.run.id
+        (waiting,) = outcome.waiting
+        run = outcome.run.id
         (pending,) = events(app, Phase.PENDING)
         command = f"kubectl --context here annotate --overwrite namespace shop {APPROVE}={run}"
         assert pending.data["approve"] == command
@@ -120,7 +121,8 @@ def test_a_dry_run_needs_no_approval_and_injects_nothing_that_was_approved(shop:
 
 def test_a_fault_that_nobody_approved_in_time_is_denied(shop: Shop) -> None:
     with shop.app() as app:
-        run, watcher = run_monkey(app, "pods").run.id, app.approval_watcher()
+        run = run_monkey(app, "pods").run.id
+        watcher = app.approval_watcher()
         with shop.refusing("GET", "/namespaces", message="you may not read it"):
             watcher.run_once()
             assert events(app, Phase.DENIED) == [], "who cannot read approvals waits"

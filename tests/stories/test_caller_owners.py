@@ -33,7 +33,8 @@ from tools.command import run_simian
 pytestmark = pytest.mark.slow
 
 LATENCY = "simian-army/latency"
-FRONT, VAULT = "shop/Deployment/front", "bank/Deployment/vault"
+FRONT = "shop/Deployment/front"
+VAULT = "bank/Deployment/vault"
 SLOW = monkey("slow", "service-latency", use="latency", select="{names: [web]}", hold="10m")
 MONKEYS = (
     SLOW,

@@ -55,7 +55,8 @@ def test_a_fault_that_was_held_at_a_crash_moves_with_the_ledger(shop: Shop, caps
 @pytest.mark.real
 def test_the_ledger_moves_to_a_server_and_there_to_another_schema(shop: Shop, postgres: Postgres) -> None:
     run_id = crash_with_a_cordoned_node(shop)
-    url, source = postgres.database(), OLD
+    url = postgres.database()
+    source = OLD
     postgres.run("CREATE SCHEMA other", database=url.rpartition("/")[2])
     for new in (url, f"{url}?options=-csearch_path%3Dother"):
         change_ledger(shop, new)

@@ -38,7 +38,8 @@ from tests.stories.shop import (
 )
 from tools.cluster.waiting import until
 
-API, FRONT = "shop/Deployment/api", "shop/Deployment/front"
+API = "shop/Deployment/api"
+FRONT = "shop/Deployment/front"
 OPTED_IN = {OPT_IN: "enabled"}
 SCALE_DOWN = monkey("held", "scale-down, params: {to: 3}", select="{names: [api]}", hold="1h")
 EVICT = monkey("evict", "pod-evict", select="{labels: app=api}")
@@ -183,7 +184,8 @@ def test_pod_that_ends_before_the_first_list_has_an_exit_code(shop, monkeypatch)
     with shop.app() as app:
         run = inject(app, "evict")
         (held,) = app.fault_holder.open()
-        name, killed = held.fault.target.name, {"name": "api", "state": {"terminated": {"exitCode": 137}}}
+        name = held.fault.target.name
+        killed = {"name": "api", "state": {"terminated": {"exitCode": 137}}}
         shop.change("Pod", name, {"status": {"phase": "Failed", "containerStatuses": [killed]}}, "/status")
         shop.server.answer(Request("DELETE", f"/api/v1/namespaces/shop/pods/{name}?gracePeriodSeconds=0", b"", {}))
         assert shop.server.settle(60)

@@ -210,7 +210,8 @@ def test_the_steady_state_may_have_time_to_recover(account: Account, page: Healt
 
 
 def test_a_game_day_fails_over_a_cache_by_its_kind(account: Account) -> None:
-    rds, caches = make(account.world, CLUSTER), make(account.world, CACHE)
+    rds = make(account.world, CLUSTER)
+    caches = make(account.world, CACHE)
     day = account.config.with_name("day.yaml")
     day.write_text("name: failover\nsteps: [{name: cache, fault: db-failover, target: cache orders}]\n")
     assert gameday(day, config=account.config) == DONE

@@ -112,7 +112,9 @@ def test_nothing_is_injected_when_the_intent_cannot_be_recorded(shop: Shop, monk
 class AllowsOnce:
     """Denies when it is asked again, as the budget does if another fault began meanwhile."""
 
-    name, when_recorded, calls = "once", True, 0
+    name = "once"
+    when_recorded = True
+    calls = 0
 
     def __call__(self, scene: Scene) -> Verdict:
         self.calls += 1

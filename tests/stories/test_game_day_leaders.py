@@ -61,7 +61,8 @@ def test_of_starts_that_race_one_leads(shop: Shop, agent: bool) -> None:
 
 def test_a_second_start_ends_with_the_result_of_the_day(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
     shop.configure(EVICT_PODS)
-    file, printed = shop.folder / "day.yaml", list[str]()
+    file = shop.folder / "day.yaml"
+    printed = list[str]()
     with leading_day(shop, ASKING, "{monkey: pods, target: shop/checkout}") as team:
         team.waits(2)
         with pytest.raises(
@@ -87,7 +88,8 @@ def test_a_leader_whose_day_was_taken_over_starts_no_step(shop: Shop) -> None:
     loaded = read_config(shop.configure(EVICT_PODS))
     with leading_day(shop, ASKING, EVICT) as team:
         plan = load_gameday(shop.folder / "day.yaml", known_names(loaded))
-        log, seen = GameDayLog(team.context.ledger, team.context.event_factory), team.waits(2)
+        log = GameDayLog(team.context.ledger, team.context.event_factory)
+        seen = team.waits(2)
         log.resume(seen, plan)
         with pytest.raises(AlreadyLed):
             log.resume(seen, plan)
@@ -102,7 +104,8 @@ def test_prompt_after_a_resume_is_valid_until_the_wait_changes(shop: Shop, reaso
     loaded = read_config(shop.configure(EVICT_PODS))
     plan = load_gameday(write_steps(shop, ASKING, EVICT), known_names(loaded))
     with open_context(loaded) as context, context.day_locks.keep("day-resumed") as lock:
-        log, now = GameDayLog(context.ledger, context.event_factory), context.clock.now()
+        log = GameDayLog(context.ledger, context.event_factory)
+        now = context.clock.now()
         day = log.start(plan, first=2)
         log.record_wait(day, FOR_PERSON, "step 1 has `pause: ask`", now)
         on_screen = log.resume(day, plan, lock)
@@ -163,7 +166,8 @@ def test_two_people_at_terminals(shop: Shop) -> None:
 
 
 def test_machines_that_share_a_server_share_the_leader(shop: Shop, postgres: Postgres) -> None:
-    here, folder = shop.configure(EVICT_PODS, more=f"ledger: {postgres.database()}"), shop.folder / "elsewhere"
+    here = shop.configure(EVICT_PODS, more=f"ledger: {postgres.database()}")
+    folder = shop.folder / "elsewhere"
     folder.mkdir()
     there = Path(shutil.copy(here, folder))
     with open_context(read_config(there)) as context:

@@ -277,7 +277,8 @@ def test_one_day_runs_in_a_namespace_and_so_many_in_the_fleet(team: Team, bank: 
         team.wait("Pending", "second", saying="another game day in this namespace")
         bank.wait("Pending", saying="the fleet runs at most 1 at a time")
         team.order("stop")
-        theirs, second = bank.wait(), team.wait(name="second")
+        theirs = bank.wait()
+        second = team.wait(name="second")
     assert theirs["completionTime"] <= second["startTime"], "who has waited longer for a turn comes first"
 
 

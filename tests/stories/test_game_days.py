@@ -230,7 +230,8 @@ def test_a_target_that_does_not_exist_is_a_mistake_at_its_line_and_nothing_start
 
 
 def test_the_report_has_the_format_of_its_file_and_must_be_writable(shop: Shop) -> None:
-    steps, report = write_steps(shop, REFUSED, CORDON), shop.folder / "report.md"
+    steps = write_steps(shop, REFUSED, CORDON)
+    report = shop.folder / "report.md"
     assert gameday(steps, config=shop.config, report=report, dry_run=True) == 0
     assert report.read_text().startswith("# Game day: a day\n\n**Not tested.** All 2 steps would go as expected.")
     assert gameday(write_steps(shop, REFUSED, EVICT), config=shop.config, report=report.with_suffix(".json")) == 0
@@ -274,7 +275,8 @@ def test_a_step_during_which_nothing_measured_the_day_runs_again(
     shop: Shop, game_days: GameDays, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(measuring, "AFTER", 0.5)
-    steps, probes = (REFUSED, CORDON), "[{workload: shop/web}]"
+    steps = (REFUSED, CORDON)
+    probes = "[{workload: shop/web}]"
     kill_in_step_two(shop, *steps, steady_state=probes)
     code, report = game_days.run(*steps, steady_state=probes)
     assert (code, len(report["steps"][1]["runs"])) == (0, 2), report["why"]
@@ -284,7 +286,8 @@ def test_a_step_that_failed_before_the_crash_is_not_run_again(
     shop: Shop, game_days: GameDays, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(measuring, "AFTER", 0.2)
-    steps, probes = (REFUSED, CORDON), "[{workload: shop/web}]"
+    steps = (REFUSED, CORDON)
+    probes = "[{workload: shop/web}]"
     day = kill_in_step_two(shop, *steps, steady_state=probes)
     with shop.app() as app:
         log = GameDayLog(app.context.ledger, app.context.event_factory)

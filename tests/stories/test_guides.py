@@ -35,7 +35,8 @@ def cluster(shop: Shop) -> Shop:
 
 @pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
 def test_daily_evictions(cluster: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    guide, services = "guides/daily-evictions.md", [f"service-{number}" for number in range(4)]
+    guide = "guides/daily-evictions.md"
+    services = [f"service-{number}" for number in range(4)]
     opt_in, opt_out, _namespace, _secret, check, plan, once = commands(guide)
     cluster.create(*(workload("Deployment", name, {}, replicas=3) for name in services))
     label(cluster, opt_in)
@@ -127,7 +128,8 @@ def test_many_clusters_are_halted_and_resumed(tmp_path: Path, monkeypatch: pytes
             config["platforms"]["kubernetes"]["context"] = name
             config |= {"fleet": f"shop-{name}", "key": UID, "ledger": f"sqlite:///{name}.db"}  # as the chart does
             go_live(shop, config | {"halt": {"namespace": "simian-army"}}, tmp_path / f"{name}.yaml")
-            local, uid = tmp_path / "fleets" / f"{name}.yaml", config["platforms"]["kubernetes"]["cluster_uid"]
+            local = tmp_path / "fleets" / f"{name}.yaml"
+            uid = config["platforms"]["kubernetes"]["cluster_uid"]
             local.write_text(local.read_text().replace(UID, uid))
 
         def exit_codes(*options: str) -> list[int]:

@@ -142,7 +142,8 @@ def test_nothing_is_resumed_if_nothing_was_halted(shop: Shop, capsys: pytest.Cap
 def test_halt_works_without_the_ledger_and_admits_when_it_does_not(
     shop: Shop, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    text, missing = shop.config.read_text(), shop.folder / "missing"
+    text = shop.config.read_text()
+    missing = shop.folder / "missing"
     shop.config.write_text(f"ledger: sqlite:///{missing}/simian.db\n{text}")
     halt.halt(config=shop.config)
     assert f"if your agent runs on this machine and uses {shop.config}" in " ".join(capsys.readouterr().out.split())

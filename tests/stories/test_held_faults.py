@@ -191,7 +191,8 @@ def test_the_time_that_a_watchdog_takes_to_start_does_not_shorten_a_fault(
     shop.configure(monkey("nodes", "node-cordon", hold="20s"), more="leader: {duration: 1m}")
     with shop.app(watchdog=True) as app:
         run_monkey(app, "nodes")
-        (intended,), (injected,) = events(app, Phase.INTENDED), events(app, Phase.INJECTED)
+        (intended,) = events(app, Phase.INTENDED)
+        (injected,) = events(app, Phase.INJECTED)
         assert datetime.fromisoformat(intended.data["deadline"]) > injected.at
         revert_all(app)
 
@@ -210,7 +211,8 @@ def test_while_the_ledger_is_away_held_faults_are_reverted_in_time_and_none_star
         try:
             until("the node to be reverted", lambda: not shop.cordoned(), 60)
             until("the event to wait in the spool", app.context.spool.waiting, 30)
-            reverted_at, writes = app.context.clock.now(), shop.writes()
+            reverted_at = app.context.clock.now()
+            writes = shop.writes()
             with pytest.raises(LedgerError) as caught:
                 run_monkey(app, "nodes", 2)
             assert PASSWORD not in str(caught.value)

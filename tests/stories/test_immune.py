@@ -92,7 +92,8 @@ def test_a_rollout_that_does_harm_is_rolled_back_once(shop: Shop, page: HealthPa
 
 
 def test_the_annotations_of_the_revision_come_back_with_it(shop: Shop, page: HealthPage) -> None:
-    cause, reviewed = "kubernetes.io/change-cause", "shop/reviewed-by"
+    cause = "kubernetes.io/change-cause"
+    reviewed = "shop/reviewed-by"
     head = {"labels": OPTED_IN, "annotations": {cause: "version 1"}}
     shop.change("Deployment", "web", {"metadata": head})
     roll_out(shop, "good")  # its ReplicaSet gets the annotations

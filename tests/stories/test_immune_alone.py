@@ -232,7 +232,8 @@ def test_a_monkey_in_a_dry_run_watches_and_holds_back_no_live_one(shop: Shop, pa
         assert judged.data["detail"].endswith(
             "; would not be rolled back: the failure may have been caused by an injected fault, not by the rollout"
         )
-        ledger, counts = app.context.ledger, OpenFaultCounts(shop.clock)
+        ledger = app.context.ledger
+        counts = OpenFaultCounts(shop.clock)
         counts.handle(judged)
         assert (ledger.stopped_groups(), counts.stopped_groups()) == (set(), 0)
         assert not read_faults(ledger, shop.clock.now(), embedded=False)

@@ -29,7 +29,8 @@ def set_status(shop: Shop, **status: object) -> None:
 
 def begin(shop: Shop, revision: int) -> None:
     """Begin a revision, at its first step."""
-    uid, numbered = shop.get("Rollout", "app")["metadata"]["uid"], {"rollout.argoproj.io/revision": str(revision)}
+    uid = shop.get("Rollout", "app")["metadata"]["uid"]
+    numbered = {"rollout.argoproj.io/revision": str(revision)}
     replica_set: Json = workload("ReplicaSet", f"app-hash{revision}", {}, replicas=0)
     replica_set["metadata"] |= {
         "labels": {"rollouts-pod-template-hash": f"hash{revision}"},

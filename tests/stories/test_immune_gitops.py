@@ -23,7 +23,8 @@ from tests.stories.shop import Json, Shop, events
 from tests.stub_server import Answer, Reply, StubServer, close, serving
 from tools.docs.tables import DOCS
 
-OLD_COMMIT, COMMIT = "0a1b2c3", "9f8e7d6c5b4a39281706f5e4d3c2b1a098765432"
+OLD_COMMIT = "0a1b2c3"
+COMMIT = "9f8e7d6c5b4a39281706f5e4d3c2b1a098765432"
 SECRETS = ("sesame-in-query", "sesame-as-bearer", "sesame-in-header")
 ARGO_CD = {"argocd.argoproj.io/tracking-id": "shop:apps/Deployment:shop/web"}
 PAGE = (DOCS / "guides/releases/immune.md").read_text()
@@ -91,7 +92,9 @@ def test_each_tool_is_recognised_by_what_it_leaves(shop: Shop, page: HealthPage,
 
 
 def test_hook_and_notice_get_the_same_facts_after_they_are_recorded(shop: Shop, page: HealthPage) -> None:
-    token, first, recorded = "configmanagement.gke.io/token", image(shop), list[int]()
+    token = "configmanagement.gke.io/token"
+    first = image(shop)
+    recorded = list[int]()
     shop.annotate("Deployment", "web", token, OLD_COMMIT)
     assert shop.server.settle(60)
 
@@ -104,7 +107,8 @@ def test_hook_and_notice_get_the_same_facts_after_they_are_recorded(shop: Shop, 
         shop.annotate("Deployment", "web", token, "1234567")  # a later commit, which changed something else
         break_page(system, page)
         (judged,) = events(app, Phase.JUDGED)
-    request, case = server.requests[-1], server.requests[-1].body["client_payload"]
+    request = server.requests[-1]
+    case = server.requests[-1].body["client_payload"]
     assert (image(shop), recorded) == (NEW, [1])
     assert case["workload"] == {"kind": "Deployment", "namespace": "shop", "name": "web"}
     assert case["old"] == {"revision": "1", "images": {"web": first}, "commit": OLD_COMMIT}

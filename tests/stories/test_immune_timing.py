@@ -161,7 +161,8 @@ def test_a_secret_is_checked_without_reading_it(shop: Shop, page: HealthPage, mo
     head = {"name": "key", "namespace": "shop", "annotations": {"copy": "c2VzYW1l"}}
     shop.create({"apiVersion": "v1", "kind": "Secret", "metadata": head, "data": {"key": "c2VzYW1l"}})
     use(shop, volumes=[{"name": "key", "secret": {"secretName": "key"}}])
-    answer, answers = shop.server.answer, []
+    answer = shop.server.answer
+    answers = []
 
     def record(request: Request):
         answers.append((request.path, answer(request)))

@@ -28,7 +28,8 @@ def test_context_and_uid_are_filled_in(shop, folder, context):
     name_contexts(shop.folder, {context: shop})
     assert run_simian("init", "--context", context, cwd=folder).returncode == 0
     settings = read_config(folder / "simian.yaml").settings
-    cluster, uid = settings.platforms.kubernetes, shop.get("Namespace", "kube-system")["metadata"]["uid"]
+    cluster = settings.platforms.kubernetes
+    uid = shop.get("Namespace", "kube-system")["metadata"]["uid"]
     assert (cluster.context, cluster.cluster_uid, settings.dry_run, shop.writes()) == (context, uid, True, [])
 
 

@@ -43,7 +43,9 @@ def told(shop: Shop, kind: str = "", name: str = "") -> dict[str, str]:
 def follow(shop: Shop, text: str) -> None:
     """Run the command of kubectl at the end of a text, as whoever reads it does."""
     words = shlex.split(text[text.index("kubectl annotate ") :].splitlines()[0])
-    (key, _, value), kind, name = words[-2].partition("="), words[2], words[3]
+    key, _, value = words[-2].partition("=")
+    kind = words[2]
+    name = words[3]
     assert words[-1] == "--overwrite"
     shop.annotate(KINDS[kind], name, key, value)
 
@@ -53,7 +55,8 @@ def test_an_evicted_pod_was_a_test_and_the_printed_command_spares_its_workload(s
     with shop.app() as app:
         outcome = run_monkey(app, "pods")
         finish(app)
-        pod, run = outcome.taken[0].fault.target, outcome.run.id
+        pod = outcome.taken[0].fault.target
+        run = outcome.run.id
         until("the workload to tell of it", lambda: len(told(shop, "Deployment", "web")) == 2, 20)
         began = told(shop, "Deployment", "web")["FaultInjected"]
         assert began.startswith(f"Simian Army is running a test: pod-evict on {pod} (fleet test, run {run}, by ")
@@ -100,7 +103,8 @@ def test_faults_begin_and_end_as_quickly_without_events(
     shop: Shop, answer: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     shop.configure(CORDON_NODES)
-    release, served = threading.Event(), shop.server.answer
+    release = threading.Event()
+    served = shop.server.answer
 
     def without_events(request: Any) -> Any:
         if not request.path.endswith("/events"):

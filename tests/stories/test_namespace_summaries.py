@@ -32,7 +32,8 @@ from tests.stories.shop import (
 )
 from tools.cluster.waiting import until
 
-WEB, CHECKOUT = "shop/Deployment/web", "shop/Deployment/checkout"
+WEB = "shop/Deployment/web"
+CHECKOUT = "shop/Deployment/checkout"
 
 
 @pytest.fixture(autouse=True)
@@ -235,7 +236,8 @@ def test_only_the_leader_writes(shop: Shop) -> None:
 
 @pytest.mark.slow
 def test_hanging_write_blocks_neither_a_fault_nor_its_revert(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    is_hanging, release = threading.Event(), threading.Event()
+    is_hanging = threading.Event()
+    release = threading.Event()
 
     def hang(*_: object) -> None:
         is_hanging.set()

@@ -137,7 +137,8 @@ def test_a_pod_that_opts_out_after_the_check_is_not_evicted(shop: Shop, monkeypa
 def test_a_halt_stops_a_drain_that_is_under_way(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     shop.create(workload("Deployment", "many", {OPT_IN: "enabled"}, replicas=90))
     shop.configure(on_n1("node-drain"))
-    answer, evictions = shop.server.answer, list[str]()
+    answer = shop.server.answer
+    evictions = list[str]()
     with shop.app() as app:
 
         def halt_and_answer(request: Request) -> Any:

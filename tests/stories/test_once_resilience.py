@@ -28,7 +28,8 @@ def fault_words(done):
 
 @pytest.mark.parametrize("has_agent", [False, True])
 def test_activities_and_results_are_printed(shop, monkeypatch, has_agent):
-    is_printed, print_row = threading.Event(), monkey_tests.print_row
+    is_printed = threading.Event()
+    print_row = monkey_tests.print_row
 
     def measure(progress):
         for _ in range(1500):  # the test lasts until its activity has been printed

@@ -269,7 +269,8 @@ def ledger_problems(shop: Shop) -> int:
 
 
 def test_check_reports_two_fleets_with_the_default_ledger(shop: Shop) -> None:
-    copy, text = shop.folder / "us.yaml", shop.config.read_text()
+    copy = shop.folder / "us.yaml"
+    text = shop.config.read_text()
     copy.write_text(text)
     assert ledger_problems(shop) == 0, "a backup is the same fleet"
     copy.write_text(text.replace(uid(shop), "another"))

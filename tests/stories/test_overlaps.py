@@ -26,7 +26,8 @@ from tools.command import run_simian
 
 pytestmark = pytest.mark.slow
 
-OPT_IN, DEPENDENCIES = "simian-army/resilience", "simian-army/dependencies"
+OPT_IN = "simian-army/resilience"
+DEPENDENCIES = "simian-army/dependencies"
 TESTS = "{name: tests, use: resilience, on: kubernetes, schedule: {every: 30m}, with: {only: [shutdown]}}"
 EVICT = monkey("evict", "pod-evict", select="{names: [web-*]}")
 SCALE = monkey("scale", "scale-down, params: {to: 3}", select="{names: [web]}", hold="1h")

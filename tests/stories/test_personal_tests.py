@@ -20,7 +20,8 @@ from tests.stories.shop import ALWAYS_BLACKOUT, open_shop, workload
 from tools.cluster.waiting import until
 from tools.command import run_simian
 
-OPT_IN, HALT = "simian-army/resilience", "simian-army/halt"
+OPT_IN = "simian-army/resilience"
+HALT = "simian-army/halt"
 TEST = ("test", "shop/web", "--only", "shutdown")
 HERE = ("--context", "here")
 PASSED = ResilienceTest("shutdown", evidence="served", is_complete=True)

@@ -95,7 +95,8 @@ def test_guards_that_break_deny_new_faults_and_held_ones_are_reverted(shop: Shop
 def test_every_other_mistake_of_a_guard_is_a_denial_too(shop: Shop) -> None:
     with shop.app(dry_run=True) as app:
         outcome = app.engine.fire(app.entries["pods"], NOON)
-        entry, fault = app.entries["pods"], outcome.taken[0].fault
+        entry = app.entries["pods"]
+        fault = outcome.taken[0].fault
         scene = scene_of(app.engine.context, entry, fault)
     assert [kept.scene for kept in outcome.taken] == [None], "it has the history of all faults"
     for theirs in (

@@ -60,7 +60,8 @@ def test_summary_is_the_only_change(shop, has_agent):
     before = shop.get("Deployment", "web")
     with agent_if(shop, has_agent):
         assert simian_test(shop).returncode == 1
-    after, published = shop.get("Deployment", "web"), summary(shop)
+    after = shop.get("Deployment", "web")
+    published = summary(shop)
     assert (published.uid, published.revision) == (before["metadata"]["uid"], "1")
     assert published.tests[0].weaknesses == (DROPS,)
     assert after["spec"] == before["spec"]

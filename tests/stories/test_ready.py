@@ -212,7 +212,8 @@ def test_wait_outlasts_a_ledger_that_is_away_and_a_fault(shop: Shop, monkeypatch
     with shop.app() as app:
         run = run_monkey(app, "nodes").run.id
         assert ask(shop, "shop/web", "--wait", "1s")["exit_code"] == 3
-        open_ledger, tries = SqlLedger.open_earlier, list[None]()
+        open_ledger = SqlLedger.open_earlier
+        tries = list[None]()
 
         def open_later(*arguments: Any) -> SqlLedger:
             tries.append(None)

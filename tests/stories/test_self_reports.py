@@ -53,7 +53,8 @@ def test_result_from_another_ledger_is_self_reported(shop, monkeypatch):
 def test_forged_pass_changes_nothing_else(shop):
     record_test(shop, DROPS_REQUESTS)
     shop.clock.off += timedelta(minutes=1)
-    (before, weak), ready = coverage(shop), simian(shop, "ready", "shop/web")
+    before, weak = coverage(shop)
+    ready = simian(shop, "ready", "shop/web")
     publish(shop, DRAINS)
     publish(shop, DRAINS, name="checkout")
     after, row = coverage(shop)

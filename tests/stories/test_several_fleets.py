@@ -57,7 +57,8 @@ def test_bad_file_does_not_prevent_other_halts(simian, bad):
 
 
 def test_hanging_fleet_does_not_delay_other_halts(shop, simian, monkeypatch):
-    halt_fleet, other_is_halted = halt_command.halt_fleet, threading.Event()
+    halt_fleet = halt_command.halt_fleet
+    other_is_halted = threading.Event()
 
     def hang_in_first_fleet(loaded, *args, **options):
         if loaded.settings.fleet == "test":

@@ -62,7 +62,8 @@ def result(app: App, run: str) -> Result:
 @pytest.mark.timeout(300)
 def test_the_agent_is_killed_while_a_zone_is_left_and_the_database_fails_over(shop: Account) -> None:
     """Agents, commands and watchdog are processes. It takes a minute, which is the shortest shift."""
-    world, rds = shop.world, shop.world.server.addition(Rds)
+    world = shop.world
+    rds = shop.world.server.addition(Rds)
     fleet = Fleet(shop.config.parent, Path(os.devnull))
 
     def phases(entry: str) -> list[str]:
@@ -112,12 +113,14 @@ def test_the_agent_is_killed_while_a_zone_is_left_and_the_database_fails_over(sh
 
 @pytest.mark.slow
 def test_the_next_agent_goes_on_with_the_zone_that_is_left_and_the_failover(shop: Account) -> None:
-    world, rds = shop.world, shop.world.server.addition(Rds)
+    world = shop.world
+    rds = shop.world.server.addition(Rds)
     rds.is_paused = True
     shop.config.write_text(shop.config.read_text().replace("hold: 1m", "hold: 15m"))
     with shop.agent() as first:
         first.fault_holder.watchdog = FakeWatchdog()  # it dies with the agent
-        zone, failover = run_monkey(first, "zones"), run_monkey(first, "failovers")
+        zone = run_monkey(first, "zones")
+        failover = run_monkey(first, "failovers")
         assert (denials(zone), denials(failover)) == ({}, {})
         rds.advance()
         shop.look(first, minutes=1)

@@ -187,7 +187,8 @@ def test_an_open_fault_says_when_it_ends_in_the_time_of_the_fleet(
 
 @pytest.mark.slow
 def test_a_running_game_day_says_which_step_comes_next(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
-    evict, seen = "{monkey: pods, target: shop/web", list[str]()
+    evict = "{monkey: pods, target: shop/web"
+    seen = list[str]()
 
     def look() -> None:
         until("the eviction", shop.evictions, 60)

@@ -95,7 +95,8 @@ def test_requests_are_counted_after_an_eviction(
     shop: Shop, statuses: list[int], code: int, failed: int, game_day: bool
 ) -> None:
     with serving(failing_after_eviction(shop, list(statuses))) as server:
-        probes, day = f"[{{http: '{server.url}', rate: 30}}]", shop.folder / "day.yaml"
+        probes = f"[{{http: '{server.url}', rate: 30}}]"
+        day = shop.folder / "day.yaml"
         day.write_text(f"name: a day\nsteady_state: {probes}\nsteps: [{{monkey: pods}}]")
         shop.configure(
             monkey("pods", "pod-evict", select="{labels: app=web}", steady_state="[]" if game_day else probes)
@@ -112,7 +113,8 @@ def test_requests_are_counted_after_an_eviction(
 def test_a_game_day_raises_the_rate_for_an_injection_and_after_a_revert(
     shop: Shop, server: StubServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    writes, day = list[int](), shop.folder / "day.yaml"
+    writes = list[int]()
+    day = shop.folder / "day.yaml"
     monkeypatch.setattr(RequestStream, "speed_up", lambda *_: writes.append(len(shop.writes())))
     shop.configure()
     step = "{fault: node-cordon, target: node node-a, hold: 1s}"
@@ -185,7 +187,8 @@ def test_as_json_the_result_follows_the_run(shop: Shop, server: StubServer, caps
 def test_a_game_day_ends_at_the_step_that_breaks_its_steady_state(
     shop: Shop, server: StubServer, page: HealthPage, agent: bool
 ) -> None:
-    file, report = shop.folder / "day.yaml", shop.folder / "report.json"
+    file = shop.folder / "day.yaml"
+    report = shop.folder / "report.json"
     (shop.folder / "token").write_text("open-sesame")
     file.write_text(f"""\
 name: a day

@@ -17,7 +17,8 @@ def test_an_image_that_is_rolled_out_later_does_not_change_the_report(shop: Shop
         container = {"name": "web", "image": "example.invalid/web:2"}
         shop.change("Deployment", "web", {"spec": {"template": {"spec": {"containers": [container]}}}})
         report = read_run(app.context.ledger, events(app, run=run), "test")
-    (tested,), (cluster,) = report.tested, report.locations
+    (tested,) = report.tested
+    (cluster,) = report.locations
     assert (tested.name, tested.revision, tested.images) == ("shop/Deployment/web", "1", IMAGES)
     assert (cluster.name, cluster.id) == ("here", shop.get("Namespace", "kube-system")["metadata"]["uid"])
 

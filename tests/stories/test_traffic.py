@@ -19,7 +19,8 @@ from simian_army.results.runs import run_result
 from tests.stories.shop import DONE, FAILED, OPT_OUT, agent_if, denials, events, monkey, run_monkey
 from tests.stub_server import Reply, serving
 
-WEB, CHECKOUT = "shop/Deployment/web", "shop/Deployment/checkout"
+WEB = "shop/Deployment/web"
+CHECKOUT = "shop/Deployment/checkout"
 EVICT_WEB = monkey("pods", "pod-evict", select="{labels: app=web}", traffic="true")
 
 

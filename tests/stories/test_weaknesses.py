@@ -128,7 +128,9 @@ def test_new_revisions_and_oldest_results_come_first(shop):
         (name,) = [IntentData.of(event).name for event in run_monkey(shop) if event.phase is Phase.INTENDED]
         return name
 
-    first, second, third = tested(), tested(), tested()
+    first = tested()
+    second = tested()
+    third = tested()
     assert ({first, second}, third) == ({"web", "search"}, first)
     shop.change("Deployment", first, {"spec": {"template": {"metadata": {"annotations": {"release": "2"}}}}})
     assert shop.server.settle(30)

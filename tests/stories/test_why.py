@@ -40,7 +40,8 @@ class WhyCommand:
     """Runs ``simian why``."""
 
     def __init__(self, shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
-        self._shop, self._capsys = shop, capsys
+        self._shop = shop
+        self._capsys = capsys
 
     def text(self, target: str, namespace: str = "") -> str:
         why([target], namespace=namespace, config=self._shop.config)
@@ -212,7 +213,8 @@ def target(platform: str, kind: str, group: str = "") -> Target:
     return Target(platform, kind, "arn:x", "i-1" if kind == "instance" else "web", "1234/eu-west-1", group, None, {})
 
 
-INSTANCE, PROXY = target("aws", "instance"), target("toxiproxy", "proxy")
+INSTANCE = target("aws", "instance")
+PROXY = target("toxiproxy", "proxy")
 MEMBER = target("aws", "instance", "1234/eu-west-1/AutoScalingGroup/web")
 
 

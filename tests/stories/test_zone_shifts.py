@@ -87,7 +87,8 @@ def test_a_start_without_a_clear_answer_is_not_repeated(world: ZonalWorld, tmp_p
 
 @pytest.mark.slow
 def test_each_target_group_must_opt_in(world: ZonalWorld, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    config, group = configure(tmp_path, world.server.url), world.target_group("shop")
+    config = configure(tmp_path, world.server.url)
+    group = world.target_group("shop")
     world.api("elbv2").remove_tags(ResourceArns=[group], TagKeys=[*OPTED_IN])
     why(["shop"], config=config)
     printed = " ".join(capsys.readouterr().out.replace("\\\n", "").split())
@@ -126,7 +127,8 @@ def test_a_shift_is_cancelled_without_ledger_and_record(world: ZonalWorld, tmp_p
 def test_the_steps_of_a_game_day_leave_one_zone_together(world: ZonalWorld, tmp_path: Path) -> None:
     world.scaling_groups.make("web", OPTED_IN)
     world.clusters.make("prod", {})
-    config, day = configure(tmp_path, world.server.url), tmp_path / "day.yaml"
+    config = configure(tmp_path, world.server.url)
+    day = tmp_path / "day.yaml"
     day.write_text(
         "name: a zone\nsteps:\n"
         "  - {fault: zone-shift, target: load-balancer shop, params: {zone: eu-west-1a}, overlap: true}\n"
@@ -143,7 +145,8 @@ def test_the_steps_of_a_game_day_leave_one_zone_together(world: ZonalWorld, tmp_
 
 
 def test_a_short_hold_or_a_region_is_a_mistake_in_the_file(tmp_path: Path) -> None:
-    url, day = "http://127.0.0.1:1", tmp_path / "day.yaml"
+    url = "http://127.0.0.1:1"
+    day = tmp_path / "day.yaml"
     with pytest.raises(ConfigError, match=r"yaml:6 monkeys\[0\].hold: zone-shift requires .* at least 1 min, not 59 s"):
         read_config(configure(tmp_path, url, "59s"))
     with pytest.raises(ConfigError, match="zone 'eu-west-1' is not a zone name"):

@@ -144,7 +144,8 @@ def test_the_effect_is_checked_with_all_given_parameters(cluster: SharedCluster)
 class KeepsCopies(ScaleDown):
     """It removes its mark from the Deployment only, which has copied its annotations to its ReplicaSets."""
 
-    inject, revert = FieldFault.inject, FieldFault.revert
+    inject = FieldFault.inject
+    revert = FieldFault.revert
 
 
 def test_a_copy_of_the_mark_on_a_replicaset_is_named_with_what_removes_it(cluster: SharedCluster) -> None:

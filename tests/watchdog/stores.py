@@ -8,7 +8,8 @@ from simian_army.core.events import HeldFault, Run
 from simian_army.core.model import Fault, Target
 from tests.marks import signed
 
-KEY, FLEET = b"a-fleet-key-of-32-characters-xyz", "test"
+KEY = b"a-fleet-key-of-32-characters-xyz"
+FLEET = "test"
 NOW = datetime(2026, 3, 4, 12, 0, tzinfo=UTC)
 
 

@@ -27,7 +27,9 @@ class Setup:
     """A watchdog over a folder of records, with a fake clock and levers that stay pulled until they are reverted."""
 
     def __init__(self, folder: Path) -> None:
-        self.clock, self.lever, self.records = FakeClock(), Lever(), FileRecordStore(folder / "records")
+        self.clock = FakeClock()
+        self.lever = Lever()
+        self.records = FileRecordStore(folder / "records")
         self.heartbeats = 0
         self.restart()
 

@@ -27,7 +27,9 @@ class Setup:
     """A folder of records, a watchdog in a thread, and the clients of agents that use both."""
 
     def __init__(self, folder: Path) -> None:
-        self.records, self.clock, self.started = FileRecordStore(folder), SystemClock(), 0
+        self.records = FileRecordStore(folder)
+        self.clock = SystemClock()
+        self.started = 0
         kinds = FaultKinds({"lever": cast(FaultKind, Lever())})
         self.watchdog = WatchdogService(FLEET, KEY, self.records, kinds, self.clock, keep_running=True)
         self.thread = threading.Thread(target=self.watchdog.run, daemon=True)

@@ -15,7 +15,9 @@ from simian_army.testing import FakeClock
 from tests.stub_server import Answer, Request, StubServer, serving
 from tests.web.asking import Releases, ask
 
-TOKEN, SECRET, OTHER_SECRET = "t" * 32, "s" * 32, "o" * 32
+TOKEN = "t" * 32
+SECRET = "s" * 32
+OTHER_SECRET = "o" * 32
 CONFIG = """\
 serve: {listen: "127.0.0.1:0", token: TOKEN}
 comparisons:
@@ -42,7 +44,8 @@ class Judge:
 
     def release(self, name: str, latency: float | None) -> None:
         """Let a release have this latency from now on; None ends it."""
-        before, now = self.releases.latency.get(name, lambda _: None), self.clock.now().timestamp()
+        before = self.releases.latency.get(name, lambda _: None)
+        now = self.clock.now().timestamp()
         self.releases.latency[name] = lambda time: latency if time > now else before(time)
 
     def after(self, seconds: float, query: str = "new=web&old=web-primary") -> Any:

@@ -97,7 +97,8 @@ def test_without_numbers_it_is_inconclusive(tmp_path: Path, answer: Answer, reas
 
 
 def test_the_same_question_is_read_once_and_too_many_others_are_refused(tmp_path: Path) -> None:
-    go_on, releases = threading.Event(), Releases()
+    go_on = threading.Event()
+    releases = Releases()
     with judging(tmp_path, releases, FakeClock(), lambda request: go_on.wait(60) and releases(request)) as judge:
         for name in "aaaaabcd":
             judge.after(0, f"new={name}&old=z&timeout=0.01")

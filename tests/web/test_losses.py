@@ -26,7 +26,8 @@ def ledger(tmp_path) -> Iterator[SqlLedger]:
 
 @pytest.fixture
 def agent(tmp_path, ledger: SqlLedger) -> Iterator[Judge]:
-    releases, clock = Releases({"v0": lambda _: 0.1, "web-primary": lambda _: 0.1}), FakeClock()
+    releases = Releases({"v0": lambda _: 0.1, "web-primary": lambda _: 0.1})
+    clock = FakeClock()
     histories = partial(LedgerHistory, ledger, EventFactory(clock, "agent"))
     with judging(tmp_path, releases, clock, releases, histories=histories) as running:
         yield running
@@ -60,7 +61,8 @@ def test_releases_that_are_each_5_percent_slower_fail_until_the_losses_are_accep
 
 
 def test_each_namespace_has_its_own_history(tmp_path, ledger: SqlLedger) -> None:
-    releases, clock = Releases({"v0": lambda _: 0.1, "v1": lambda _: 0.1}), FakeClock()
+    releases = Releases({"v0": lambda _: 0.1, "v1": lambda _: 0.1})
+    clock = FakeClock()
     histories = partial(LedgerHistory, ledger, EventFactory(clock, "agent"))
     with judging(tmp_path, releases, clock, releases, config=BY_NAMESPACE, histories=histories) as agent:
         assert agent.after(0, "new=v1&old=v0&namespace=staging")["verdict"] == "pass"

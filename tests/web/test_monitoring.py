@@ -77,7 +77,8 @@ def test_token_is_required_for_every_path(monkeypatch):
 
 
 def test_slow_route_does_not_delay_others():
-    started, finish = threading.Event(), threading.Event()
+    started = threading.Event()
+    finish = threading.Event()
 
     def slow():
         started.set()

@@ -213,7 +213,8 @@ def _coredns(place: Path) -> Path:
 
 def _argo_rollouts(place: Path) -> Path:
     """Build it in a module of our own: `go install` refuses one that has `replace` lines."""
-    source, (module, _, version) = place / "src", ARGO_ROLLOUTS.partition("@")
+    source = place / "src"
+    module, _, version = ARGO_ROLLOUTS.partition("@")
     found = json.loads(_go(["mod", "download", "-json", ARGO_ROLLOUTS], source))
     definitions = sorted(Path(found["Dir"], "manifests/crds").glob("*-crd.yaml"))
     (place / "definitions.yaml").write_text("\n---\n".join(file.read_text() for file in definitions))
@@ -225,7 +226,8 @@ def _argo_rollouts(place: Path) -> Path:
 
 def _flagger(place: Path) -> Path:
     """Build it with its own metrics on loopback, for which it has no option."""
-    found, source = json.loads(_go(["mod", "download", "-json", FLAGGER], place / "src")), place / "copy"
+    found = json.loads(_go(["mod", "download", "-json", FLAGGER], place / "src"))
+    source = place / "copy"
     shutil.copytree(found["Dir"], source, copy_function=shutil.copyfile, dirs_exist_ok=True)
     (place / "definitions.yaml").write_text((source / "artifacts/flagger/crd.yaml").read_text())
     server = source / "pkg/server/server.go"

@@ -98,7 +98,8 @@ def _write(file: Path, names: Sequence[str], files: io.BufferedRandom, run: Mapp
 
 def _add(archive: tarfile.TarFile, name: str, data: bytes = b"", mode: int = 0o755, **fields: object) -> None:
     entry = tarfile.TarInfo(name)
-    entry.size, entry.mode = len(data), mode
+    entry.size = len(data)
+    entry.mode = mode
     for field, value in fields.items():
         setattr(entry, field, value)
     archive.addfile(entry, io.BytesIO(data))

@@ -46,7 +46,8 @@ def defined(api: Api, definitions: Sequence[Obj]) -> Iterator[None]:
 
 def create_in(cluster: Cluster, namespace: str, obj: Obj, name: str = "") -> None:
     """Create an object in a namespace with the status that it has, as its controller would."""
-    path, name = find_kind(obj["kind"].lower()).path(namespace), name or obj["metadata"]["name"]
+    path = find_kind(obj["kind"].lower()).path(namespace)
+    name = name or obj["metadata"]["name"]
     cluster.admin.create(path, {**obj, "metadata": {"name": name}})
     if "status" in obj:
         cluster.admin.patch(f"{path}/{name}/status", {"status": obj["status"]})

@@ -70,7 +70,8 @@ class Node(Cluster):
     ) -> None:
         super().__init__(nodes=0, say=say)
         self._prefix = ["env", *GO_SETTINGS] if saves_cpu else []
-        self._machines, self._mode = MACHINES[:machines], mode
+        self._machines = MACHINES[:machines]
+        self._mode = mode
 
     def load(self, image: Archive) -> None:
         """Load an image into the node."""
@@ -175,7 +176,8 @@ class Node(Cluster):
         ``labels`` are those of its pods, beside ``app``; ``server`` is another container that answers. Its pods may run
         where Pod Security is restricted.
         """
-        selector, probe = {"app": name}, {"httpGet": {"path": "/", "port": 8080}, "periodSeconds": 1}
+        selector = {"app": name}
+        probe = {"httpGet": {"path": "/", "port": 8080}, "periodSeconds": 1}
         server = server or container("app", "sh", "-c", WEB)
         web = {**server, "readinessProbe": probe, "ports": [{"containerPort": 8080}]}
         template = {"metadata": {"labels": {**selector, **(labels or {})}}, "spec": pod_spec(web)}
@@ -221,7 +223,8 @@ class Node(Cluster):
         self._listener = socket.create_server(("127.0.0.1", 0))
 
     def _start(self) -> None:
-        plane, node = str(build.plane()), str(build.node())
+        plane = str(build.plane())
+        node = str(build.node())
         self._write_files()
         for machine in self._machines:
             self._run(f"containerd-{machine.name}", ["containerd", f"--config={self.folder}/{machine.name}.toml"])
@@ -284,7 +287,8 @@ class Node(Cluster):
     def _kubelet_flags(self, machine: Machine) -> list[str]:
         if machine.address != ADDRESS:
             self.run("ip", "address", "add", f"{machine.address}/24", "dev", "node0")
-        name, folder = machine.name, self.folder
+        name = machine.name
+        folder = self.folder
         config = access.kubeconfig(
             folder / f"{name}.kubeconfig", f"https://{ADDRESS}:{PORT}", self.ca, self.tokens[f"system:node:{name}"]
         )

@@ -63,7 +63,8 @@ def write_config(folder: Path, mode: Mode) -> None:
     """Write the configuration of both machines, of kube-proxy, and of the network of the pods."""
     disabled = ", ".join(f'"{name}"' for name in DISABLED)
     for machine in MACHINES:
-        name, socket = machine.name, machine.socket
+        name = machine.name
+        socket = machine.socket
         text = CONTAINERD.format(folder=folder, name=name, socket=socket, pause=PAUSE, disabled=disabled)
         (folder / f"{name}.toml").write_text(text)
         (folder / f"{name}.json").write_text(json.dumps(_kubelet(folder, machine)))

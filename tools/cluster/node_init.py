@@ -13,7 +13,8 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
-ADDRESS, SERVICES = "10.99.0.1", "10.96.0.0/16"
+ADDRESS = "10.99.0.1"
+SERVICES = "10.96.0.0/16"
 READY = "furnished"
 
 # machine-wide kernel settings that a kubelet would change unless they already have these values

@@ -30,7 +30,8 @@ class Cluster:
     ca: Path
 
     def __init__(self, nodes: int = 4, say: Callable[[str], None] = build.say) -> None:
-        self._nodes, self._say = nodes, say
+        self._nodes = nodes
+        self._say = say
         self._parts: dict[str, Part] = {}
 
     def __enter__(self) -> Self:
@@ -151,7 +152,8 @@ class Cluster:
 
     def _start(self) -> None:
         """Start every part. The API server comes first, on ports that were free a moment ago."""
-        plane, kwok = str(build.plane()), str(build.kwok())
+        plane = str(build.plane())
+        kwok = str(build.kwok())
         self.ca = self.folder / "certs/apiserver.crt"
         self.tokens = access.write_tokens(self.folder, access.USERS)
         audit.write_policy(self.folder / "policy.json", [f"part:{part}" for part in access.PARTS])
@@ -175,7 +177,8 @@ class Cluster:
         )
 
     def _start_server(self, plane: str, client_port: int, peer_port: int, port: int) -> None:
-        client, peer = f"http://127.0.0.1:{client_port}", f"http://127.0.0.1:{peer_port}"
+        client = f"http://127.0.0.1:{client_port}"
+        peer = f"http://127.0.0.1:{peer_port}"
         self.server = f"https://127.0.0.1:{port}"
         listen = [f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}"]
         cluster = [f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=default={peer}"]
@@ -248,6 +251,7 @@ def is_ready(node: Obj) -> bool:
 
 def is_rolled_out(deployment: Obj) -> bool:
     """Return whether all pods of a Deployment are up to date and ready."""
-    status, wanted = deployment["status"], deployment["spec"]["replicas"]
+    status = deployment["status"]
+    wanted = deployment["spec"]["replicas"]
     counts = {status.get(key, 0) for key in ("replicas", "updatedReplicas", "readyReplicas")}
     return counts == {wanted} and status.get("observedGeneration") == deployment["metadata"]["generation"]

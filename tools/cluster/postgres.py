@@ -104,7 +104,8 @@ class Postgres:
         self._signal_all(signal.SIGCONT)
 
     def _end(self, number: signal.Signals) -> None:
-        part, self._part = self._part, None
+        part = self._part
+        self._part = None
         if part and part.code is None:
             os.kill(part.pid, number)
             until("PostgreSQL to end", lambda: part.code is not None, 60)

@@ -35,7 +35,8 @@ class Part:
     def __init__(self, command: Sequence[str], log: Path, fds: Sequence[int] = ()) -> None:
         self.log = log
         words = [sys.executable, "-I", "-S", "-c", DIE_WITH_PARENT, str(os.getpid()), *command]
-        none, place = subprocess.DEVNULL, log.parent
+        none = subprocess.DEVNULL
+        place = log.parent
         with log.open("ab") as out:
             self._child = subprocess.Popen(
                 words, stdin=none, stdout=out, stderr=out, cwd=place, start_new_session=True, pass_fds=fds

@@ -31,14 +31,17 @@ class Authority:
     def issue(self, name: str, organization: str = "", hosts: Sequence[str] = ()) -> tuple[Path, Path]:
         """Write a certificate and its key, for a user or for a server with these ``hosts`` (names and addresses)."""
         key = ec.generate_private_key(ec.SECP256R1())
-        certificate, secret = self._folder / f"{name}.crt", self._folder / f"{name}.key"
+        certificate = self._folder / f"{name}.crt"
+        secret = self._folder / f"{name}.key"
         certificate.write_bytes(self._certificate(_name(name, organization), key.public_key(), hosts))
         secret.write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
         return certificate, secret
 
     def _certificate(self, name: x509.Name, key: ec.EllipticCurvePublicKey, hosts: Sequence[str] | None) -> bytes:
         """Return a certificate of the authority itself if ``hosts`` is None."""
-        now, age, signs = SystemClock().now(), timedelta(days=2), hosts is None
+        now = SystemClock().now()
+        age = timedelta(days=2)
+        signs = hosts is None
         usage = x509.KeyUsage(
             digital_signature=not signs,
             key_cert_sign=signs,

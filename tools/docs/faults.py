@@ -103,7 +103,8 @@ def _parameter(named: tuple[str, Any]) -> Sequence[str]:
 
 
 def _facts(plugin: Plugin, shared: Collection[Sequence[str]]) -> Iterator[Sequence[str]]:
-    kind, said = _of(plugin), plugin.undo_info()
+    kind = _of(plugin)
+    said = plugin.undo_info()
     harms_others = not kind.blast_radius.__qualname__.startswith("KubernetesFault.")  # the method of the base class
     if plugin.options.own_opt_in:
         section = "../guides/opt-in.md#explicit-opt-in"

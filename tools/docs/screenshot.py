@@ -62,7 +62,8 @@ steps:
 
 def main() -> None:
     """Picture the report that the command line names, or else the console."""
-    chromium, reports = shutil.which("chromium"), [Path(name) for name in sys.argv[1:]]
+    chromium = shutil.which("chromium")
+    reports = [Path(name) for name in sys.argv[1:]]
     if len(reports) > 1 or not all(map(Path.is_file, reports)):
         sys.exit("usage: python -m tools.docs.screenshot [REPORT.html]")
     if not (chromium and shutil.which("pdftocairo")):
@@ -103,7 +104,8 @@ def report_picture(page: Page, report: Path) -> str:
 def as_svg(page: Page, last: str) -> str:
     """Return a page as it is on the screen, down to the element that the selector ``last`` finds."""
     page.emulate_media(media="screen")
-    box, size = page.locator(last).bounding_box(), page.viewport_size
+    box = page.locator(last).bounding_box()
+    size = page.viewport_size
     assert box
     assert size
     height = round(box["y"] + box["height"]) + 14
@@ -125,7 +127,8 @@ def _console(folder: Path) -> Iterator[str]:
         (folder / "kubeconfig").write_text(json.dumps(kubeconfig))
         os.environ["KUBECONFIG"] = str(folder / "kubeconfig")
         uids = {each["metadata"]["name"]: each["metadata"]["uid"] for each in server.objects("Namespace")}
-        config, day = folder / "simian.yaml", folder / "day.yaml"
+        config = folder / "simian.yaml"
+        day = folder / "day.yaml"
         config.write_text(CONFIG.format(uid=uids["kube-system"], toxiproxy=proxies.url, opt_in=OPTED_IN))
         day.write_text(DAY.replace("FRONT", proxies.front))
         with open_context(read_config(config)) as context, open_console(context, game_days=[day], port=0) as url:

@@ -91,7 +91,8 @@ def simulate(case: Case, runs: int, seed: int) -> Outcome:
     verdicts: Counter[str] = Counter()
     for _ in range(runs):
         judge = Judge((ERROR_RATE if case.error_rates else LATENCY) * case.deciding)
-        before, during = _samples(case, random, harmed=False), _samples(case, random, harmed=True)
+        before = _samples(case, random, harmed=False)
+        during = _samples(case, random, harmed=True)
         affected, unaffected = zip(*(next(before) for _ in range(SAMPLES)), strict=True)
         if judge.check_before(list(zip(*affected, strict=True)), list(zip(*unaffected, strict=True))):
             continue
@@ -116,7 +117,8 @@ def recover(case: Case, runs: int, seed: int) -> tuple[float, float, float]:
     recovered = worse = judged = 0
     for _ in range(runs):
         judge = Judge(ERROR_RATE if case.error_rates else LATENCY)
-        before, after = _samples(case, random, harmed=False), _samples(case, random, harmed=True)
+        before = _samples(case, random, harmed=False)
+        after = _samples(case, random, harmed=True)
         affected, unaffected = zip(*(next(before) for _ in range(SAMPLES)), strict=True)
         if judge.check_before(list(zip(*affected, strict=True)), list(zip(*unaffected, strict=True))):
             continue
@@ -148,13 +150,16 @@ def _samples(case: Case, random: Random, *, harmed: bool) -> Iterator[tuple[list
 
 def _errors(random: Random, rate: float, requests: int = 200) -> float:
     """Return the share of failed requests in a sample."""
-    failed, seen = 0, 0.0
+    failed = 0
+    seen = 0.0
     while (seen := seen + random.expovariate(rate)) < requests:
         failed += 1
     return failed / requests
 
 
-LATENCIES, RATES, QUEUES = 600, 200, 200
+LATENCIES = 600
+RATES = 200
+QUEUES = 200
 MANY = (
     *(Metric(f"latency {number}") for number in range(LATENCIES)),
     *(Metric(f"errors {number}", absolute=0.005) for number in range(RATES)),
@@ -179,17 +184,21 @@ def two_releases(harm: tuple[int, float], seed: int) -> tuple[Any, Any]:
     """
     import numpy as np
 
-    random, (harmed, factor) = np.random.default_rng(seed), harm
+    random = np.random.default_rng(seed)
+    harmed, factor = harm
 
     def noise(count: int, least: float, most: float) -> Any:
         """Return factors around 1; Student's t with 3 degrees of freedom has some that are far off."""
-        alike, found = random.uniform(0, 0.8, count), random.standard_t(3, (SAMPLES, count)) / math.sqrt(3)
+        alike = random.uniform(0, 0.8, count)
+        found = random.standard_t(3, (SAMPLES, count)) / math.sqrt(3)
         for i in range(1, SAMPLES):
             found[i] = alike * found[i - 1] + np.sqrt(1 - alike**2) * found[i]
         return np.exp(random.uniform(least, most, count) * found)
 
-    load, usual = noise(LATENCIES, 0.2, 0.4), 10 ** random.uniform(-4, -1.5, RATES)
-    requests, waiting = 10 ** random.uniform(0.5, 3.5, RATES), 10 ** random.uniform(-2, 2, QUEUES)
+    load = noise(LATENCIES, 0.2, 0.4)
+    usual = 10 ** random.uniform(-4, -1.5, RATES)
+    requests = 10 ** random.uniform(0.5, 3.5, RATES)
+    waiting = 10 ** random.uniform(-2, 2, QUEUES)
     groups = []
     for worse in (factor, 1):
         seen = np.maximum(1, random.poisson(requests, (SAMPLES, RATES)))
@@ -237,12 +246,15 @@ CHAINS = (
 def first_failure(releases: int, case: Case, random: Random) -> tuple[int | None, bool]:
     """Return the number of the first release that fails with a history, and whether one fails without."""
     metrics = [Metric(f"latency {number}", role="guard") for number in range(case.deciding)]
-    history, first, fails_alone = History(), None, False
+    history = History()
+    first = None
+    fails_alone = False
     for number in range(1, releases + 1):
         samples = _samples(case, random, harmed=True)
         new, old = zip(*(next(samples) for _ in range(SAMPLES)), strict=True)
         alone = judge_series(metrics, list(zip(*new, strict=True)), list(zip(*old, strict=True)))
         totals = add_up(alone, metrics, (f"v{number}", f"v{number - 1}"), history)
-        history, fails_alone = history.with_entry(totals.entry), fails_alone or alone.verdict == "fail"
+        history = history.with_entry(totals.entry)
+        fails_alone = fails_alone or alone.verdict == "fail"
         first = first or (number if totals.judgement.verdict == "fail" else None)
     return first, fails_alone

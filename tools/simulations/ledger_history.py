@@ -32,7 +32,8 @@ from simian_army.core.values import replace
 from simian_army.ledger.ledger import SqlLedger
 
 PERIOD = timedelta(days=730)
-NAMESPACES, WORKLOADS = 50, 500
+NAMESPACES = 50
+WORKLOADS = 500
 EVENTS_EACH = 6
 BATCH = 6_000
 VERDICTS = verdict_rows(Verdict(f"guard-{n}", allowed=True, reason="2 of 3 pods are ready") for n in range(16))
@@ -40,7 +41,8 @@ VERDICTS = verdict_rows(Verdict(f"guard-{n}", allowed=True, reason="2 of 3 pods 
 
 def fill(ledger: SqlLedger, events: int) -> None:
     """Append about this many events: faults at regular times in the last two years, each with its outcome."""
-    now, faults = SystemClock().now(), events // EVENTS_EACH
+    now = SystemClock().now()
+    faults = events // EVENTS_EACH
     append_all(ledger, (fault_events(number, now - PERIOD * (1 - number / faults)) for number in range(faults)))
 
 
@@ -57,7 +59,8 @@ def fault_events(number: int, at: datetime, workloads: int = WORKLOADS) -> Itera
     scope = f"shop-{number % NAMESPACES}"
     group = f"{scope}/Deployment/web-{number % workloads}"
     target = Target("kubernetes", "pod", f"uid-{number}", f"web-{number}", scope, group, at, {})
-    run, fault = Run(f"run-{number}", "pods", at, "0123456789abcdef"), Fault("pod-evict", target)
+    run = Run(f"run-{number}", "pods", at, "0123456789abcdef")
+    fault = Fault("pod-evict", target)
     outcome = OutcomeData(outcome=CLEAN, recovered=4.2, limit=300.0, detail="3 of 3 ready", group=group, scope=scope)
     intent = IntentData(recovery_limit=300.0, verdicts=VERDICTS, tested=[Subject(group, None, "1")])
     outcome |= OutcomeData(fault=fault.kind)
@@ -75,9 +78,11 @@ def fault_events(number: int, at: datetime, workloads: int = WORKLOADS) -> Itera
 def resilience_events(number: int, at: datetime, workloads: int) -> Iterator[AuditEvent]:
     """Yield the events of a resilience test of one workload, which finds a weakness in every tenth."""
     create = EventFactory(SystemClock(), "agent@here", "0" * 64).create
-    scope, name = f"shop-{number % NAMESPACES}", f"web-{number % workloads}"
+    scope = f"shop-{number % NAMESPACES}"
+    name = f"web-{number % workloads}"
     target = Target("kubernetes", "deployment", f"uid-{number}", name, scope, f"{scope}/Deployment/{name}", at, {})
-    run, evidence = Run(f"run-{number}", "tests", at, "0123456789abcdef"), "0 of 212 requests failed within 4.2 s"
+    run = Run(f"run-{number}", "tests", at, "0123456789abcdef")
+    evidence = "0 of 212 requests failed within 4.2 s"
     found = () if number % 10 else (Weakness("no-timeout", "no response within 35 s", "set a timeout"),)
     tests = (
         ResilienceTest(STARTUP, "", evidence, ruled_out=("ready-too-early",), is_complete=True),

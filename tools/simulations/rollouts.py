@@ -17,7 +17,11 @@ from simian_army.judge.model import Metric, Rules
 from simian_army.judge.repeated_looks import judge_so_far
 
 METRICS = (Metric("median", "guard"), Metric("p90", "guard"), Metric("errors", "guard", absolute=0.005))
-SECONDS, WARM_UP, AT_LEAST, LAST, LOOK_EVERY = 900, 60, 300, 3600, 30
+SECONDS = 900
+WARM_UP = 60
+AT_LEAST = 300
+LAST = 3600
+LOOK_EVERY = 30
 
 
 @dataclass(frozen=True)
@@ -81,7 +85,8 @@ def release(case: Case, random: Random) -> tuple[str, int]:
     """Poll one release. Return the last verdict, and the seconds from ``case.starts`` until then."""
     seconds = case.watched or SECONDS
     load = [math.exp(random.gauss(0, case.swing)) for _ in range((seconds - WARM_UP) // case.every + case.overlap)]
-    new, old = _series(case, random, load, case.slower, case.errors), _series(case, random, load, 1.0, 0.001)
+    new = _series(case, random, load, case.slower, case.errors)
+    old = _series(case, random, load, 1.0, 0.001)
     rules = Rules(planned=AT_LEAST // case.every)
     for passed in range(WARM_UP + LOOK_EVERY, seconds + 1, LOOK_EVERY):
         known = (passed - WARM_UP) // case.every

@@ -146,7 +146,8 @@ def _open_node(folder: Path, entries: Sequence[Entry]) -> Iterator[tuple[Machine
 
 def _outdated(entries: Sequence[Entry]) -> dict[str, str]:
     """Return a warning for each service whose observation is missing or no longer matches, by name."""
-    observations, warnings = store.load_observations(), {}
+    observations = store.load_observations()
+    warnings = {}
     for entry in entries:
         reasons = ["it has not been observed"]
         if stored := observations.get(entry.name):

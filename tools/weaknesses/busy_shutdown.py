@@ -42,7 +42,8 @@ PLACES = ("local", "compose")
 WEAKNESS = "cuts-requests-in-flight"
 
 _PROGRAM = PROGRAMS / "stopping.py"
-_PORT, _STORE_PORT = 8080, 8081
+_PORT = 8080
+_STORE_PORT = 8081
 _RUN_LIMIT = 900
 """The seconds after which a run is interrupted, and has no verdict. One usually takes a minute or two."""
 

@@ -170,7 +170,8 @@ def _local_go() -> LocalProgram:
 
 
 def _compile_java() -> Path:
-    source, home = PROGRAMS / "Server.java", which("java").parents[1]
+    source = PROGRAMS / "Server.java"
+    home = which("java").parents[1]
     return install_once("java-server", (source, str(home)), lambda folder: run("javac", "-d", folder, source))
 
 

@@ -20,7 +20,8 @@ def resolver(namespace: str) -> Obj:
 
 def deployment(name: str, service: Service, dns: Obj) -> Obj:
     """Return a Deployment that has opted in to tests, and whose pods Pod Security *restricted* admits."""
-    labels, base = {"app": name}, _container(name, service)
+    labels = {"app": name}
+    base = _container(name, service)
     app = {**base, "ports": [{"containerPort": service.port}], **_probes_and_hook(service), **service.container}
     pod = {**pod_spec(app), "terminationGracePeriodSeconds": service.grace_period}
     if service.files:

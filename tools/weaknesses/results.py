@@ -88,7 +88,8 @@ class Trial(Struct, frozen=True):
         """
         for each in self.document.get("weaknesses", ()) if self.kind == "routes" else ():
             if command := each["fix"]["command"]:
-                weakness, portable = _weakness(each), command.replace(f" {self.namespace} ", " NAMESPACE ", 1)
+                weakness = _weakness(each)
+                portable = command.replace(f" {self.namespace} ", " NAMESPACE ", 1)
                 yield weakness, command, Patch(self.service, portable, _scope(weakness), weakness.dependency)
 
     def cells(self) -> dict[Position, Cell]:

@@ -64,7 +64,8 @@ Outcomes = Iterable[tuple[bool, str]]
 
 def derive_reference(entry: Entry, observation: Observation, *, is_fixed: bool) -> Reference:
     """Apply the criteria to the facts about a service."""
-    lifecycle, service = observation.lifecycle, entry.service
+    lifecycle = observation.lifecycle
+    service = entry.service
     optional = frozenset(dependency.host for dependency in service.dependencies if dependency.optional)
     idle = lifecycle.after_idling
     return Reference(
@@ -86,7 +87,8 @@ def weakness_table(references: Sequence[Reference], compared: Compared) -> list[
         reports = [trial.weaknesses for _, trial in compared if trial.service == reference.name]
         weaknesses = sorted(reference.weaknesses.union(*reports))
         for weakness in weaknesses:
-            is_real, count = weakness in reference.weaknesses, sum(weakness in report for report in reports)
+            is_real = weakness in reference.weaknesses
+            count = sum(weakness in report for report in reports)
             agree = "" if not reports else "yes" if count == is_real * len(reports) else "NO"
             rows.append(
                 (reference.name, str(weakness), "yes" if is_real else "no", f"{count} of {len(reports)}", agree)
@@ -223,7 +225,8 @@ def justified(compared: Compared) -> Iterator[tuple[bool, str]]:
 def _patched(compared: Compared, check_of: Callable[[Patch], PatchCheck | None]) -> Iterator[tuple[bool, str]]:
     printed = {(each, patch): reference for reference, trial in compared for each, _, patch in trial.patches()}
     for (weakness, patch), reference in printed.items():
-        about, check = f"{reference.name}: the patch for {weakness}", check_of(patch)
+        about = f"{reference.name}: the patch for {weakness}"
+        check = check_of(patch)
         if check is None or check.error:
             yield False, f"{about} could not be applied: {check.error}" if check else f"{about} was not checked"
             continue
@@ -238,7 +241,8 @@ def compare_cells(compared: Compared) -> Iterator[tuple[bool, str]]:
     for reference, trial in compared:
         reported = trial.cells()
         for position, real in reference.cells.items():
-            cell, place = reported.get(position), " ".join(filter(None, position))
+            cell = reported.get(position)
+            place = " ".join(filter(None, position))
             yield cells_agree(real, cell), f"{trial.title}: {place}: real {real}, reported {cell or 'nothing'}"
 
 
@@ -255,7 +259,8 @@ def figure(title: str, outcomes: Outcomes, target: float | None = 1) -> Figure:
     if not outcomes:
         return Figure(f"{title}: none to measure", None)
     disagreements = [text for agrees, text in outcomes if not agrees]
-    count, total = len(outcomes) - len(disagreements), len(outcomes)
+    count = len(outcomes) - len(disagreements)
+    total = len(outcomes)
     text = f"{title}: {count} of {total} ({100 * count / total:.1f} %)"
     if target is None:
         return Figure(text, None)

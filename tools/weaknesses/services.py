@@ -12,9 +12,13 @@ from tools.weaknesses.images import GUNICORN, JAVA
 Server = Literal["postgres", "mariadb", "redis", "backend", "balancer"]
 Group = Literal["own", "framework", "application"]
 
-LIVENESS_PERIOD, LIVENESS_FAILURES = 4, 3
-CACHE, ON_LOW_PORT, ON_OWN_PORT = "cache:6379", "sessions:80", "prices:8080"
-"""Services for the same Redis. The sidecar cannot simply listen on port 80, or on the application's own port."""
+LIVENESS_PERIOD = 4
+LIVENESS_FAILURES = 3
+
+# Services for the same Redis. The sidecar cannot simply listen on port 80, or on the application's own port.
+CACHE = "cache:6379"
+ON_LOW_PORT = "sessions:80"
+ON_OWN_PORT = "prices:8080"
 
 ADDRESSES: Mapping[Server, tuple[str, ...]] = {
     "postgres": ("postgres:5432",),
@@ -145,8 +149,10 @@ SERVERS: Mapping[Server, Service] = {
     "backend": Service("go", pre_stop=False),
     "balancer": Service("haproxy", port=80),
 }
-STOP_POSTGRES, START_POSTGRES = ("pg_ctl", "stop", "--mode=fast"), ("pg_ctl", "start", "--log=/tmp/log")
-"""Commands for ``Testbed.exec("postgres", ...)``. The pod and its data remain."""
+
+# Commands for ``Testbed.exec("postgres", ...)``. The pod and its data remain.
+STOP_POSTGRES = ("pg_ctl", "stop", "--mode=fast")
+START_POSTGRES = ("pg_ctl", "start", "--log=/tmp/log")
 
 
 def http_probe(path: str, port: int, **timing: int) -> Obj:

@@ -111,7 +111,8 @@ class Testbed:
     @contextmanager
     def permissions(self) -> Iterator[None]:
         """Give the fleets only the permissions that ``simian rbac`` prints, until the block ends."""
-        fleet, manifests = self.fleet("rbac"), self.folder / "rbac.yaml"
+        fleet = self.fleet("rbac")
+        manifests = self.folder / "rbac.yaml"
         command = fleet.command("rbac", "--fault", "test-pod", "--namespace", self.namespace, "--agent", "tester")
         manifests.write_bytes(subprocess.run(command, stdout=subprocess.PIPE, timeout=300, check=True).stdout)
         self.node.kubectl("apply", "--validate=false", "-f", str(manifests))
@@ -160,7 +161,8 @@ class Testbed:
             self.start_server(dependency.server)
             if database := dependency.database:
                 self._servers.run(f"database {database}", partial(self.exec, "postgres", "createdb", database))
-        admin, metadata = self.node.admin, {"name": name}
+        admin = self.node.admin
+        metadata = {"name": name}
         admin.create(f"{self.objects}/configmaps", {"metadata": metadata, "data": dict(service.config_map)})
         if service.secret:
             admin.create(f"{self.objects}/secrets", {"metadata": metadata, "stringData": dict(service.secret)})

@@ -36,7 +36,9 @@ class TrialRunner:
     """Runs trials and patch checks on the node. Each trial has its own namespace and servers."""
 
     def __init__(self, machine: Machine, testbed: Testbed, results: Results) -> None:
-        self._machine, self._testbed, self._results = machine, testbed, results
+        self._machine = machine
+        self._testbed = testbed
+        self._results = results
         self._claimed: set[Patch] = set()
         self._lock = threading.Lock()
 
@@ -59,7 +61,8 @@ class TrialRunner:
 
     def _check_patches(self, testbed: Testbed, entry: Entry, trial: Trial) -> None:
         """Check each patch alone, on the original template, unless another round has claimed it."""
-        admin, path = self._machine.node.admin, f"{testbed.deployments}/{entry.name}"
+        admin = self._machine.node.admin
+        path = f"{testbed.deployments}/{entry.name}"
         original = admin.get(path)["spec"]["template"]
         for _, command, patch in trial.patches():
             with self._lock:
@@ -79,7 +82,8 @@ class TrialRunner:
 
     def _apply(self, command: str) -> str:
         """Run a printed command as a user would paste it, and return its error, if any."""
-        node, path = self._machine.node, f"{build.kubectl().parent}:{os.environ['PATH']}"
+        node = self._machine.node
+        path = f"{build.kubectl().parent}:{os.environ['PATH']}"
         environment = {"PATH": path, "KUBECONFIG": str(node.kubeconfig), "HOME": str(node.folder)}
         done = subprocess.run(["sh", "-c", command], env=environment, capture_output=True, timeout=120, check=False)
         return f"exit code {done.returncode}: {done.stderr.decode().strip()}" if done.returncode else ""

@@ -4,7 +4,8 @@ from collections.abc import Sequence
 
 from simian_army import Conflict, Evidence, Fault, Gone, KubernetesPort, Mark, Refused, Selector
 
-LABEL, VALUE = "example.com/cut", "no-pod-has-this"
+LABEL = "example.com/cut"
+VALUE = "no-pod-has-this"
 LABEL_PATH = "/spec/selector/example.com~1cut"
 HELD = "simian-army/held"  # the label on every object that has an active fault
 NONE: dict[str, str] = {}
@@ -13,9 +14,15 @@ NONE: dict[str, str] = {}
 class ServiceCut:
     """Add a label to a Service's selector. The revert removes the label, unless another user has changed it."""
 
-    name, platform, target_kind = "service-cut", "kubernetes", "service"
-    reversible, replaces, unavailable = True, False, "nobody"
-    restores, params, undo = ("spec.selector",), NONE, NONE
+    name = "service-cut"
+    platform = "kubernetes"
+    target_kind = "service"
+    reversible = True
+    replaces = False
+    unavailable = "nobody"
+    restores = ("spec.selector",)
+    params = NONE
+    undo = NONE
     without_agent = "it stays until an agent starts, or until `simian revert --all`"
     permissions = (*((verb, "", "services", "") for verb in ("get", "list", "patch")), ("list", "", "pods", ""))
     revert_permissions: Sequence[tuple[str, ...]] = (("get", "", "services", ""), ("patch", "", "services", ""))
@@ -52,7 +59,8 @@ class ServiceCut:
             service = self.port.get(fault.target)
             if service is None:
                 return Evidence(holds=True, detail="the Service is gone")
-            remove_mark, is_cut = self.port.unmark(service, mark), selector_of(service).get(LABEL) == VALUE
+            remove_mark = self.port.unmark(service, mark)
+            is_cut = selector_of(service).get(LABEL) == VALUE
             if not remove_mark and (not is_cut or HELD in (service["metadata"].get("labels") or {})):
                 # A later run may have its own fault here.
                 return Evidence(holds=True, detail="no changes from this run remain")

@@ -10,8 +10,14 @@ NONE: Mapping[str, str] = {}
 
 
 class PowerCut:  # the fault: deletes a pod without a grace period
-    name, platform, target_kind, reversible, replaces = "power-cut", "kubernetes", "pod", False, True
-    params, undo, restores = NONE, NONE, ()
+    name = "power-cut"
+    platform = "kubernetes"
+    target_kind = "pod"
+    reversible = False
+    replaces = True
+    params = NONE
+    undo = NONE
+    restores = ()
     permissions = (("get", "", "pods", ""), ("delete", "", "pods", ""))  # `simian check` verifies these
 
     def __init__(self, port: KubernetesPort) -> None:
@@ -30,7 +36,8 @@ class PowerCut:  # the fault: deletes a pod without a grace period
 
 
 class Veterans:  # the monkey: selects the oldest pod in each run
-    name, needs = "veterans", Needs(faults=("power-cut",))
+    name = "veterans"
+    needs = Needs(faults=("power-cut",))
 
     def want(self, candidates: Sequence[Target], rng: Random) -> int:  # the number of faults to inject
         return min(1, len(candidates))

@@ -67,7 +67,8 @@ def find_forgotten(context: Context) -> Iterator[ForgottenLedger]:
     Raises:
         LedgerError: the current ledger cannot be read.
     """
-    present, present_has_events = local_ledger_path(context.loaded), context.ledger.last_seq() > 0
+    present = local_ledger_path(context.loaded)
+    present_has_events = context.ledger.last_seq() > 0
     folders = {context.loaded.file.absolute().parent, present.parent}
     for path in sorted(path for folder in folders for path in folder.glob("*.head")):
         head = None

@@ -45,7 +45,8 @@ def check_calendars(guards: Sequence[Guard], clock: Clock) -> Iterator[Evidence]
         calendars = [calendar for window in windows for calendar in getattr(window, "calendars", ())]
         for feed in dict.fromkeys(calendar for calendar in calendars if isinstance(calendar, CalendarFeed)):
             try:
-                covers_now, ahead = feed.covers(now, guard.zone), feed.next_event(now, guard.zone)
+                covers_now = feed.covers(now, guard.zone)
+                ahead = feed.next_event(now, guard.zone)
                 early = feed.ending_early(now, guard.zone)
             except CalendarError as error:
                 yield Evidence(holds=False, detail=f"blackout: {error}")

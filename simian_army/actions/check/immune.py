@@ -24,7 +24,8 @@ NAMED = 3
 
 def check_immune(app: App) -> tuple[list[Evidence], list[Target]]:
     """Return the check results for the ``immune`` section, and the workloads whose rollouts are watched."""
-    section, is_dry_run = app.context.loaded.settings.immune, app.engine.context.dry_run
+    section = app.context.loaded.settings.immune
+    is_dry_run = app.engine.context.dry_run
     said: list[Evidence] = []
     if section.after_fault and is_dry_run:
         said.append(_note("immune.after_fault: a dry run injects no faults, so this setting has no effect"))

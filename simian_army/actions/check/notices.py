@@ -30,7 +30,8 @@ def check_notices(context: Context, *, send: bool) -> Iterator[Evidence]:
         yield from (Evidence(holds=False, detail=str(mistake)) for mistake in error.mistakes)
         return
     for number, subscription in enumerate(subscriptions):
-        name, notifier = f"notices[{number}]", subscription.channel.notifier
+        name = f"notices[{number}]"
+        notifier = subscription.channel.notifier
         if isinstance(notifier, MissingNotifier):
             yield Evidence(holds=False, detail=f"{name}: {notifier.name} cannot be loaded: {notifier.error}")
             continue

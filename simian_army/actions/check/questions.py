@@ -81,7 +81,8 @@ def target_questions(
     notification settings (`notices`) name an owner that does not match any target or ``watched`` workload.
     """
     number_of = {section.name: number for number, section in enumerate(loaded.settings.monkeys)}
-    all_found, is_complete = list(watched), True
+    all_found = list(watched)
+    is_complete = True
     for entry in entries:
         try:
             found, gaps = entry.search()
@@ -142,7 +143,8 @@ def _about_share(max_percent: int, pods: int) -> OddSetting:
 
 def _about_cooldown(loaded: LoadedConfig, number: int, eligible: Sequence[Target]) -> Iterator[OddSetting]:
     """Yield a warning if a monkey runs so often that some runs will find every group still in its cooldown."""
-    monkey, groups = loaded.settings.monkeys[number], {target.group for target in eligible}
+    monkey = loaded.settings.monkeys[number]
+    groups = {target.group for target in eligible}
     cooldowns = {
         "safety.budget": loaded.settings.safety.budget.cooldown,
         f"monkeys[{number}].budget": monkey.budget.cooldown,
@@ -172,7 +174,8 @@ def _about_owners(loaded: LoadedConfig, found: Sequence[Target]) -> Iterator[Odd
 def check_rules(entries: Sequence[ConfiguredMonkey]) -> Iterator[Evidence]:
     """Report conformity rules that depend on unreadable data, and therefore cannot be checked."""
     for entry in entries:
-        monkey, targets = entry.monkey, list[Target]()
+        monkey = entry.monkey
+        targets = list[Target]()
         if (
             not isinstance(monkey, ConformityMonkey) or entry.platform.name != "kubernetes"
         ):  # only Kubernetes provides these facts

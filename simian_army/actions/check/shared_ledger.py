@@ -26,7 +26,9 @@ def check_shared_ledger(context: Context) -> Iterator[Evidence]:
     Raises:
         LedgerError: the ledger cannot be read.
     """
-    loaded, ledger, since = context.loaded, context.ledger, context.clock.now() - LOOK_BACK
+    loaded = context.loaded
+    ledger = context.ledger
+    since = context.clock.now() - LOOK_BACK
     settings = loaded.settings
     sharing = list(_configs_with_same_ledger(loaded))
     for other in sharing:

@@ -15,7 +15,8 @@ from simian_army.results.model import Result
 
 def build_report(run: str, tests: ResilienceReport, found: Result, started: datetime, ended: datetime) -> Report:
     """Return the report of a finished run."""
-    status, title = STATUS_OF_WORD[found.word], f"Resilience tests of {tests.name}"
+    status = STATUS_OF_WORD[found.word]
+    title = f"Resilience tests of {tests.name}"
     advice = (
         Advice(f"Fix {each.id} ({test.title}): {each.evidence}. {each.advice.rstrip('.')}")
         for test in tests.tests

@@ -40,7 +40,8 @@ from simian_army.platforms.kubernetes.platform import Kubernetes
 CONTROLLER_WAIT = 10.0
 """How many seconds a rollback waits for the Argo Rollouts controller to notice the restored pod template."""
 
-_POLL, _STANDS = 0.25, 2.0  # seconds
+_POLL = 0.25  # seconds
+_STANDS = 2.0  # seconds
 
 _EPHEMERAL = "rollout.argoproj.io/ephemeral-metadata"
 """The ReplicaSet annotation in which Argo tracks the pod metadata that it adds, such as ``stableMetadata``."""
@@ -143,13 +144,16 @@ def _skip_steps(cluster: Kubernetes, rollout: Rollout, holder: Target, template:
     Raises:
         SimianError: the promotion failed, or could not be confirmed.
     """
-    clock, workload = cluster.clock, rollout.workload
-    ends, asked = clock.monotonic() + CONTROLLER_WAIT, clock.monotonic()
+    clock = cluster.clock
+    workload = rollout.workload
+    ends = clock.monotonic() + CONTROLLER_WAIT
+    asked = clock.monotonic()
     while clock.monotonic() < ends:
         found = cluster.get(workload) or {}
         if _without_empty(at(cluster.get(holder) or {}, "spec.template")) != _without_empty(template):
             raise Refused(ANOTHER)
-        pod_hash, is_asked = at(found, "status.currentPodHash"), at(found, "status.promoteFull")
+        pod_hash = at(found, "status.currentPodHash")
+        is_asked = at(found, "status.promoteFull")
         if pod_hash != rollout.new.pod_hash:
             if not is_under_way(found) or (is_asked and clock.monotonic() - asked >= _STANDS):
                 return

@@ -44,13 +44,16 @@ class Hook(Value):
         The request is retried with the same ID if there is no response, or if the status is 408, 429 or 5xx. The
         response body is ignored, because it may echo a secret.
         """
-        body, tries, is_unknown = {"event_type": EVENT_TYPE, "client_payload": case}, 0, False
+        body = {"event_type": EVENT_TYPE, "client_payload": case}
+        tries = 0
+        is_unknown = False
         for delay in (*RETRY_DELAYS, None):
             tries += 1
             try:
                 status = self.server.post_json(body).status
             except PlatformError as error:
-                answer, is_unknown = self.mask(str(error)), True
+                answer = self.mask(str(error))
+                is_unknown = True
             else:
                 answer = f"{status} {responses.get(status, '')}".rstrip()
                 if HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES:

@@ -40,7 +40,8 @@ def check_rollback(cluster: Kubernetes, namespace: str, workload: Json, template
         Refused: the earlier template requires a ConfigMap or Secret that has been deleted.
     """
     current = at(workload, "spec.template")
-    required, in_use = set(_required_objects(template)), set(_required_objects(current))
+    required = set(_required_objects(template))
+    in_use = set(_required_objects(current))
     # An object that both templates require cannot make the rollback worse than the current release.
     unchecked = [
         f"{kind} {name}"
@@ -93,7 +94,8 @@ def _is_merged_by_client(workload: Json) -> bool:
 
 def _removed_fields(old: object, new: object, path: str) -> Iterator[str]:
     """Yield the paths of the fields that are set in ``old`` but missing from ``new``."""
-    before, after = _children(old), _children(new)
+    before = _children(old)
+    after = _children(new)
     for key, value in before.items():
         if key in after:
             yield from _removed_fields(value, after[key], path + key)

@@ -80,7 +80,8 @@ class Responder(Value):
 
     def respond(self, watch: Watch, rollout: Rollout, reason: str) -> Response:
         """Undo a failed rollout if rollbacks are allowed. Return the action taken, or the reason for taking none."""
-        case, is_dry_run = self._case(watch, rollout, reason), watch.record.run.dry_run
+        case = self._case(watch, rollout, reason)
+        is_dry_run = watch.record.run.dry_run
         try:
             plan = self._plan(rollout, case.data)
             self._check(watch, rollout)
@@ -142,7 +143,9 @@ class Responder(Value):
         The payload's ID depends only on the rollout, so it stays the same across retries, regardless of which agent
         sends it.
         """
-        workload, old, new = rollout.workload, rollout.old, rollout.new
+        workload = rollout.workload
+        old = rollout.old
+        new = rollout.new
         return CaseRow(
             id=hashlib.sha256(_key(rollout).encode()).hexdigest()[:20],
             fleet=self.context.fleet,
@@ -160,7 +163,8 @@ class Responder(Value):
             SimianError: the rollback is not allowed, or the workload cannot be read. The message gives the reason and
                 the next step.
         """
-        cluster, is_argo = self.cluster, rollout.workload.kind == ARGO
+        cluster = self.cluster
+        is_argo = rollout.workload.kind == ARGO
         found = cluster.get(rollout.workload)
         if found is None:
             raise Refused(f"{rollout.workload} no longer exists")
@@ -218,7 +222,8 @@ class Responder(Value):
         Raises:
             SimianError: a condition is not met, or cannot be checked.
         """
-        cluster, scope = self.cluster, rollout.workload.scope
+        cluster = self.cluster
+        scope = rollout.workload.scope
         if not watch.was_good:
             raise Refused("cannot confirm that the steady-state checks passed before the rollout")
         if self._had_fault(watch):
@@ -287,7 +292,8 @@ def _check_no_operator(*objects: Json) -> None:
 
 
 def _by_hand(rollout: Rollout) -> str:
-    target, revision = rollout.workload, rollout.old.revision
+    target = rollout.workload
+    revision = rollout.old.revision
     if target.kind == ARGO:  # kubectl needs a plug-in to undo an Argo Rollout
         return f"To roll back manually, use Argo Rollouts to restore revision {revision}"
     undo = kubectl("rollout undo {} --namespace {}", f"{target.kind}/{target.name}", target.scope)

@@ -74,7 +74,8 @@ def check_is_newest(cluster: Kubernetes, rollout: Rollout, found: Json) -> None:
 
 def undoes(cluster: Kubernetes, rollout: Rollout, earlier: Rollout) -> bool:
     """Return True if ``rollout`` is a rollback of the ``earlier`` rollout, or if that cannot be ruled out."""
-    first, now = earlier.old, rollout.new
+    first = earlier.old
+    now = rollout.new
     if now.images != first.images:
         return False
     if now.images != rollout.old.images or now.revision == first.revision:

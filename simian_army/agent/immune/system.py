@@ -140,13 +140,16 @@ class ImmuneSystem(Struct):
         for intent in context.ledger.query(run=judged.run, phase=Phase.INTENDED):
             if intent.target == judged.target:
                 fault, _ = fault_of(intent)
-                watch.targets[intent.target], watch.kinds[intent.target] = fault.target, fault.kind
+                watch.targets[intent.target] = fault.target
+                watch.kinds[intent.target] = fault.kind
 
     # After a rollout
 
     def _find_rollouts(self, settings: RolloutSettings) -> None:
         """Start a watch for each new rollout of a workload that has steady-state probes configured."""
-        was_good, self._was_good = self._was_good, {}  # if this round fails, the state is unknown in the next one
+        # if this round fails, the state is unknown in the next one
+        was_good = self._was_good
+        self._was_good = {}
         # Measure before listing, so that the result predates every rollout that the next round finds.
         good = {steady_state.name: is_good(steady_state.measure([])) for steady_state in settings.steady_states}
         for groups in settings.groups:
@@ -154,7 +157,8 @@ class ImmuneSystem(Struct):
         found = workloads_to_watch(settings.workloads.read())
         rollouts = [(each, settings.responder.is_way_back(each)) for each in find_rollouts(self._revisions, found)]
         self._revisions = remember(self._revisions, found)
-        now, drained = self._context.clock.monotonic(), self._before_drain
+        now = self._context.clock.monotonic()
+        drained = self._before_drain
         # A Recreate Deployment is already down when its revision changes, so use the measurement from before it
         # drained.
         draining = (uid for uid, revision in found.items() if revision.progress.is_draining)
@@ -191,8 +195,11 @@ class ImmuneSystem(Struct):
         *,
         was_good: bool | None,
     ) -> None:
-        context, workload, name = self._context, rollout.workload, steady_state.name
-        at, now = context.clock.now(), context.clock.monotonic()
+        context = self._context
+        workload = rollout.workload
+        name = steady_state.name
+        at = context.clock.now()
+        now = context.clock.monotonic()
         run = Run(run_id(context, f"{name}/{workload.id}", at), name, at, context.seed, dry_run=steady_state.dry_run)
         record = SteadyStateRecord(run, context.event_factory, steady_state.measure, SteadyStateData(subject=ROLLOUT))
         until = now + settings.seconds
@@ -239,19 +246,22 @@ class ImmuneSystem(Struct):
         Revert the active faults on the affected workloads, and block further faults. If the probes were monitoring a
         rollout and rollbacks are allowed, undo the rollout too.
         """
-        record, holder = watch.record, self.engine.fault_holder
+        record = watch.record
+        holder = self.engine.fault_holder
         conclusion = record.conclude()
         groups = {target.group for target in watch.targets.values()} - {""}
         for held in holder.open():
             if held.fault.target.group in groups and not record.run.dry_run:
                 holder.end(held.run.id, broken_steady_state(conclusion.reason), held.fault.target.id)
         self._write(*record.events(now=True))  # the evidence must survive a crash during the response
-        detail, about = f"the steady state was violated after the fault: {conclusion.reason}", OutcomeData()
+        detail = f"the steady state was violated after the fault: {conclusion.reason}"
+        about = OutcomeData()
         if watch.rollout and self.rollouts:
             response = self.rollouts.responder.respond(watch, watch.rollout, conclusion.reason)
             about = OutcomeData(case=response.case, response=response.text)
             if response.has_restored:
-                now, limit = self._context.clock.monotonic(), self._context.recovery_limit.total_seconds()
+                now = self._context.clock.monotonic()
+                limit = self._context.recovery_limit.total_seconds()
                 self._rollbacks[watch.rollout.workload.id] = RollbackCheck(watch, response.case, now, limit)
             detail = f"{watch.rollout} violated the steady state: {conclusion.reason}; {about.response}"
         judged = [watch.judged(target, detail, about) for target in watch.targets.values()]

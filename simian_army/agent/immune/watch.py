@@ -62,7 +62,8 @@ class Watch(Struct):
             return
         if self.progress is None or progress.serving > self.most_serving:
             self.until = now + max(seconds, STALLED_AFTER)
-        self.progress, self.most_serving = progress, max(self.most_serving, progress.serving)
+        self.progress = progress
+        self.most_serving = max(self.most_serving, progress.serving)
         if not self.unfinished():
             self.until = now + seconds
 
@@ -89,7 +90,8 @@ class Watch(Struct):
 
         No sample is recorded, and the downtime does not count towards a probe's ``recovers_within`` limit.
         """
-        self.since, self.until = now, max(self.until, self.gap_ends + STALLED_AFTER)
+        self.since = now
+        self.until = max(self.until, self.gap_ends + STALLED_AFTER)
         if self.was_good is None:
             self.was_good = is_good(self.record.measure(list(self.targets.values()))) is True
 

@@ -15,8 +15,9 @@ from msgspec import Struct
 from simian_army.core.clock import Clock
 from simian_army.core.errors import LedgerError
 
-TRIES, RETRY_AFTER = 5, 0.05
-"""The number of attempts to lock the file, and the delay between attempts in seconds."""
+# The number of attempts to lock the file, and the delay between attempts in seconds.
+TRIES = 5
+RETRY_AFTER = 0.05
 
 
 class FileLeaseStore(Struct):
@@ -64,7 +65,8 @@ class FileLeaseStore(Struct):
             return False
 
     def release(self) -> None:
-        file, self._file = self._file, None
+        file = self._file
+        self._file = None
         if file:
             with suppress(OSError):
                 file.close()

@@ -72,7 +72,8 @@ class KubernetesLeaseStore(Struct):
         return True  # checking would need a request to the API server
 
     def release(self) -> None:
-        lease, self._written_lease = self._written_lease, None
+        lease = self._written_lease
+        self._written_lease = None
         if lease is not None and not self._write(lease, holder=""):
             current = self._read()
             if current is not None and _holder(current) == self.identity:
@@ -99,7 +100,8 @@ class KubernetesLeaseStore(Struct):
 
     def _is_free(self, lease: Json) -> bool:
         """Return True if the Lease was released, or if we have seen no renewal for longer than the lease duration."""
-        spec, now = _spec(lease), self.clock.monotonic()
+        spec = _spec(lease)
+        now = self.clock.monotonic()
         # A Lease that was only just created has no holder either, but no acquireTime: it must expire first.
         if not _holder(lease) and spec.get("acquireTime"):
             return True

@@ -205,17 +205,21 @@ class RenewedLease(Struct):
                 self.error = ""
             except SimianError as error:  # a failed request neither loses the lease nor extends it
                 self.error = str(error)
-                end, utc_end, ours = term.end, term.utc_end, True
+                end = term.end
+                utc_end = term.utc_end
+                ours = True
             if ours and self._left_of(term) > 0:
                 # ``seconds_left`` may run between the two assignments; it then uses the earlier deadline
-                term.end, term.utc_end = end, utc_end
+                term.end = end
+                term.utc_end = utc_end
                 return True
             self._end_term()  # an expired lease must be acquired again
             return False
 
     def _end_term(self) -> None:
         """Step down as leader, and then release the lease so that another process can acquire it."""
-        term, self._term = self._term, None
+        term = self._term
+        self._term = None
         if term is None:
             return
         term.over.set()

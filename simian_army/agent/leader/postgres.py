@@ -106,7 +106,8 @@ class PostgresLeaseStore:
             self._query_lock.release()
 
     def release(self) -> None:
-        connection, self._connection = self._connection, None
+        connection = self._connection
+        self._connection = None
         if connection:
             connection.close()  # closing the session releases the lock
 
@@ -189,7 +190,8 @@ def connect(url: str, name: str, timeout: float, clock: Clock) -> psycopg.Connec
     # PostgreSQL limits an application name to 63 bytes.
     options = {**connect_options(parse_url(url)), "connect_timeout": _CONNECT_TIMEOUT, "application_name": name[:63]}
     connection: Any = _TimeLimitedConnection.connect(autocommit=True, **options)
-    connection.answer_timeout, connection.clock = timeout, clock
+    connection.answer_timeout = timeout
+    connection.clock = clock
     return connection  # type: ignore[no-any-return]
 
 

@@ -62,13 +62,17 @@ def _entries(
             continue
         result: FaultResult
         if is_running and not fault.over:
-            result, code = "running", codes.IN_PROGRESS
+            result = "running"
+            code = codes.IN_PROGRESS
         elif role == "caller":
             result, code = _caller_result(fault, group, overall)
         elif _final_outcome(fault).only_callers_failed and overall.state != STUCK:
-            result, code = "inconclusive", codes.ONLY_CALLERS_FAILED  # as in `simian coverage`
+            # as in `simian coverage`
+            result = "inconclusive"
+            code = codes.ONLY_CALLERS_FAILED
         else:
-            result, code = overall.word, _result_code(fault, group, overall)
+            result = overall.word
+            code = _result_code(fault, group, overall)
         # A monkey may be named after the tenant whose namespace it selects.
         monkey = run.entry if intent.scope in ("", workload.namespace) else ""
         entry = PastFault(fault.injected, run.run, monkey, fault.kind, fault.name, role, result, code)

@@ -61,7 +61,8 @@ def read_coming(context: Context, agent: Leader | None, halts: Sequence[SourceAn
 
     Scheduled runs are omitted if no ``agent`` is running, or if ``halts`` shows that the fleet is halted.
     """
-    now, ledger = context.clock.now(), context.ledger
+    now = context.clock.now()
+    ledger = context.ledger
     runs, no_run = _next_runs(context, agent, halts)
     days = list(open_days(ledger, now, context.day_locks))
     return Coming(days, runs, no_run, announced_runs(ledger, now), read_awaited_runs(ledger, now))
@@ -112,7 +113,9 @@ def _next_runs(
 
 def _print_game_day(found: OpenDay, now: datetime, zone: tzinfo) -> None:
     """Print a game day's state. If the game day is waiting or interrupted, also print the command to continue it."""
-    day, lead, command = found.day, "To continue:", ""
+    day = found.day
+    lead = "To continue:"
+    command = ""
     if found.is_running is False:
         command = resume_command(day)
     elif day.wait and day.wait.what != FOR_TIME and day.next_step:
@@ -127,7 +130,8 @@ def _print_game_day(found: OpenDay, now: datetime, zone: tzinfo) -> None:
 def _game_day_text(found: OpenDay, now: datetime, zone: tzinfo) -> str:
     day = found.day
     about = f"{day.id} (dry run)" if day.dry_run else day.id
-    step, since = f"step {found.step} of {len(day.planned)}", output.near(found.since, now, zone)
+    step = f"step {found.step} of {len(day.planned)}"
+    since = output.near(found.since, now, zone)
     if found.is_running is False:
         heard = output.with_distance(found.last_heard, now, zone)
         where = f"before {step}" if found.pause_until or day.wait else f"during {step}"

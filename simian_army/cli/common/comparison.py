@@ -32,7 +32,8 @@ def print_comparison(compared: Compared, more: str, *, as_json: bool) -> None:
     If the result is inconclusive, the text advises the user to compare more data. ``more`` describes that data, as in
     "files that cover a longer period".
     """
-    judgement, losses = compared.judgement, compared.losses
+    judgement = compared.judgement
+    losses = compared.losses
     for note in compared.notes():
         output.note(note)
     if as_json:

@@ -47,7 +47,8 @@ def collect_configs(command: Any) -> None:
         if option.name == "config":
             option.callback = partial(_read_option, is_list=option.multiple)
             if not option.multiple:
-                option.multiple, option.default = True, (option.default,)
+                option.multiple = True
+                option.default = (option.default,)
     for subcommand in getattr(command, "commands", {}).values():
         collect_configs(subcommand)
 

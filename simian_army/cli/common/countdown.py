@@ -58,10 +58,13 @@ class Countdown(Struct):
         """
         at = self.clock.monotonic()
         if wait != self._wait:
-            self._wait, self._due = wait, at + SHORT
+            self._wait = wait
+            self._due = at + SHORT
         if wait is None or at < self._due:
             return
-        text, left, after = wait.text(self.zone), _time_left(wait, self.clock.now()), f", then {then}" if then else ""
+        text = wait.text(self.zone)
+        left = _time_left(wait, self.clock.now())
+        after = f", then {then}" if then else ""
         if output.can_show():
             next_only = f", then {short_then}" if short_then else after
             short = f"{wait.what}{left}"

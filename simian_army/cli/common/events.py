@@ -49,7 +49,8 @@ WORD_WIDTH = 9
 
 def print_run(outcome: Outcome) -> None:
     """Print what one run did: the faults it injected, and why other targets were denied or not eligible."""
-    run, summary = outcome.run, outcome.summary()
+    run = outcome.run
+    summary = outcome.summary()
     injected, dry_run = (WOULD_BE, " (dry run, nothing is changed)") if run.dry_run else (str(Phase.INJECTED), "")
     waiting = f", {len(outcome.waiting)} waiting for approval" if outcome.waiting else ""
     dry_run = "" if outcome.reports else dry_run
@@ -121,7 +122,8 @@ def event_row(event: AuditEvent) -> tuple[str, str]:
     elif event.phase is Phase.RESTARTED:
         return "restart", text
     elif event.phase is Phase.SKIPPED and event.dry_run:
-        word, text = WOULD_BE, data.fault
+        word = WOULD_BE
+        text = data.fault
     elif event.phase is Phase.FOUND and (finding := FindingData.of(event)).state:
         word = STATES.get(finding.state, finding.severity)
         text = f"{finding.rule}: {text}"

@@ -62,7 +62,8 @@ def for_each_fleet(paths: Sequence[Path], act: Callable[[Path], FleetResult], fa
     printed = {file: output.Captured([], []) for file in files}
     set_destination(UNKNOWN)  # threads started by a fleet's thread do not inherit its destination
     running = {in_background(partial(_run, act, file, printed[file])): file for file in files}
-    codes, width = dict[Path, int](), max(len(str(file)) for file in files) + 1
+    codes = dict[Path, int]()
+    width = max(len(str(file)) for file in files) + 1
     for file, result in _results(running):
         codes[file] = result.exit_code
         _print(file, result, printed[file], width, as_json=as_json)

@@ -108,7 +108,9 @@ class Screen(Struct):
 
     def print_end(self, day: GameDayProgress) -> Result:
         """Print the game day's result, write any report files, and return the result."""
-        context, why, self._ended = self.context, day.why, day.id
+        context = self.context
+        why = day.why
+        self._ended = day.id
         found = report(day, context.ledger, context.loaded.settings.fleet)
         if self.as_json:
             self._print(lambda: output.dump(found))
@@ -144,7 +146,8 @@ class Screen(Struct):
             self._print(lambda: output.say(text, style))
 
     def _print_progress(self, follower: Follower, event: AuditEvent) -> None:
-        data, day = GameDayData.of(event), follower.day
+        data = GameDayData.of(event)
+        day = follower.day
         what = data.what
         if what == STEP_STARTED:
             self._announce_step(day, data.number)
@@ -163,14 +166,16 @@ class Screen(Struct):
     def _announce_step(self, day: GameDayProgress, number: int) -> None:
         planned = day.planned[number - 1]
         hold = f", held for {planned.hold:g} s" if planned.hold else ""
-        name, what = planned.name, f"{planned.what}{hold}"
+        name = planned.name
+        what = f"{planned.what}{hold}"
         self._announced.add(number)
         self.announce(f"step {number} of {len(day.planned)}: {f'{name} ({what})' if name else what}")
 
     def _print_step(self, follower: Follower, ended: AuditEvent) -> None:
         """Print the result of a finished step, along with any targets that the guards denied."""
         data = StepEndData.of(ended)
-        number, state = data.number, state_of(data.state)
+        number = data.number
+        state = state_of(data.state)
         has_started = number in self._announced
         if not has_started:
             self._announce_step(follower.day, number)

@@ -86,17 +86,23 @@ class Seat(Struct):
 
     def watch(self) -> int:
         """Follow a game day that is running in another process, and return the game day's exit code when it ends."""
-        screen, follower, clock = self.screen, self.follower, self.screen.context.clock
-        locks, alive, looked = screen.context.day_locks, clock.monotonic(), 0.0
+        screen = self.screen
+        follower = self.follower
+        clock = self.screen.context.clock
+        locks = screen.context.day_locks
+        alive = clock.monotonic()
+        looked = 0.0
         is_led: bool | None = True
         while True:
             turn = follower.day.turn
             self.look()
-            day, now = follower.day, clock.monotonic()
+            day = follower.day
+            now = clock.monotonic()
             if day.result:
                 return screen.print_end(day).exit_code
             if now - looked >= 1:
-                is_led, looked = locks.is_kept(day), now
+                is_led = locks.is_kept(day)
+                looked = now
             is_due = follower.waiting(clock.now())[0] or (day.wait and day.wait.until > clock.now())
             if is_led or day.turn != turn or (is_led is None and is_due):
                 alive = now
@@ -123,7 +129,8 @@ class Seat(Struct):
         day = self.follower.day
         if not day.wait or day.wait.what == FOR_TIME or self._prompted == day.wait or not day.next_step:
             return
-        self._prompted, keys = day.wait, {**KEYS, GO_ON: "Enter"}
+        self._prompted = day.wait
+        keys = {**KEYS, GO_ON: "Enter"}
         for offer in offers(day):
             if has_keyboard():
                 self.screen.announce(f"  {keys[offer.order]:>9}  {offer.label}", "cyan")
@@ -141,7 +148,8 @@ class Seat(Struct):
         return typed.decode(errors="replace").lower().splitlines()
 
     def _order(self, line: str) -> None:
-        day, word = self.follower.day, "-".join(line.split())
+        day = self.follower.day
+        word = "-".join(line.split())
         if not word and not (day.wait and day.wait.what == FOR_PERSON):
             return  # ignore a bare Enter unless the game day is waiting for a person
         is_continue = word in ("", "continue", "g")

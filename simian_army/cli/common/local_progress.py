@@ -46,10 +46,12 @@ def _wait_for_approval(app: App, outcome: Outcome, options: RunOptions, stop: th
     if not outcome.waiting:
         return False
 
-    clock, longest = app.context.clock, options.approval_wait
+    clock = app.context.clock
+    longest = options.approval_wait
     deadline = clock.monotonic() + longest.total_seconds()
     approvals = app.approval_watcher(outcome.run.id)
-    until, countdown = clock.now() + longest, countdown_for(app.context, options)
+    until = clock.now() + longest
+    countdown = countdown_for(app.context, options)
     approvals.run_once()
     while approvals.waiting() and not stop.is_set() and clock.monotonic() < deadline:
         countdown.show_approval(until)
@@ -76,7 +78,8 @@ def _print_effects(app: App, run_id: str) -> None:
 
 def _wait_for_end(app: App, run_id: str, options: RunOptions, stop: threading.Event) -> None:
     """Wait until the run's faults have ended, showing a countdown meanwhile."""
-    context, countdown = app.context, countdown_for(app.context, options)
+    context = app.context
+    countdown = countdown_for(app.context, options)
     activities = ActivityPrinter()
 
     def show() -> None:

@@ -191,7 +191,8 @@ def command(text: str, indent: int = 4) -> None:
 def remedy(text: str, lead: str, indent: int) -> None:
     """Print a suggested fix after the text ``lead``. If the fix is a shell command, it gets its own lines."""
     if explained := EXPLAINED.fullmatch(text):
-        lead, text = f"{lead}: {explained[1]}" if lead else explained[1], explained[2]
+        lead = f"{lead}: {explained[1]}" if lead else explained[1]
+        text = explained[2]
     if text.split(" ", 1)[0] in SHELL_COMMANDS:
         if _removes_opt_out(text):
             lead = (

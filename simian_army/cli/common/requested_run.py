@@ -79,8 +79,11 @@ class RequestedRun(Struct):
             UsageError: the agent does not respond.
             AgentGone: the agent has stopped.
         """
-        context, newest, waited = self.context, request, 0.0
-        watch, countdown = AgentWatch(context.lease, context.clock), countdown_for(context, self.options)
+        context = self.context
+        newest = request
+        waited = 0.0
+        watch = AgentWatch(context.lease, context.clock)
+        countdown = countdown_for(context, self.options)
         while not (self.refused or (self.answered and self._is_over())):
             for event in list(context.ledger.query(after=newest)):
                 newest = event.seq
@@ -116,7 +119,8 @@ class RequestedRun(Struct):
         self.events.append(event)
         self.record.add(event)
         if answers and event.phase in (Phase.SKIPPED, Phase.CLOSED):
-            self.answered, self.approval_end = True, self.context.clock.now() + self.options.approval_wait
+            self.answered = True
+            self.approval_end = self.context.clock.now() + self.options.approval_wait
             if not self.run:
                 self.refused = _refusal(event)
         if event.phase is Phase.PENDING:

@@ -115,7 +115,8 @@ class ProgressPrinter(Struct):
             _print_untested(report, test)
         for note in report.notes[self._notes :]:
             output.say(note, hang=0)
-        self.printed, self._notes = max(count, self.printed or 0), len(report.notes)
+        self.printed = max(count, self.printed or 0)
+        self._notes = len(report.notes)
 
     def _print_weaknesses(self, report: ResilienceReport, test: ResilienceTest) -> None:
         for weakness in self._take_new_weaknesses(test):

@@ -82,7 +82,8 @@ def read_last_rollout(context: Context, *, is_led: bool) -> LastRun | None:
     ``is_led`` is True if the fleet has a leader. Without a leader, the rollout is never reported as still being
     monitored.
     """
-    now, ledger = context.clock.now(), context.ledger
+    now = context.clock.now()
+    ledger = context.ledger
     first = ledger.first_seq(now - timedelta(days=1))
     seen = ledger.with_key(f"{ROLLOUT}/", after=first - 1) if first else ()
     if not seen:

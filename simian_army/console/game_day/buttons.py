@@ -78,7 +78,8 @@ class Starter(Struct):
             raise Refused(
                 "the console can run only the game day files listed in `console.game_days` or on its command line"
             )
-        plan, first = self._load(path), _number(visit, "from")
+        plan = self._load(path)
+        first = _number(visit, "from")
         if plan.digest != values.get("digest"):
             raise Refused(f"{path} has changed since it was displayed, so nothing was started; review it and try again")
         if first > len(plan.steps):
@@ -113,7 +114,8 @@ class Starter(Struct):
 
     def _begin(self, visit: Visit, plan: GameDayPlan, options: DayOptions) -> str:
         """Start running a game day in a new thread, and return its ID once it has begun."""
-        stop, begun = threading.Event(), Future[str]()
+        stop = threading.Event()
+        begun = Future[str]()
 
         def lead() -> Result:
             with visit.open_context() as context:
@@ -138,7 +140,8 @@ def order(visit: Visit) -> Answer:
     Raises:
         SimianError: the command was rejected or could not be recorded.
     """
-    context, name = visit.context, visit.values.get("order", "")
+    context = visit.context
+    name = visit.values.get("order", "")
     if name not in ORDERS:
         raise UsageError(f"unknown command {quoted(name)}; use one of: {', '.join(ORDERS)}")
     if name not in ALWAYS_ALLOWED:

@@ -17,11 +17,12 @@ from simian_army.results.game_days import stored_result
 from simian_army.results.model import sentence
 from simian_army.results.running import HELD, TESTING, current_wait
 
-RUNNING, WAITING, COMING = "running", "waiting", "coming"
-"""The CSS classes for a game day or step that has no result yet.
-
-Once the game day or step has finished, its report status is used as the CSS class.
-"""
+# The CSS classes for a game day or step that has no result yet.
+#
+# Once the game day or step has finished, its report status is used as the CSS class.
+RUNNING = "running"
+WAITING = "waiting"
+COMING = "coming"
 
 
 class Headline(Value):
@@ -90,8 +91,10 @@ def _waiting(shown: ShownDay, wait: Waiting) -> Headline:
 
 
 def _running(shown: ShownDay, step: StepProgress) -> Headline:
-    day, wait = shown.progress, current_wait(shown.record(step), shown.now)
-    word, text = f"Step {step.number} of {len(day.planned)}", f"{activity(shown, step)} {_then(day)}"
+    day = shown.progress
+    wait = current_wait(shown.record(step), shown.now)
+    word = f"Step {step.number} of {len(day.planned)}"
+    text = f"{activity(shown, step)} {_then(day)}"
     if not (wait and wait.until):
         return Headline(RUNNING, word, text)
     counts = {HELD: "until the revert", TESTING: "left at most"}.get(wait.what, "left to recover")

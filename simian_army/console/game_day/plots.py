@@ -63,7 +63,8 @@ def _by_owner(shown: ShownDay) -> dict[str, list[AuditEvent]]:
 
 
 def _plot(shown: ShownDay, probe: MeasuredProbe, owner: str, axis: Axis, *, is_over: bool) -> Plot:
-    samples, last = samples_of(probe), probe.measured[-1]
+    samples = samples_of(probe)
+    last = probe.measured[-1]
     bounds = {"exactly": last.low} if last.low == last.high else {"at most": last.high, "at least": last.low}
     limits = {word: limit for word, limit in bounds.items() if limit is not None}
     scale = Scale.around([sample.value for sample in samples], list(limits.values()))
@@ -71,7 +72,9 @@ def _plot(shown: ShownDay, probe: MeasuredProbe, owner: str, axis: Axis, *, is_o
     expected = last.limit and f"Expected: {last.limit}"
     if is_over:
         value, reason = result_parts(probe)
-        look, value, parts = str(probe.status), value.capitalize(), [reason, expected]
+        look = str(probe.status)
+        value = value.capitalize()
+        parts = [reason, expected]
     else:
         newest = samples[-1]
         look = {True: RUNNING, False: "failed", None: "inconclusive"}[newest.fine]

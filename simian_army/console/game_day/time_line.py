@@ -24,11 +24,14 @@ from simian_army.report.model import InjectedFault
 from simian_army.report.words import element
 from simian_army.results.model import REFUSED, sentence
 
-STEP, PLANNED, PAUSE, WAITED, OPEN_END = "step", "planned", "pause", "waited", "open-end"
-"""The kinds of timeline segment, which are also their CSS classes.
-
-``WAITED`` is time already spent waiting for a user. ``OPEN_END`` is a future wait of unknown length.
-"""
+# The kinds of timeline segment, which are also their CSS classes.
+#
+# ``WAITED`` is time already spent waiting for a user. ``OPEN_END`` is a future wait of unknown length.
+STEP = "step"
+PLANNED = "planned"
+PAUSE = "pause"
+WAITED = "waited"
+OPEN_END = "open-end"
 
 OPEN_END_SHARE = 0.12
 """The width of an open-ended wait on the timeline, as a fraction of the game day's known duration."""
@@ -88,7 +91,8 @@ class TimeLine(Value):
 
 def time_line_of(shown: ShownDay) -> TimeLine:
     """Lay out and draw the timeline of a game day's steps."""
-    latest, start = shown.latest.timestamp(), shown.events[0].at.timestamp()
+    latest = shown.latest.timestamp()
+    start = shown.events[0].at.timestamp()
     known = max([latest, *(stretch.end for stretch in _planned(shown, 0.0))]) - start
     stretches = [*_steps(shown), *_waits(shown), *_planned(shown, max(known, 10.0) * OPEN_END_SHARE)]
     faults = [fault for found in shown.faults.values() for fault in found]
@@ -120,7 +124,8 @@ def _waits(shown: ShownDay) -> Iterator[Stretch]:
     events = [event for event in shown.events if event.phase is Phase.GAMEDAY and GameDayData.of(event).what in kinds]
     for event, following in zip_longest(events, events[1:]):
         if (wait := WaitData.of(event)).what == WAITS:
-            kind, end = PAUSE if wait.waits_for == FOR_TIME else WAITED, following.at if following else shown.latest
+            kind = PAUSE if wait.waits_for == FOR_TIME else WAITED
+            end = following.at if following else shown.latest
             coming = GameDayData.of(following).number if following else shown.progress.next_step  # a halt may change it
             yield Stretch(coming or wait.number, kind, event.at.timestamp(), end.timestamp())
 
@@ -133,9 +138,11 @@ def _planned(shown: ShownDay, open_end: float) -> Iterator[Stretch]:
     day = shown.progress
     if not shown.is_live or day.stopped:
         return
-    moment, current = shown.latest.timestamp(), day.steps.get(day.current)
+    moment = shown.latest.timestamp()
+    current = day.steps.get(day.current)
     if current and current.is_running:
-        planned, faults = day.planned[current.number - 1], shown.faults.get(current.run, ())
+        planned = day.planned[current.number - 1]
+        faults = shown.faults.get(current.run, ())
         ends = [fault.planned_end.timestamp() for fault in faults if fault.planned_end]
         if not (faults or current.all_injected):
             ends = [moment + _hold(planned)]
@@ -197,7 +204,8 @@ def _percent(axis: Axis, moment: float) -> float:
 
 
 def _row(shown: ShownDay, number: int, stretches: Sequence[Stretch], axis: Axis) -> Row:
-    planned, step = shown.progress.planned[number - 1], shown.progress.step(number)
+    planned = shown.progress.planned[number - 1]
+    step = shown.progress.step(number)
     runs = [shown.faults.get(run, ()) for each in step.tries for run in each.runs]
     shapes = [_shape(stretch, axis) for stretch in stretches]
     for faults in runs:
@@ -230,7 +238,8 @@ def _state(shown: ShownDay, step: StepProgress) -> Headline:
 
 
 def _plan(shown: ShownDay, step: StepProgress) -> str:
-    planned, pause = shown.progress.planned[step.number - 1], _pause_before(shown, step.number)
+    planned = shown.progress.planned[step.number - 1]
+    pause = _pause_before(shown, step.number)
     parts = {
         "after confirmation": pause is None,
         f"after a pause of {span(timedelta(seconds=ceil(pause or 0)))}": pause,
@@ -247,7 +256,8 @@ def _shape(stretch: Stretch, axis: Axis) -> Element:
     if stretch.kind in (STEP, PLANNED):
         share = 0.9 if stretch.kind == STEP else 0.7
         return box(stretch.kind, axis, (stretch.start, stretch.end), HEIGHT * (1 - share) / 2, HEIGHT * share)
-    left, right = axis.place(stretch.start), axis.place(stretch.end)
+    left = axis.place(stretch.start)
+    right = axis.place(stretch.end)
     return element("path", class_=stretch.kind, d=f"M{left} {HEIGHT / 2}H{right}")
 
 

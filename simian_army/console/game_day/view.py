@@ -90,7 +90,8 @@ def _waits_for_resume(shown: ShownDay) -> bool:
 
 
 def _about(starter: Starter, shown: ShownDay) -> Mapping[str, object]:
-    day, line = shown.progress, time_line_of(shown)
+    day = shown.progress
+    line = time_line_of(shown)
     possible = offers(day) if shown.is_live else []
     allowed = [offer for offer in possible if offer.order in ALWAYS_ALLOWED or starter.console.may_start]
     plots = plots_of(shown, line.axis)

@@ -34,7 +34,8 @@ class AwsError(Exception):
 
     def __init__(self, code: str, message: str, status: int = 400) -> None:
         super().__init__(message)
-        self.code, self.status = code, status
+        self.code = code
+        self.status = status
 
 
 class HttpAnswer(Value):
@@ -64,7 +65,8 @@ class AwsRequest(Value):
         Raises:
             AwsError: moto returned an error.
         """
-        answer, model = self.pass_on(), _model(self.service)
+        answer = self.pass_on()
+        model = _model(self.service)
         raw = {"status_code": answer.status, "headers": dict(answer.headers), "body": answer.body}
         read = create_parser(_protocol(self.service)).parse(raw, model.operation_model(self.action).output_shape)
         if answer.status >= 300:
@@ -119,7 +121,8 @@ def write_answer(request: AwsRequest, answer: Body) -> HttpAnswer:
     Raises:
         ValueError: the response violates the service model.
     """
-    action, shape = request.action, _model(request.service).operation_model(request.action).output_shape
+    action = request.action
+    shape = _model(request.service).operation_model(request.action).output_shape
     if shape and (problems := ParamValidator().validate(answer, shape)).has_errors():
         raise ValueError(f"the response to {action} violates the AWS service model: {problems.generate_report()}")
     if _protocol(request.service) != "query":

@@ -112,8 +112,10 @@ class Ecs(Addition):
 
     def list_tasks(self, request: AwsRequest) -> Body:
         """List tasks in pages of at most 100."""
-        params, cluster = request.params, self._cluster(request)
-        start, size = int(params.get("nextToken", 0)), params.get("maxResults", _PAGE)
+        params = request.params
+        cluster = self._cluster(request)
+        start = int(params.get("nextToken", 0))
+        size = params.get("maxResults", _PAGE)
         if size > _PAGE:
             raise AwsError("InvalidParameterException", f"maxResults cannot be greater than {_PAGE}.")
         arns = [
@@ -141,7 +143,8 @@ class Ecs(Addition):
 
     def stop_task(self, request: AwsRequest) -> Body:
         """Stop a task, even if it is protected."""
-        cluster, task = self._cluster(request), self.tasks.get(request.params["task"])
+        cluster = self._cluster(request)
+        task = self.tasks.get(request.params["task"])
         if task is None or task["clusterArn"] != cluster:
             raise AwsError("InvalidParameterException", "The referenced task was not found.")
         _stop(task, "UserInitiated", request.params.get("reason", "Task stopped by user"))
@@ -161,7 +164,8 @@ class Ecs(Addition):
         return arn
 
     def _named_tasks(self, request: AwsRequest) -> tuple[list[Body], list[Body]]:
-        cluster, arns = self._cluster(request, "tasks"), request.params["tasks"]
+        cluster = self._cluster(request, "tasks")
+        arns = request.params["tasks"]
         found = {arn: self.tasks[arn] for arn in arns if self.tasks.get(arn, {}).get("clusterArn") == cluster}
         return list(found.values()), [{"arn": arn, "reason": "MISSING"} for arn in arns if arn not in found]
 
@@ -171,7 +175,8 @@ class Ecs(Addition):
         return [task for task in tasks if (task["clusterArn"], task["group"], task["desiredStatus"]) == wanted]
 
     def _scale(self, service: Mapping[str, Any]) -> bool:
-        tasks, desired = self._tasks_of(service), int(service["desiredCount"])
+        tasks = self._tasks_of(service)
+        desired = int(service["desiredCount"])
         for task in tasks[desired:]:
             _stop(task, "ServiceSchedulerInitiated", "Scaling activity initiated by deployment")
         for _ in range(len(tasks), desired):
@@ -181,7 +186,8 @@ class Ecs(Addition):
 
     def _start(self, cluster: str, definition: str, group: str) -> Body:
         place, _, name = cluster.partition(":cluster/")
-        arn, number = f"{place}:task/{'' if self.has_old_arns else f'{name}/'}{uuid4().hex}", next(self._numbers)
+        arn = f"{place}:task/{'' if self.has_old_arns else f'{name}/'}{uuid4().hex}"
+        number = next(self._numbers)
         interface = {"privateIpv4Address": f"10.0.{number // 250}.{number % 250 + 4}"}
         self.tasks[arn] = {
             "taskArn": arn,

@@ -11,7 +11,8 @@ from simian_army.embedded.aws_additions.base import AwsError, AwsRequest, Body
 from simian_army.embedded.aws_additions.failovers import Failovers
 
 MOST_TESTS = 15
-_GROUP, _NODE = "replication-group", "cache-cluster"
+_GROUP = "replication-group"
+_NODE = "cache-cluster"
 
 
 class ElastiCache(Failovers):
@@ -53,7 +54,8 @@ class ElastiCache(Failovers):
 
     def test_failover(self, request: AwsRequest) -> Body:
         """Begin a failover, and emit the events that the AWS documentation describes."""
-        name, shard_id = request.params["ReplicationGroupId"], request.params["NodeGroupId"]
+        name = request.params["ReplicationGroupId"]
+        shard_id = request.params["NodeGroupId"]
         group = self._checked(name)
         shard = next((each for each in group["NodeGroups"] if each["NodeGroupId"] == shard_id), None)
         if shard is None:
@@ -61,7 +63,8 @@ class ElastiCache(Failovers):
         nodes = sorted(shard["NodeGroupMembers"], key=lambda node: node.get("CurrentRole") != "primary")
         if len(nodes) < 2:
             raise AwsError("InvalidReplicationGroupState", f"Node group {shard_id} has no replica")
-        old, new = nodes[0]["CacheClusterId"], nodes[1]["CacheClusterId"]
+        old = nodes[0]["CacheClusterId"]
+        new = nodes[1]["CacheClusterId"]
 
         def promote() -> None:
             if not group["ClusterEnabled"]:

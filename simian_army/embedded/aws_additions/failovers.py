@@ -43,7 +43,8 @@ class Failovers(Addition):
         """Return the failover events and any events that tests have added."""
         if not self.is_paused:
             self.advance()
-        params, hour_ago = request.params, SystemClock().now() - timedelta(hours=1)
+        params = request.params
+        hour_ago = SystemClock().now() - timedelta(hours=1)
         start = datetime.fromisoformat(params["StartTime"]) if "StartTime" in params else hour_ago
         wanted = {key: params[key] for key in ("SourceIdentifier", "SourceType") if key in params}
         return {"Events": [each for each in self.events if each["Date"] >= start and wanted.items() <= each.items()]}

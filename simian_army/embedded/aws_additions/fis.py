@@ -10,7 +10,8 @@ from typing import ClassVar
 from simian_army.core.clock import Clock, SystemClock
 from simian_army.embedded.aws_additions.base import Addition, AwsError, AwsRequest, Body
 
-STOPPED_BY_USER, STOP_CONDITION = "Experiment stopped by user.", "Experiment halted by stop condition."
+STOPPED_BY_USER = "Experiment stopped by user."
+STOP_CONDITION = "Experiment halted by stop condition."
 
 _NEXT = {"pending": "initiating", "initiating": "running", "stopping": "stopped"}
 _ENDED = ("completed", "stopped", "failed", "cancelled")

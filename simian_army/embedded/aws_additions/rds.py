@@ -58,7 +58,8 @@ class Rds(Failovers):
         if self._is_failing_over(name):
             raise AwsError("InvalidDBClusterStateFault", f"DB cluster {name} is not in available state")
         cluster = request.usual_answer()["DBCluster"]
-        before, after = self._members.get(name, cluster["DBClusterMembers"]), cluster["DBClusterMembers"]
+        before = self._members.get(name, cluster["DBClusterMembers"])
+        after = cluster["DBClusterMembers"]
         old, new = (next(m["DBInstanceIdentifier"] for m in each if m["IsClusterWriter"]) for each in (before, after))
 
         def start() -> None:

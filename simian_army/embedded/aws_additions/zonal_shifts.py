@@ -83,7 +83,8 @@ class ZonalShifts(Addition):
         A zonal shift takes precedence over an autoshift.
         """
         arn = request.params["resourceIdentifier"]
-        zones, shifts = self._zones(arn), self.active(arn)
+        zones = self._zones(arn)
+        shifts = self.active(arn)
         autoshifts = [
             {"awayFrom": zone, "startTime": since, "appliedStatus": "NOT_APPLIED" if shifts else "APPLIED"}
             for zone, since in self.autoshifts.items()

@@ -254,7 +254,9 @@ class Cluster:
 
 def _must_be_the_same(resource: Resource, old: Json, new: Json) -> None:
     """Check that an update does not change the object's name, namespace or kind."""
-    name, new_name, namespace = name_of(old), name_of(new), meta(old).get("namespace", "")
+    name = name_of(old)
+    new_name = name_of(new)
+    namespace = meta(old).get("namespace", "")
     if new_name != name:
         raise bad_request(f"the name of the object ({new_name}) does not match the name on the URL ({name})")
     if meta(new).get("namespace", namespace) != namespace:
@@ -268,7 +270,9 @@ def _body(obj: Json) -> Json:
 
 
 def _check_preconditions(resource: Resource, old: Json, options: WriteOptions) -> None:
-    name, uid, version = name_of(old), uid_of(old), version_of(old)
+    name = name_of(old)
+    uid = uid_of(old)
+    version = version_of(old)
     # Both messages copy the real API server's wording.
     if options.uid and options.uid != uid:
         why = f"the UID in the precondition ({options.uid}) does not match the UID in record ({uid}). "

@@ -60,7 +60,8 @@ def _check_budget(cluster: Cluster, pod: Json, options: WriteOptions) -> None:
         return
     budget = found[0]
     counted = count(cluster, budget)
-    healthy, desired = counted["currentHealthy"], counted["desiredHealthy"]
+    healthy = counted["currentHealthy"]
+    desired = counted["desiredHealthy"]
     if not ready(pod) and (
         spec_of(budget).get("unhealthyPodEvictionPolicy") == "AlwaysAllow" or 0 < desired <= healthy
     ):

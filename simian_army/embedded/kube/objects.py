@@ -87,13 +87,15 @@ def dig(obj: Json, path: Iterable[str], default: Any = None) -> Any:
 
 def put(obj: Json, path: tuple[str, ...], value: Any) -> Json:
     """Return a copy of an object with ``value`` set at ``path``. Unchanged parts are shared with the original."""
-    head, rest = path[0], path[1:]
+    head = path[0]
+    rest = path[1:]
     return {**obj, head: put(obj.get(head) or {}, rest, value) if rest else value}
 
 
 def drop(obj: Json, path: tuple[str, ...]) -> Json:
     """Return a copy of an object without the value at ``path``."""
-    head, rest = path[0], path[1:]
+    head = path[0]
+    rest = path[1:]
     if head not in obj:
         return obj
     if rest:

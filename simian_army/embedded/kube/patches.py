@@ -41,7 +41,8 @@ def json_patch(target: Json, operations: list[Json]) -> Json:
 
 
 def _apply(document: Any, operation: Json) -> Any:
-    kind, path = operation["op"], _steps(operation["path"])
+    kind = operation["op"]
+    path = _steps(operation["path"])
     if kind == "test":
         if not _same(_read(document, path, None), operation.get("value")):
             raise ValueError

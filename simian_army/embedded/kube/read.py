@@ -48,7 +48,8 @@ def _parse_token(text: str) -> tuple[int, RowKey]:
 
 
 def _start_of(query: Query) -> tuple[int, RowKey]:
-    version, match = query.get("resourceVersion", ""), query.get("resourceVersionMatch", "")
+    version = query.get("resourceVersion", "")
+    match = query.get("resourceVersionMatch", "")
     if query.get("sendInitialEvents"):
         raise _invalid_options("sendInitialEvents is only allowed in watch requests")
     if query.get("continue"):
@@ -129,7 +130,8 @@ def listing(cluster: Cluster, route: Route, query: Query, wanted: str) -> Json:
     return listed(cluster, items, wanted, route.resource, head)
 
 
-PARTIAL, PARTIAL_LIST = "PartialObjectMetadata", "PartialObjectMetadataList"
+PARTIAL = "PartialObjectMetadata"
+PARTIAL_LIST = "PartialObjectMetadataList"
 ANY = frozenset({"", "*/*", "application/*", "application/json"})
 
 

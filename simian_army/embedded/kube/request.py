@@ -104,14 +104,19 @@ def route(path: str, kinds: Catalogue) -> Route:
     """
     steps = path.strip("/").split("/")
     if steps[0] == "api":
-        group, version, rest = "", steps[1:2], steps[2:]
+        group = ""
+        version = steps[1:2]
+        rest = steps[2:]
     else:
-        group, version, rest = "".join(steps[1:2]), steps[2:3], steps[3:]
+        group = "".join(steps[1:2])
+        version = steps[2:3]
+        rest = steps[3:]
     if not version or not rest or not all(rest) or steps[0] not in ("api", "apis"):
         raise unknown_path()
     namespace = ""
     if rest[0] == "namespaces" and len(rest) > 2 and rest[2] not in ("status", "finalize"):
-        namespace, rest = rest[1], rest[2:]
+        namespace = rest[1]
+        rest = rest[2:]
     resource = kinds.at(group, version[0], rest[0])
     if resource is None or len(rest) > 3 or bool(namespace) > resource.namespaced:
         raise unknown_path()

@@ -92,7 +92,8 @@ def selects(resource: Resource, labels: str, fields: str) -> Match:
     Raises:
         ApiError: 400 if a selector is invalid.
     """
-    by_label, by_field = compile_query(labels), compile_field_query(resource, fields)
+    by_label = compile_query(labels)
+    by_field = compile_field_query(resource, fields)
     if not fields:
         return lambda obj: by_label(labels_of(obj))
     return lambda obj: bool(meta(obj)) and by_label(labels_of(obj)) and by_field(obj)

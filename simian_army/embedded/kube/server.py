@@ -111,7 +111,8 @@ class KubeServer(EmbeddedServer):
         if found is not None:
             request.query(DISCOVERY | READS)
             return 200, found
-        where, kubelet = route(request.path, self.cluster.kinds), self.manager.kubelet
+        where = route(request.path, self.cluster.kinds)
+        kubelet = self.manager.kubelet
         if kubelet and (request.method, where.resource, where.sub) == ("GET", POD, "log"):
             query = dict(parse_qsl(request.target.partition("?")[2]))
             if (log := kubelet.log(self.cluster.get(POD, where.namespace, where.name), query)) is not None:
@@ -147,7 +148,8 @@ class KubeServer(EmbeddedServer):
         return found
 
     def _write(self, request: Request, where: Route, wanted: str) -> tuple[int, Json]:
-        cluster, method = self.cluster, request.method
+        cluster = self.cluster
+        method = request.method
         if method == "POST" and where.sub == "eviction":
             return write.evicted(cluster, where, request)
         if method == "POST" and not where.name:

@@ -60,7 +60,8 @@ def _containers(resource: Resource, name: str, spec: Json, path: str) -> None:
 
 
 def _template(resource: Resource, obj: Json) -> None:
-    name, spec = name_of(obj), spec_of(obj)
+    name = name_of(obj)
+    spec = spec_of(obj)
     if not spec.get("selector"):
         raise invalid(resource, name, "spec.selector", "Required value")
     template = spec.get("template") or {}
@@ -71,7 +72,8 @@ def _template(resource: Resource, obj: Json) -> None:
 
 
 def _definition(obj: Json) -> None:
-    name, spec = name_of(obj), spec_of(obj)
+    name = name_of(obj)
+    spec = spec_of(obj)
     names = spec.get("names") or {}
     for field, value in (("group", spec.get("group")), ("versions", spec.get("versions"))):
         if not value:
@@ -89,7 +91,9 @@ LONGEST_MESSAGE = 1024
 
 
 def _event(obj: Json) -> None:
-    name, namespace, involved = name_of(obj), meta(obj).get("namespace"), obj.get("involvedObject") or {}
+    name = name_of(obj)
+    namespace = meta(obj).get("namespace")
+    involved = obj.get("involvedObject") or {}
     if namespace != (involved.get("namespace") or "default"):
         why = f'Invalid value: "{involved.get("namespace", "")}": does not match event.namespace'
         raise invalid(EVENT, name, "involvedObject.namespace", why)

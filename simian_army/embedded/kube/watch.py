@@ -56,7 +56,10 @@ class _Watch(Value):
 
 
 def _events(request: _Watch, first: list[tuple[str, Json]], changes: queue.SimpleQueue[StoreEvent]) -> Iterator[Json]:
-    cluster, route, match, form = request.cluster, request.route, request.match, request.form
+    cluster = request.cluster
+    route = request.route
+    match = request.match
+    form = request.form
     ends = cluster.clock.monotonic() + request.seconds
     bookmark_due = ends - BOOKMARK if request.bookmark else float("inf")
     try:

@@ -36,7 +36,8 @@ def media_of(request: Request) -> str:
 def _body(request: Request, resource: Resource) -> Json:
     _must_be_json(request)
     body = request.object()
-    api_version, kind = body.get("apiVersion", resource.api_version), body.get("kind", resource.kind)
+    api_version = body.get("apiVersion", resource.api_version)
+    kind = body.get("kind", resource.kind)
     if (api_version, kind) != (resource.api_version, resource.kind):
         raise bad_request(f'{kind} in version "{api_version}" cannot be handled as a {resource.kind}')
     return body
@@ -147,7 +148,8 @@ def _apply(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json]
 
 
 def _patching(request: Request) -> Any:
-    media, body = media_of(request), None
+    media = media_of(request)
+    body = None
     if media not in (*PATCHES, STRATEGIC):
         raise unsupported_media(f"415: Unsupported Media Type: {media}; this server accepts {' and '.join(PATCHES)}")
     body = request.json()
@@ -210,7 +212,8 @@ def evicted(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json
             content type is not JSON; 429 if a PodDisruptionBudget blocks the eviction.
     """
     _must_be_json(request)
-    query, body = request.query(WRITES), request.object()
+    query = request.query(WRITES)
+    body = request.object()
     if body.get("kind", "Eviction") != "Eviction" or body.get("apiVersion", "policy/v1") != "policy/v1":
         raise bad_request("the request body must be a policy/v1 Eviction")
     if meta(body).get("name", route.name) != route.name:

@@ -79,7 +79,9 @@ class Api:
         Raises:
             ApiError: a field is missing or invalid, or the name is taken.
         """
-        name, listen, upstream = text(settings, "name"), text(settings, "listen"), text(settings, "upstream")
+        name = text(settings, "name")
+        listen = text(settings, "listen")
+        upstream = text(settings, "upstream")
         enabled = flag(settings, "enabled", default=True)
         for field, value in (("name", name), ("upstream", upstream)):
             if not value:
@@ -131,11 +133,13 @@ class Api:
         """
         proxy = self._proxy(names)
         settings = object_of(value_of(body), "a proxy")
-        listen, upstream = text(settings, "listen", proxy.listen), text(settings, "upstream", proxy.upstream)
+        listen = text(settings, "listen", proxy.listen)
+        upstream = text(settings, "upstream", proxy.upstream)
         enabled = flag(settings, "enabled", default=proxy.enabled)
         if proxy.differs(listen, upstream):
             await proxy.stop()
-            proxy.listen, proxy.upstream = listen, upstream
+            proxy.listen = listen
+            proxy.upstream = upstream
         if enabled and not proxy.enabled:
             proxy.start()
         if not enabled:

@@ -16,7 +16,8 @@ class ApiError(Exception):
     """An error response: its status code and the text of its ``error`` field."""
 
     def __init__(self, status: int, text: str) -> None:
-        self.status, self.text = status, text
+        self.status = status
+        self.text = text
         super().__init__(f"{status} {text}")
 
 

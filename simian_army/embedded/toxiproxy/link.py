@@ -35,7 +35,9 @@ class ToxicPipe:
     """Forwards one direction of a connection through the toxics, until a peer or a toxic closes the connection."""
 
     def __init__(self, source: asyncio.StreamReader, sink: asyncio.StreamWriter, rng: Random) -> None:
-        self._source, self._sink, self._rng = source, sink, rng
+        self._source = source
+        self._sink = sink
+        self._rng = rng
         self._loop = asyncio.get_running_loop()
         self._queue: asyncio.Queue[_Chunk | None] = asyncio.Queue(_MAX_WAITING)
         self._toxics: list[Toxic] = []
@@ -140,7 +142,8 @@ class ToxicPipe:
         raise ConnectionResetError("connection reset by the reset_peer toxic")
 
     async def _delay(self, chunk: _Chunk, toxic: Toxic) -> None:
-        latency, jitter = toxic.attributes["latency"], toxic.attributes["jitter"]
+        latency = toxic.attributes["latency"]
+        jitter = toxic.attributes["jitter"]
         if jitter > 0:
             latency += self._rng.randrange(-jitter, jitter)
         chunk.since += latency / _MS

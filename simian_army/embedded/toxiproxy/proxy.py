@@ -26,7 +26,9 @@ class Proxy:
     """A TCP proxy that listens only on loopback. Its toxics are preserved across restarts."""
 
     def __init__(self, name: str, listen: str, upstream: str, rng: Random) -> None:
-        self.name, self.listen, self.upstream = name, listen, upstream
+        self.name = name
+        self.listen = listen
+        self.upstream = upstream
         self.enabled = False
         self.toxics: list[Toxic] = []
         self._rng = rng

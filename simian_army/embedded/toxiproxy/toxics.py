@@ -60,7 +60,9 @@ def toxic_of(value: Any) -> Toxic:
         ApiError: a field is invalid.
     """
     fields = object_of(value, "a toxic")
-    kind, stream, name = text(fields, "type"), text(fields, "stream", "downstream"), text(fields, "name")
+    kind = text(fields, "type")
+    stream = text(fields, "stream", "downstream")
+    name = text(fields, "name")
     toxicity = float32(fields, "toxicity", 1)
     if stream.lower() not in STREAMS:
         raise ApiError(400, "stream was invalid, can be either upstream or downstream")  # the real server's wording

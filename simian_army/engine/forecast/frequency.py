@@ -86,7 +86,8 @@ class FrequencyEstimate(Struct):
 
     def over(self, days: timedelta) -> Mapping[str, Frequency]:
         """Return the fault frequency of each group that could be targeted, highest expected frequency first."""
-        expected, excluded = Counter[str](), self._refused - self._planned.keys()
+        expected = Counter[str]()
+        excluded = self._refused - self._planned.keys()
         shared: list[tuple[float, Mapping[str, float]]] = list(self._paced)
         for (candidates_id, grouped), faults in self._shares.items():
             sizes = Counter(group_label(target) for target in self._candidates[candidates_id].eligible)

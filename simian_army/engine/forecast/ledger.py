@@ -127,7 +127,8 @@ class SimulatedLedger(Struct):
         ``hides`` is True if the target would be missing from the platform's listings while the fault is active.
         ``expected`` is the duration of a resilience test, if the workload has no earlier tests.
         """
-        at, target = run.at + BEGUN, fault.target
+        at = run.at + BEGUN
+        target = fault.target
         duration = self._durations.get(target.id, expected) if fault.is_test else fault.hold
         ends = at + (duration or WHOLE)
         attempt = Attempt(
@@ -226,7 +227,8 @@ def _deadline(event: AuditEvent, now: datetime) -> datetime:
     """
     intent = IntentData.from_json(event.data, strict=True)
     try:
-        held, ends = intent.hold > 0, intent.deadline
+        held = intent.hold > 0
+        ends = intent.deadline
     except (KeyError, TypeError, ValueError):
         return now + WHOLE
     return max(ends, now) if held else now + WHOLE

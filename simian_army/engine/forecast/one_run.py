@@ -113,8 +113,10 @@ def forecast_screened(
         PlatformError, LedgerError: the platform or the ledger cannot be read.
     """
     run = new_run(context, entry, context.clock.now())
-    selection, reports_only = select_targets(context, entry, run, screened.candidates), not entry.monkey.needs.faults
-    selected, results = SelectedFaults(selection), list[CheckedFault]()
+    selection = select_targets(context, entry, run, screened.candidates)
+    reports_only = not entry.monkey.needs.faults
+    selected = SelectedFaults(selection)
+    results = list[CheckedFault]()
     for fault in () if reports_only else selected:
         checked = prepare_fault(context, entry, check_fault(context, entry, fault, screened.neighbours))
         if checked.taken:
@@ -152,7 +154,8 @@ class Screening:
     def __post_init__(self) -> None:
         self.found = sorted_by_id(self.found)
         self.ids = frozenset(target.id for target in self.found)
-        self._candidates, self._changing = Candidates(self.found, (), Counter()), self.found
+        self._candidates = Candidates(self.found, (), Counter())
+        self._changing = self.found
         self._neighbours = Neighbours.of(self._candidates)
 
     def at(self, context: EngineContext, hidden: frozenset[str]) -> ScreenedCandidates:

@@ -143,7 +143,8 @@ class _ConstantRandom(Random):
 
     def __init__(self, number: float) -> None:
         super().__init__(0)
-        self._number, self._left = number, 10
+        self._number = number
+        self._left = 10
 
     def random(self) -> float:
         self._left -= 1

@@ -191,7 +191,8 @@ class Simulation(Struct):
         Simulate runs in chronological order, because each run takes the faults of earlier runs into account.
         """
         self.simulated_ledger.advance(at)
-        entry, context = self.entries[name], replace(self.context, clock=FrozenClock(at))
+        entry = self.entries[name]
+        context = replace(self.context, clock=FrozenClock(at))
         is_exact = name not in self.inexact
         screened = self.screenings[name].at(context, self.simulated_ledger.hidden)
         if _orders_by_last_test(entry):
@@ -212,7 +213,8 @@ class Simulation(Struct):
 
         One target is checked per group. The groups in ``tried`` have already been checked, and are skipped.
         """
-        seen, context = set(tried), replace(self.context, clock=FrozenClock(at))
+        seen = set(tried)
+        context = replace(self.context, clock=FrozenClock(at))
         for name, entry in self.entries.items():
             screened = self.screenings[name].at(context, self.simulated_ledger.hidden)
             for target in screened.candidates.eligible if entry.monkey.needs.faults else ():
@@ -239,7 +241,8 @@ class Simulation(Struct):
     def _begin(self, run: Run, checked: CheckedFault) -> None:
         if run.dry_run and not self.context.dry_run:
             return  # only this monkey is in a dry run; a fleet-wide dry run is planned as if it were live
-        fault, options = checked.fault, self.context.kinds.options[checked.fault.kind]
+        fault = checked.fault
+        options = self.context.kinds.options[checked.fault.kind]
         expected = timedelta(seconds=checked.planned_tests.expected if checked.planned_tests else 0)
         self.simulated_ledger.begin(run, fault, hides=options.hides_target, expected=expected)
         if fault.is_test:  # its duration is an estimate

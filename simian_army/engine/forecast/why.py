@@ -191,7 +191,8 @@ class WhyReport:
         return PlaceAnswer(entry.name, len(found), len(groups), spared, first, entry.selectors)
 
     def _answers(self, entry: ConfiguredMonkey, target: Target) -> list[MonkeyAnswer]:
-        found, faults = self.found[entry.name], entry.monkey.needs.faults
+        found = self.found[entry.name]
+        faults = entry.monkey.needs.faults
         representative = _find_representative(target, found)
         if representative is None:
             return [MonkeyAnswer(entry.name, entry.use, "", None, (), entry.selectors)]
@@ -206,7 +207,8 @@ class WhyReport:
         return [self._answer(entry, fault) for fault in sorted(applicable, key=lambda fault: faults.index(fault.kind))]
 
     def _answer(self, entry: ConfiguredMonkey, fault: Fault) -> MonkeyAnswer:
-        context, target = self.context, fault.target
+        context = self.context
+        target = fault.target
         neighbours = Neighbours.of(Candidates(self.found[entry.name], (), Counter()))
         try:
             fault = replace(fault, target=entry.platform.read(target) or target, hold=entry.hold)

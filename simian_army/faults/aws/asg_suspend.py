@@ -80,7 +80,8 @@ class AsgSuspend(Value):
         obj = self.port.get(fault.target)
         if obj is None:
             return Evidence(holds=False, detail="the Auto Scaling group no longer exists")
-        suspended, marked = _suspended(obj), bool(self.port.describe_marks(obj))
+        suspended = _suspended(obj)
+        marked = bool(self.port.describe_marks(obj))
         detail = f"suspended: {', '.join(suspended) or 'nothing'}; {'marked' if marked else 'not marked'}"
         is_changed = set(_ours(fault)) <= set(suspended)
         code = Code.LOST_MARK if is_changed and not marked else Code.OTHER
@@ -99,7 +100,8 @@ class AsgSuspend(Value):
 
     def _step(self, fault: Fault, mark: Mark, obj: Json, steps: list[str]) -> Evidence | None:
         """Perform the next step of the revert, noting it in ``steps``. Return the result, or None if not finished."""
-        marked_by_us, suspended = self.port.has_mark(obj, mark), _suspended(obj)
+        marked_by_us = self.port.has_mark(obj, mark)
+        suspended = _suspended(obj)
         if not marked_by_us and self.port.describe_marks(obj):
             return Evidence(
                 holds=True,

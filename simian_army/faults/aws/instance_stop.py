@@ -31,7 +31,10 @@ _RUNNING_STATES = ("running", "pending")
 _SETTLED_STATES = ("running", "stopped")
 _TERMINATED_STATES = ("shutting-down", "terminated")
 
-_CUSTOMER_KEY, _INSTANCE_STORE, _PUBLIC_ADDRESS = RISKS = ("customer-key", "instance-store", "public-address")
+_CUSTOMER_KEY = "customer-key"
+_INSTANCE_STORE = "instance-store"
+_PUBLIC_ADDRESS = "public-address"
+RISKS = (_CUSTOMER_KEY, _INSTANCE_STORE, _PUBLIC_ADDRESS)
 """The reasons why a stopped instance might fail to restart, or lose its data or public address.
 
 The fault is refused if one of them applies, unless the user lists it in the ``accept`` parameter.
@@ -50,8 +53,10 @@ If a stopped instance has any other code, the revert concludes that AWS tried to
 """
 
 _STARTED = "started"
-_UNSCHEDULED, _NO_SCHEDULE = "schedule removed", "no schedule left"
-"""Phrases that describe the steps of a revert, used to build its result message."""
+
+# Phrases that describe the steps of a revert, used to build its result message.
+_UNSCHEDULED = "schedule removed"
+_NO_SCHEDULE = "no schedule left"
 
 _MOST_SECONDS = 20.0
 """The time limit for one attempt at a batch revert, in seconds. The engine retries any unfinished reverts."""
@@ -152,7 +157,8 @@ class InstanceStop(Value):
         obj = self.port.get(fault.target)
         if obj is None:
             return Evidence(holds=False, detail="the instance no longer exists")
-        state, marked = _state(obj), bool(self.port.describe_marks(obj))
+        state = _state(obj)
+        marked = bool(self.port.describe_marks(obj))
         effect = marked_evidence(state, is_changed=state in ("stopping", "stopped"), is_marked=marked)
         return replace(effect, facts={"state": state})
 
@@ -170,7 +176,8 @@ class InstanceStop(Value):
         Removing the fault tags (marks) still takes one request per instance, because the tag values differ between
         instances.
         """
-        reverts, deadline = [_Revert(fault, mark) for fault, mark in held], self.clock.monotonic() + _MOST_SECONDS
+        reverts = [_Revert(fault, mark) for fault, mark in held]
+        deadline = self.clock.monotonic() + _MOST_SECONDS
         failure: Evidence | None = None
         try:
             for _ in range(MAX_STEPS):
@@ -362,7 +369,8 @@ def _scheduled(fault: Fault) -> bool:
 
 def _refusal(obj: Json) -> str:
     """Return the reason an instance cannot be stopped and restarted, or an empty string if it can."""
-    state, lifecycle = _state(obj), str(obj.get("InstanceLifecycle") or "")
+    state = _state(obj)
+    lifecycle = str(obj.get("InstanceLifecycle") or "")
     if state != "running":
         return f"the instance is {state}, not running"
     if _GROUP_TAG in obj["Tags"]:
@@ -384,7 +392,8 @@ def _start_failure(obj: Json) -> str:
     Return an empty string if ``StateReason`` shows a deliberate stop rather than a failure.
     """
     reason = obj.get("StateReason") or {}
-    code, message = str(reason.get("Code") or ""), str(reason.get("Message") or "")
+    code = str(reason.get("Code") or "")
+    message = str(reason.get("Message") or "")
     if code in _STOPPED_ON_PURPOSE:
         return ""
     text = message if code in message else f"{code}: {message}"

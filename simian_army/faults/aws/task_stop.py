@@ -89,7 +89,8 @@ class TaskStop(MomentaryFault):
         task = self.port.get(fault.target)
         if task is None:
             return Evidence(holds=False, detail="the task was not found, so its stop reason is unknown")
-        state, reason = str(task.get("lastStatus")), one_line(str(task.get("stoppedReason") or ""), _LONGEST_REASON)
+        state = str(task.get("lastStatus"))
+        reason = one_line(str(task.get("stoppedReason") or ""), _LONGEST_REASON)
         if task.get("desiredStatus") != "STOPPED":  # ECS is eventually consistent
             return Evidence(holds=False, detail=f"the task is {state}, and ECS is not stopping it", under_way=True)
         if not reason.startswith(_OURS):
@@ -130,7 +131,8 @@ class TaskStop(MomentaryFault):
             )
         except Gone:
             return "not found"
-        found, failures = answer.get("protectedTasks") or [{}], answer.get("failures") or [{}]
+        found = answer.get("protectedTasks") or [{}]
+        failures = answer.get("failures") or [{}]
         is_protected = found[0].get("protectionEnabled")
         if is_protected is None:
             reason = failures[0].get("reason", "nothing")

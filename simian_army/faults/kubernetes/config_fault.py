@@ -61,7 +61,8 @@ class ConfigFault(KeyFault):
     revert_permissions = allow("get,patch", "configmaps")
 
     def prepare(self, fault: Fault) -> Json | None:
-        key, config_map = self.read_key(fault), read_unmarked(self.port, fault)
+        key = self.read_key(fault)
+        config_map = read_unmarked(self.port, fault)
         if fault.target.name == ROOT_CA:
             raise Refused(f"{fault.target}: Kubernetes manages this ConfigMap and would undo the change immediately")
         expect_mutable(fault, config_map)

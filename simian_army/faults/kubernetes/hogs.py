@@ -76,7 +76,8 @@ class HogFault(KubernetesFault):
         return pods_on_nodes([str(node)]) if node else None
 
     def prepare(self, fault: Fault) -> Json | None:
-        pod, manifest = CreatedObject(self.port, "pod", fault), self._manifest(fault)
+        pod = CreatedObject(self.port, "pod", fault)
+        manifest = self._manifest(fault)
         undo = pod.undo()
         pod.try_create(manifest)
         return undo
@@ -90,7 +91,8 @@ class HogFault(KubernetesFault):
         pod = CreatedObject(self.port, "pod", fault).read()
         if pod is None:
             return Evidence(holds=False, detail="the load-generating pod does not exist")
-        phase, ready = str((pod.get("status") or {}).get("phase", "Unknown")), is_ready(pod)
+        phase = str((pod.get("status") or {}).get("phase", "Unknown"))
+        ready = is_ready(pod)
         state = "Running and ready" if ready else "Running, not ready yet" if phase == "Running" else phase
         reason = waiting_reason(pod)
         detail = f"the pod {pod['metadata']['name']} is {state} on {pod['spec'].get('nodeName')}"
@@ -102,7 +104,8 @@ class HogFault(KubernetesFault):
 
     def _manifest(self, fault: Fault) -> Json:
         """Return the manifest of the hog pod, without its metadata."""
-        params, user = read_params(fault, self.params), pod_user(self.port, fault.target.scope)
+        params = read_params(fault, self.params)
+        user = pod_user(self.port, fault.target.scope)
         spec = _pod_spec(fault, self.hog(params), self._node(fault), params["image"], user)
         return {"apiVersion": "v1", "kind": "Pod", "spec": spec}
 

@@ -65,7 +65,8 @@ class NodeCordon(KubernetesFault):
         node = self.port.get(fault.target)
         if node is None:
             return Evidence(holds=False, detail="the node no longer exists")
-        cordoned, marked = is_cordoned(node), marks.is_marked(node)
+        cordoned = is_cordoned(node)
+        marked = marks.is_marked(node)
         return marks.marked_evidence("cordoned" if cordoned else "not cordoned", is_changed=cordoned, is_marked=marked)
 
     def revert(self, fault: Fault, mark: Mark) -> Evidence:

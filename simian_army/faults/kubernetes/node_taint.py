@@ -108,10 +108,12 @@ class NodeTaint(KubernetesFault):
         self.port.patch(fault.target, [*self.port.mark(node, mark), *keep_node(node, mark.undo), add_taint])
 
     def observe(self, fault: Fault) -> Evidence:
-        node, taint = self.port.get(fault.target), (fault.undo or {}).get("taint", {})
+        node = self.port.get(fault.target)
+        taint = (fault.undo or {}).get("taint", {})
         if node is None:
             return Evidence(holds=False, detail="the node no longer exists")
-        tainted, marked = _index(node, taint) is not None, marks.is_marked(node)
+        tainted = _index(node, taint) is not None
+        marked = marks.is_marked(node)
         effect = marks.marked_evidence("tainted" if tainted else "not tainted", is_changed=tainted, is_marked=marked)
         if not effect.holds or taint.get("effect") != "NoExecute":
             return effect
@@ -125,7 +127,9 @@ class NodeTaint(KubernetesFault):
     def _taint(cls, fault: Fault) -> dict[str, str]:
         """Return the taint that the parameters describe."""
         params = read_params(fault, cls.params)
-        key, value, effect = params["key"], params["value"], params["effect"]
+        key = params["key"]
+        value = params["value"]
+        effect = params["effect"]
         if not _KEY.fullmatch(key) or not _VALUE.fullmatch(value):
             raise Refused(
                 f"{cls.name}: {key}={value} is not a valid taint; its key and value must use Kubernetes label syntax"
@@ -140,7 +144,8 @@ class NodeTaint(KubernetesFault):
     def _read_without(self, fault: Fault, taint: Json) -> dict[str, Any]:
         """Return the node, or raise ``Refused`` if it has a taint with the same key and effect as ``taint``."""
         node = read_target(self.port, fault)
-        key, effect = taint["key"], taint["effect"]
+        key = taint["key"]
+        effect = taint["effect"]
         if (key, effect) in [(present.get("key"), present.get("effect")) for present in _taints(node)]:
             raise Refused(
                 f"{fault.target} already has the taint {key}:{effect}, which would be lost when the fault is reverted"
@@ -177,7 +182,9 @@ def _tolerations(pod: Target) -> Sequence[Mapping[str, Any]] | None:
 
 def _remove_taint(node: Json, undo: Json) -> UndoPatch:
     taint = undo.get("taint", {})
-    taints, index, release = _taints(node), _index(node, taint), release_node(node, undo)
+    taints = _taints(node)
+    index = _index(node, taint)
+    release = release_node(node, undo)
     if index is None:
         return replace(
             release,

@@ -62,7 +62,8 @@ class PodFailure(KubernetesFault):
     def prepare(self, fault: Fault) -> Json | None:
         params = read_params(fault, self.params)
         self.check_params(fault)
-        wanted, image = params["container"], params["image"]
+        wanted = params["container"]
+        image = params["image"]
         pod = self._read_changeable(fault)
         containers = {str(container.get("name")): container for container in _containers(pod)}
         chosen = {name: container for name, container in containers.items() if wanted in (None, "", name)}
@@ -81,7 +82,9 @@ class PodFailure(KubernetesFault):
         return {"images": images, "image": image, "restarts": restarts, "grace": grace}
 
     def inject(self, fault: Fault, mark: Mark) -> None:
-        pod, images, new_images = self._read_changeable(fault), mark.undo["images"], _new_images(mark.undo)
+        pod = self._read_changeable(fault)
+        images = mark.undo["images"]
+        new_images = _new_images(mark.undo)
         paths = _image_paths(pod, images)
         if len(paths) < len(images):
             raise Conflict(f"{fault.target}: the container images have changed since the fault was prepared")
@@ -93,11 +96,13 @@ class PodFailure(KubernetesFault):
             raise altered_error(fault, "its images", reverted)
 
     def observe(self, fault: Fault) -> Evidence:
-        undo, pod = fault.undo or {}, self.port.get(fault.target)
+        undo = fault.undo or {}
+        pod = self.port.get(fault.target)
         if pod is None:
             return Evidence(holds=False, detail="the pod no longer exists")
         changed = len(_image_paths(pod, _new_images(undo)))
-        present, marked = changed >= len(undo.get("images", {})), marks.is_marked(pod)
+        present = changed >= len(undo.get("images", {}))
+        marked = marks.is_marked(pod)
         if not (present and marked):
             return marks.marked_evidence(
                 f"the image has been replaced in {counted(changed, 'container')}",
@@ -114,7 +119,8 @@ class PodFailure(KubernetesFault):
 
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         undo = fault.undo or mark.undo
-        images, new_images = undo.get("images", {}), _new_images(undo)
+        images = undo.get("images", {})
+        new_images = _new_images(undo)
         return restore(self.port, fault, mark, lambda pod: _restore_images(pod, images, new_images))
 
     def _read_changeable(self, fault: Fault) -> dict[str, Any]:

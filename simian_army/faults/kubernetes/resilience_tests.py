@@ -168,7 +168,8 @@ class ResilienceTests(KubernetesFault):
         """
         if injected := self._injected.pop((mark.run, fault.target.id), None):
             planned, lookout, first = injected
-            discovery, pod = PodDiscovery(self.port, planned), YieldingPod(lookout, progress, first)
+            discovery = PodDiscovery(self.port, planned)
+            pod = YieldingPod(lookout, progress, first)
 
             def create(setup: Setup) -> Json:
                 if planned.plan.has_writes and (workload := self.port.get(fault.target)):
@@ -202,7 +203,8 @@ class ResilienceTests(KubernetesFault):
         return pod.delete(mark)
 
     def _create(self, fault: Fault, mark: Mark, planned: PodPlan, setup: Setup) -> Json:
-        pod, seconds = PodForTests(self.port, "pod", fault), (mark.deadline - self.port.clock.now()).total_seconds()
+        pod = PodForTests(self.port, "pod", fault)
+        seconds = (mark.deadline - self.port.clock.now()).total_seconds()
         with masked_errors(planned.design.target.headers, planned.plan.options.routes.payloads):
             usual = planned.manifest(replace(setup, is_disposable=False), pod.metadata(mark), int(seconds))
             wanted = planned.manifest(setup, pod.metadata(mark), int(seconds))
@@ -230,7 +232,8 @@ class ResilienceTests(KubernetesFault):
         return planned
 
     def _plan(self, fault: Fault, *, reserves_limits: bool = False) -> PodPlan:
-        port, configured = self.port, self.port.resilience_settings().exemptions
+        port = self.port
+        configured = self.port.resilience_settings().exemptions
         exemptions = partial(exempt_weaknesses, fault.target, configured=configured, today=port.clock.now().date())
         lookups = Lookups(partial(pod_user, port), partial(is_balanced_directly, port), exemptions, MESHES)
         return plan_tests(port, fault.target, decode_options(fault.params), lookups, reserves_limits=reserves_limits)

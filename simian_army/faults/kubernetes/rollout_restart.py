@@ -70,7 +70,8 @@ class RolloutRestart(MomentaryFault):
         annotation = f"{mark.run}{_checked_generation(fault)}"
         if value_at(workload, _ANNOTATION) == annotation:
             return  # this run has restarted it already
-        checked, generation = fault.target.facts.get("generation"), value_at(workload, ("metadata", "generation"))
+        checked = fault.target.facts.get("generation")
+        generation = value_at(workload, ("metadata", "generation"))
         if checked != generation:
             raise Conflict(
                 f"{fault.target} has changed since the safety checks ran (generation {checked} -> {generation})"
@@ -112,7 +113,8 @@ def _no_restart_reason(workload: Json) -> str:
     strategy = value_at(workload, ("spec", "updateStrategy")) or {}
     if strategy.get("type") == "OnDelete":
         return "the update strategy is OnDelete, so a restart would not replace any pods"
-    replicas, partition = value_at(workload, ("spec", "replicas")), value_at(strategy, ("rollingUpdate", "partition"))
+    replicas = value_at(workload, ("spec", "replicas"))
+    partition = value_at(strategy, ("rollingUpdate", "partition"))
     if 0 in (replicas, value_at(workload, ("status", "desiredNumberScheduled"))):
         return "the workload has no pods"
     if isinstance(replicas, int) and isinstance(partition, int) and partition >= replicas:

@@ -64,7 +64,8 @@ class RunCommand(MomentaryFault):
 
     def inject(self, fault: Fault, mark: Mark) -> None:
         del mark  # a momentary fault leaves no mark
-        container, params = find_container(self.port, fault), read_params(fault, self.params)
+        container = find_container(self.port, fault)
+        params = read_params(fault, self.params)
         command = params["argv"]
         result = self.port.run(fault.target, container.name, command, params["seconds"])
         for oldest in list(self._results)[: max(0, len(self._results) + 1 - _MAX_RESULTS)]:

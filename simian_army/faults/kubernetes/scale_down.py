@@ -76,7 +76,8 @@ class ScaleDown(FieldFault):
         return max(0, replicas - self._wanted(fault).of(replicas))
 
     def prepare(self, fault: Fault) -> Json | None:
-        workload, wanted = read_unmarked(self.port, fault), self._wanted(fault)
+        workload = read_unmarked(self.port, fault)
+        wanted = self._wanted(fault)
         replicas = value_at(workload, _REPLICAS)
         if not isinstance(replicas, int):
             raise Refused(f"{fault.target} does not specify a replica count (spec.replicas)")
@@ -104,7 +105,8 @@ class ScaleDown(FieldFault):
         changed, workload = observe_field(self.port, fault, self.change(undo))
         if not changed.holds:
             return changed
-        present, wanted = value_at(workload, ("status", "replicas")) or 0, undo["to"]
+        present = value_at(workload, ("status", "replicas")) or 0
+        wanted = undo["to"]
         terminating = self._terminating_pods(fault) if present > wanted else 0
         detail = f"{present - terminating} of {undo['replicas']} pods remaining (desired: {wanted})"
         has_effect = present <= wanted or terminating > 0
@@ -150,10 +152,8 @@ class ScaleDown(FieldFault):
             scaled = value_at(autoscaler, ("spec", "scaleTargetRef")) or {}
             if (str(scaled.get("kind", "")).lower(), scaled.get("name")) != (fault.target.kind, fault.target.name):
                 continue
-            name, minimum = (
-                value_at(autoscaler, ("metadata", "name")),
-                value_at(autoscaler, ("spec", "minReplicas")) or 1,
-            )
+            name = value_at(autoscaler, ("metadata", "name"))
+            minimum = value_at(autoscaler, ("spec", "minReplicas")) or 1
             if new_replicas == 0 and _belongs_to_keda(autoscaler):
                 fix = "pause KEDA first by adding the annotation autoscaling.keda.sh/paused to the ScaledObject"
                 raise Refused(f"{fault.target}: KEDA (HPA {name}) would scale the workload up from 0; {fix}")

@@ -86,7 +86,8 @@ class ZoneOutage(KubernetesFault):
         zone = fault.target.labels.get(ZONE_LABEL)
         if not zone:
             return [pods_on_nodes([fault.target.name])]  # prepare refuses it
-        in_zone, ours = Selector("node", labels=f"{ZONE_LABEL}={zone}"), (fault.undo or {}).get(MARKED_OBJECTS)
+        in_zone = Selector("node", labels=f"{ZONE_LABEL}={zone}")
+        ours = (fault.undo or {}).get(MARKED_OBJECTS)
         found = {node.name for node in self.port.find(in_zone) if ours is None or node.id in ours}
         names = sorted({fault.target.name, *found})
         return [replace(in_zone, names=tuple(names)), pods_on_nodes(names)]

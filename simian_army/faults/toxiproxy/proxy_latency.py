@@ -21,7 +21,8 @@ from simian_army.core.values import Value
 OURS = "simian-"
 """The name prefix of the toxics that Simian Army adds. All installations use the same prefix."""
 
-_NOT_THERE, _REMOVED = "nothing to undo: the proxy has no toxics from this run", "toxics removed (verified)"
+_NOT_THERE = "nothing to undo: the proxy has no toxics from this run"
+_REMOVED = "toxics removed (verified)"
 _TOLERANCE = 1e-6  # the server stores a toxicity in 32 bits
 
 
@@ -87,7 +88,8 @@ class ProxyLatency(Value):
         ours = [toxic for toxic in proxy["toxics"] if toxic["name"].startswith(OURS) and toxic["name"] not in before]
         if not ours:
             return Evidence(holds=False, detail="the fault's toxics are missing")
-        described, wanted = "; ".join(map(_describe, ours)), toxics_from_params(fault)
+        described = "; ".join(map(_describe, ours))
+        wanted = toxics_from_params(fault)
         if not all(any(_same(toxic, one) for toxic in ours) for one in wanted):
             return Evidence(holds=False, detail=f"the fault's toxics were modified: {described}")
         if not proxy["enabled"]:
@@ -148,7 +150,8 @@ def _gone(fault: Fault) -> Evidence:
 
 def _changes(fault: Fault, after: Json) -> list[str]:
     """Describe the changes that other clients made to the proxy during the fault, which the revert does not undo."""
-    before, now = set((fault.undo or {}).get("toxics", ())), set(_names(after))
+    before = set((fault.undo or {}).get("toxics", ()))
+    now = set(_names(after))
     changes = []
     if now - before:
         changes.append(f"toxics added by another client were left in place: {', '.join(sorted(now - before))}")

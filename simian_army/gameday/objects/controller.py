@@ -29,7 +29,8 @@ from simian_army.gameday.objects.status import NOT_TESTED, as_json, day_status, 
 from simian_army.platforms.kubernetes.game_days import GameDayObject, GameDayObjects
 from simian_army.scheduler.fire_times import upcoming
 
-LIST_EVERY, LIST_AT_LEAST_EVERY = 2.0, 60.0
+LIST_EVERY = 2.0
+LIST_AT_LEAST_EVERY = 60.0
 IDLE_SHARE = 50
 """Slows down polling for GameDay resources when the API server is slow.
 
@@ -153,7 +154,8 @@ class Controller(Struct):
             self._steer(obj, day.id)
 
     def _steer(self, obj: GameDayObject, day: str) -> None:
-        before, answer = status_in(obj), self._unwritten_answer(obj)
+        before = status_in(obj)
+        answer = self._unwritten_answer(obj)
         if not answer and _is_new_order(obj, before) and not is_held_back(obj):
             log = GameDayLog(self.context.ledger, replace(self.context.event_factory, actor=f"kubectl, on {obj}"))
             answer = self._answers[obj.uid] = OrderStatus(obj.order, follow_order(obj, day, log, self.days.locks))
@@ -209,15 +211,22 @@ class Controller(Struct):
 
         The namespace that has gone longest without starting a game day comes first.
         """
-        clock, starts = self.clock, self.days.starts
-        began, listing = clock.monotonic(), self.objects.list(self.limits.per_namespace + 1)
-        earlier, self._list_took = self._list_took, clock.monotonic() - began  # ignore a single slow listing
+        clock = self.clock
+        starts = self.days.starts
+        began = clock.monotonic()
+        listing = self.objects.list(self.limits.per_namespace + 1)
+        # ignore a single slow listing
+        earlier = self._list_took
+        self._list_took = clock.monotonic() - began
         rest = min(max(LIST_EVERY, IDLE_SHARE * min(earlier, self._list_took)), LIST_AT_LEAST_EVERY)
-        self._next_list, self._counts = began + rest, listing.counts
-        self._earlier_troubles, self._troubles = self._troubles, set()
+        self._next_list = began + rest
+        self._counts = listing.counts
+        self._earlier_troubles = self._troubles
+        self._troubles = set()
         for error in listing.errors:
             self._log_trouble(error)
-        places, turns = Counter[str](), {}
+        places = Counter[str]()
+        turns = {}
         for obj in listing.objects:
             places[obj.namespace] += 1
             turns[obj.uid] = places[obj.namespace], starts.last_row(obj.namespace)
@@ -238,13 +247,15 @@ class Controller(Struct):
 
         Do nothing if a game day is already running for the object's current generation.
         """
-        running, last = self.days.running.get(obj.namespace), self.days.starts.latest(obj)
+        running = self.days.running.get(obj.namespace)
+        last = self.days.starts.latest(obj)
         if running and (running.obj.uid, running.obj.generation) == (obj.uid, obj.generation):
             return
         is_unended = last and last.day == self._unended.get(obj.namespace)
         if last and is_unended and not self.days.log.read(last.day).result:
             return  # the game day was abandoned, and is being ended
-        known, now = self._know(obj), self.clock.now()
+        known = self._know(obj)
+        now = self.clock.now()
         state = (obj.version, last, known.problem, known.next_time, bool(known.next_time and known.next_time <= now))
         if state == known.settled:
             return
@@ -265,7 +276,8 @@ class Controller(Struct):
 
     def _know(self, obj: GameDayObject) -> Known:
         """Update and return the cached state for a GameDay resource."""
-        known, now = self._known.get(obj.uid), self.clock.now()
+        known = self._known.get(obj.uid)
+        now = self.clock.now()
         if known is None or known.generation != obj.generation:
             spec = self.read_spec(obj)
             known = Known(obj.generation, None, spec) if isinstance(spec, str) else Known(obj.generation, spec)

@@ -65,7 +65,8 @@ DENIALS: Mapping[str, str] = {
 The guards whose reasons are safe to show to the namespace's users are listed in ``ABOUT_THE_TARGET``.
 """
 
-SEE_REPORT, SEE_WHO = "see the report for details", "the report shows who requested this"
+SEE_REPORT = "see the report for details"
+SEE_WHO = "the report shows who requested this"
 
 STATES: Mapping[str, str] = {
     "bad": "the workload did not recover in time",

@@ -19,8 +19,9 @@ from simian_army.gameday.log import GameDayLog
 from simian_army.gameday.progress import ORDERS, PAUSE, STOP, GameDayProgress
 from simian_army.platforms.kubernetes.game_days import ORDER, GameDayObject
 
-START, FROM = "start", "from-"
-"""The commands that start a game day, either at the step set in the spec or at a given step (as in ``from-2``)."""
+# The commands that start a game day, either at the step set in the spec or at a given step (as in ``from-2``).
+START = "start"
+FROM = "from-"
 
 NOT_NOW = "Ignored: this command is not valid in the current state. See `status.commands` for valid commands."
 

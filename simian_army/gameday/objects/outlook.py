@@ -52,7 +52,8 @@ class Known(Struct):
         If the scheduled run is overdue by more than ``LATE`` (two minutes), skip it and record its time in ``missed``.
         """
         if self.next_time and now - self.next_time > LATE:
-            self.next_time, self.missed = None, self.next_time
+            self.missed = self.next_time
+            self.next_time = None
         if self.next_time is None and self.spec and self.spec.schedule:
             self.next_time = following(self.spec.schedule)
 
@@ -76,7 +77,8 @@ def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Statu
     The resource's own ``status`` field never triggers a start. However, if that field shows that the game day has
     already run, the game day is not repeated, even if the ledger has been lost.
     """
-    spec, before = known.spec, status_in(obj)
+    spec = known.spec
+    before = status_in(obj)
     if last is None and before.day:
         lost = f"The game day is not in this fleet's ledger, so its result is unknown. {BY_ORDER} again."
         past = Status(phase="Finished", message=lost, result="inconclusive", day=before.day[:20])

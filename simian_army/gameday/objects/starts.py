@@ -70,13 +70,15 @@ class Starts(Struct):
         Raises:
             LedgerError: the ledger cannot be read.
         """
-        last_seq, new = self.ledger.last_seq(), []
+        last_seq = self.ledger.last_seq()
+        new = []
         for event in self.ledger.with_key(PREFIX, after=self._read_to) if last_seq > self._read_to else ():
             namespace, uid, generation, occasion = event.key.removeprefix(PREFIX).split("/", 3)
             refusal = SkipData.of(event).refusal
             start = Start(event.seq, event.at, namespace, uid, int(generation), occasion, event.run, refusal)
             recent = [each for each in self._by_namespace.get(namespace, ()) if start.at - each.at < HOUR]
-            self._by_object[uid], self._by_namespace[namespace] = start, [*recent, start]
+            self._by_object[uid] = start
+            self._by_namespace[namespace] = [*recent, start]
             last_seq = max(last_seq, event.seq)
             new.append(start)
         self._read_to = last_seq

@@ -35,18 +35,15 @@ from simian_army.results.requests import evidence_text
 
 NOT_TESTED = "not tested"
 
-DELETED, CHANGED, HELD_BACK, TOO_LONG, UNREADABLE, NOT_OURS = (
-    "the GameDay object was deleted",
-    "the GameDay spec was changed",
-    "a stop was requested through an annotation on the GameDay object",
-    "the time limit (game_day_objects.longest) was exceeded",
-    "the GameDay object cannot be read",
-    "another Simian Army installation is handling the GameDay object",
-)
-"""The reasons why the agent may stop a game day automatically.
-
-These may appear in the object's status, which tenants can read. A reason that a user typed is never shown there.
-"""
+# The reasons why the agent may stop a game day automatically.
+#
+# These may appear in the object's status, which tenants can read. A reason that a user typed is never shown there.
+DELETED = "the GameDay object was deleted"
+CHANGED = "the GameDay spec was changed"
+HELD_BACK = "a stop was requested through an annotation on the GameDay object"
+TOO_LONG = "the time limit (game_day_objects.longest) was exceeded"
+UNREADABLE = "the GameDay object cannot be read"
+NOT_OURS = "another Simian Army installation is handling the GameDay object"
 
 
 def status_in(obj: GameDayObject) -> Status:
@@ -110,7 +107,8 @@ def with_conditions(status: Status, before: Status, spec: Json, now: datetime) -
     A valid GameDay that is scheduled or suspended gets neither condition, so, like a CronJob, it never blocks a GitOps
     sync.
     """
-    phase, is_invalid = str(status.phase), status.phase == "Invalid"
+    phase = str(status.phase)
+    is_invalid = status.phase == "Invalid"
     runs_once = not (spec.get("schedule") or spec.get("suspend"))
     is_stalled = is_invalid or (runs_once and status.result not in ("", "passed"))
     outcome = phase if is_invalid or not status.result else status.result.title().replace(" ", "")
@@ -150,14 +148,16 @@ def _run_of(step: StepProgress, ledger: Ledger) -> RunRecord:
 
 
 def _step_status(day: GameDayProgress, number: int, run: RunRecord) -> StepStatus:
-    step, planned = day.step(number), day.planned[number - 1]
+    step = day.step(number)
+    planned = day.planned[number - 1]
     state = step.state or (STOPPED if day.result else "running") if step.state or step.started else "not started"
     message = step_message(step.state, run)
     return StepStatus(number, one_line(planned.name or planned.what, LONGEST), state, message)
 
 
 def _progress(day: GameDayProgress, steps: tuple[StepStatus, ...]) -> tuple[Phase, str]:
-    wait, coming = day.wait, day.next_step
+    wait = day.wait
+    coming = day.next_step
     if day.stopped:
         return "Running", "The game day was stopped, and its faults are being reverted."
     if wait and wait.what == FOR_TIME:

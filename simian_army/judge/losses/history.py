@@ -154,7 +154,9 @@ def _entries_to(release: str, entries: Sequence[Entry]) -> list[Entry]:
 
     If a release was compared more than once, its newest comparison is used.
     """
-    unused, names, path = list(entries), [release], list[Entry]()
+    unused = list(entries)
+    names = [release]
+    path = list[Entry]()
     while entry := next((each for each in reversed(unused) if each.new == names[-1]), None):
         unused = [each for each in unused if each is not entry]
         if entry.old in names:  # a rollback led here, which undid the releases in between

@@ -76,7 +76,8 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
     is_new_a_role, is_old_a_role = _roles(groups)
     release = naming.release or (None if is_new_a_role else groups[0])
     if not (naming.release or is_new_a_role or is_old_a_role):
-        new, old = groups[0], previous or groups[1]
+        new = groups[0]
+        old = previous or groups[1]
         is_known = any((entry.new, entry.old) == (new, old) for entry in history.entries)
         return Names(new, old, (AGAIN,) if is_known else ())
     last = history.entries[-1] if history.entries else None

@@ -92,7 +92,8 @@ class Losses(Value):
     @property
     def summary(self) -> str:
         """Return a heading that names the baseline, the new release and the number of releases between them."""
-        new, baseline = release_text(self.new), release_text(self.baseline)
+        new = release_text(self.new)
+        baseline = release_text(self.baseline)
         if not self.releases:
             return (
                 f"{new} is {'marked as good' if self.is_good else 'the baseline'}: later releases are compared with it"
@@ -223,7 +224,9 @@ def _sums(metric: Metric, entries: Sequence[Entry]) -> list[_Sum]:
         change = entry.changes[metric.name]
         values = (change.low, change.typical, change.high)
         low, typical, high = sorted(sign * (math.log(value) if change.kind == "ratio" else value) for value in values)
-        total, below, above = total + typical, math.hypot(below, typical - low), math.hypot(above, high - typical)
+        total = total + typical
+        below = math.hypot(below, typical - low)
+        above = math.hypot(above, high - typical)
         sums.append(_Sum(total, total - below, total + above))
     return sums
 
@@ -245,14 +248,17 @@ def _total(metric: Metric, result: MetricResult, chain: Chain, caution: float) -
     if not entries:
         reason = f"the total change is unknown, because there is no result for {release_text(chain.entries[-1].new)}"
         return _Total(Loss(metric.name, "missing", reason))
-    sums, allowed = _sums(metric, entries), margin(metric)
-    found, since = sums[-1], entries[0].old
+    sums = _sums(metric, entries)
+    allowed = margin(metric)
+    found = sums[-1]
+    since = entries[0].old
     certain = found.typical - caution * (found.typical - found.low)
     status: MetricStatus = "harmed" if certain > allowed else "ok" if found.high < allowed else "inconclusive"
     is_fatal = metric.absolute is None and certain > max(math.log(metric.fatal), allowed)
     if len(entries) == 1 and entries[0].changes[metric.name] == _change(metric, result):
         # Only one comparison, so keep the result that was computed from its samples.
-        status, is_fatal = result.status, result.is_fatal
+        status = result.status
+        is_fatal = result.is_fatal
     past = len([*takewhile(lambda each: each.typical > allowed, reversed(sums))])
     past_since = entries[-past].new if past and status == "harmed" else ""
     point = _point(metric, entries[-1].new, found)

@@ -56,7 +56,8 @@ class History(Struct):
         The copy has at most ``LISTED`` metrics and ``DRAWN`` charts. The most important metrics take priority.
         """
         numbers = sorted(range(len(judgement.metrics)), key=lambda number: _importance(judgement.metrics[number]))
-        drawn, listed = set(numbers[:DRAWN]), sorted(numbers[:LISTED])
+        drawn = set(numbers[:DRAWN])
+        listed = sorted(numbers[:LISTED])
         metrics = [self._with_values(judgement.metrics[number], number, is_drawn=number in drawn) for number in listed]
         return replace(
             judgement,

@@ -127,7 +127,8 @@ def _results(client: RegionClient, queries: Sequence[object], buckets: Buckets) 
     ``RegionClient.each`` is not used for pagination, because it requests only 100 values per page.
     """
     start, end = (datetime.fromtimestamp(time, UTC) for time in (buckets.start, buckets.end))
-    page, tokens = dict[str, str](), set[str]()
+    page = dict[str, str]()
+    tokens = set[str]()
     while True:
         answer = client.read(
             "cloudwatch", "GetMetricData", MetricDataQueries=queries, StartTime=start, EndTime=end, **page
@@ -153,7 +154,8 @@ def _stat(metric: Metric, buckets: Buckets) -> dict[str, Any]:
 
 def _samples(result: dict[str, object]) -> Iterator[tuple[float, float]]:
     """Yield each sample's Unix time and value. Our AWS clients leave timestamps unparsed, so they are parsed here."""
-    times, values = result.get("Timestamps"), result.get("Values")
+    times = result.get("Timestamps")
+    values = result.get("Values")
     if not isinstance(times, list) or not isinstance(values, list) or len(times) != len(values):
         raise PlatformError("CloudWatch returned mismatched timestamps and values")
     for time, value in zip(times, values, strict=True):

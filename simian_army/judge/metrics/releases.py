@@ -59,7 +59,8 @@ class Measured(Value):
 
     def without_gaps(self, missing: Mapping[str, float]) -> Measured:
         """Return a copy in which missing samples are replaced by their metric's default value."""
-        notes, groups = list(self.notes), []
+        notes = list(self.notes)
+        groups = []
         for release, group in zip(self.releases, (self.affected, self.unaffected), strict=True):
             notes += [
                 f"{name} has no data for {release}, so its value is treated as {value:g}"

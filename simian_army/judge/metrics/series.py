@@ -83,7 +83,8 @@ class Pair(Value):
         Raises:
             UsageError: a single series is expected, but the query returned several and has no ``missing`` value.
         """
-        series, without = found[self.query], missing[self.query] if missing else None
+        series = found[self.query]
+        without = missing[self.query] if missing else None
         if self.labels is not None:
             values = series.get(self.labels)
         elif len(series) > 1 and without is None:

@@ -119,7 +119,8 @@ class _News(Value):
         self, event: AuditEvent, about: ObjectReference, faults: Sequence[FaultRecord], target: str = ""
     ) -> ObjectEvent:
         reason, text = _describe(event, faults, _detail(event, self._target(event.target)))
-        aim, command = "", ""
+        aim = ""
+        command = ""
         if event.phase is Phase.INJECTED:
             aim = "To stop this test and opt out for today" if faults[0].is_held else "To opt out of tests for today"
             command = IntentData.of(self.intents[event.target]).spare

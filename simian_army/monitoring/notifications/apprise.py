@@ -58,7 +58,8 @@ class AppriseNotifier:
             PlatformError: delivery to some URLs failed. The message identifies them by their position in the list.
         """
         if notice is not self._last_notice:
-            self._last_notice, self._accepted = notice, set()
+            self._last_notice = notice
+            self._accepted = set()
         services = self._services()
         for number, service in enumerate(services):
             if number not in self._accepted and service is not None and _send(service, notice):
@@ -82,8 +83,11 @@ def _load_service(url: str) -> Any:
 
     logging.getLogger("apprise").disabled = True  # it would log the URL
     asset = AppriseAsset(storage_mode=PersistentStoreMode.MEMORY, image_path_mask=False, allow_templates=False)
-    asset.app_id, asset.app_desc, asset.app_url = "Simian Army", "chaos engineering agent", ""
-    asset.image_url_mask, asset.image_url_logo = "", ""
+    asset.app_id = "Simian Army"
+    asset.app_desc = "chaos engineering agent"
+    asset.app_url = ""
+    asset.image_url_mask = ""
+    asset.image_url_logo = ""
     asset.http_redirects = False
     asset.async_mode = False
     service = Apprise(asset=asset)

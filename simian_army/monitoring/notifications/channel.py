@@ -96,7 +96,9 @@ class Notifications(Value):
 
         Return an empty string on success, or else the reason why delivery failed.
         """
-        notice, channels, results = notice_of(event, self.fleet), self._channels_for(event), SimpleQueue[str]()
+        notice = notice_of(event, self.fleet)
+        channels = self._channels_for(event)
+        results = SimpleQueue[str]()
         for channel in channels:
             channel.put(notice, results.put)
         errors = [results.get() for _ in channels]  # needs no timeout: each channel enforces its own
@@ -194,7 +196,8 @@ class Channel(Struct):
         """Send a notification now, without retries. Return the failure reason, or an empty string on success."""
         if self._hanging_call and not self._hanging_call.is_set():
             return f"the notifier has been stuck on an earlier notification for more than {self.timeout:g} s"
-        done, errors = threading.Event(), list[str]()
+        done = threading.Event()
+        errors = list[str]()
 
         def call() -> None:
             try:

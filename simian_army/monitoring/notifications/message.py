@@ -139,7 +139,8 @@ def _caller_lines(callers: Sequence[str]) -> list[str]:
 
 def _headline(event: AuditEvent) -> str:
     data = AnyData.of(event)
-    fault, target = data.fault or "a fault", target_name(event) or "an unknown target"
+    fault = data.fault or "a fault"
+    target = target_name(event) or "an unknown target"
     match event.phase:
         case Phase.STUCK:
             return f"{fault} on {target} could not be reverted"
@@ -207,7 +208,8 @@ def _rollout_lines(case: CaseRow, response: str) -> Iterator[str]:
 
 
 def _details(event: AuditEvent) -> str:
-    data, tries = AnyData.of(event), EndData.of(event).tries
+    data = AnyData.of(event)
+    tries = EndData.of(event).tries
     parts = filter(None, (data.reason, data.detail, data.why, data.error))
     return "; ".join([*parts, *([f"after {tries} attempts"] if tries else [])])
 
@@ -219,7 +221,8 @@ def _next_step(event: AuditEvent) -> str:
     default = "use `simian audit --run {run}{config}` to see this run's events."
     if not run:
         default = "run `simian status{config}` to see the fleet's current state."
-    approve, step = PendingData.of(event).approve, NEXT_STEPS.get(event.phase, default)
+    approve = PendingData.of(event).approve
+    step = NEXT_STEPS.get(event.phase, default)
     if event.phase is Phase.JUDGED and OutcomeData.of(event).only_callers_failed:
         step = CALLER_FAILED
     if event.phase is Phase.JUDGED and event.dry_run:  # a dry run blocks no group

@@ -39,7 +39,8 @@ class ResponseDates:
 
         The request's start and end times are recorded too. A retry counts as a new request.
         """
-        where, request = (key.service, key.region), threading.local()
+        where = (key.service, key.region)
+        request = threading.local()
 
         def before(**_: Any) -> None:
             request.sent_at = self.clock.monotonic()
@@ -166,7 +167,8 @@ class Login:
         endpoint = str(client.meta.endpoint_url)
         call = Call("sts", "GetCallerIdentity", where=self.expected, host=endpoint)
         answer = send(client, call)
-        account, arn = str(answer.get("Account", "")), str(answer.get("Arn", ""))
+        account = str(answer.get("Account", ""))
+        arn = str(answer.get("Arn", ""))
         allowed = (self.expected,) if self.expected else self.settings.accounts
         if not account or (allowed and account not in allowed):
             problem = (

@@ -88,7 +88,8 @@ class Checks(Value):
 
     def run(self, kinds: Sequence[FaultKind], selectors: Sequence[Selector]) -> Iterator[Evidence]:
         """Yield a result for each tested permission, plus one result per region listing the untestable permissions."""
-        lists, region_clients = self.finder.lists, list[RegionClient]()
+        lists = self.finder.lists
+        region_clients = list[RegionClient]()
         for login in lists.logins:
             try:
                 caller = login.caller(fresh=True)
@@ -101,7 +102,8 @@ class Checks(Value):
             yield from _check_reads(region_client, selectors)
         faults = [FaultOptions.of(kind) for kind in kinds if kind.platform == PLATFORM]
         selected = {selector.kind for selector in selectors if TODAY not in selector.facts}  # skip conformity rules
-        actions, required = set[str](), set[str]()
+        actions = set[str]()
+        required = set[str]()
         for fault in faults:
             needed = {action for (action,) in fault.permissions_on(selected or fault.target_kinds)}
             actions |= needed

@@ -15,11 +15,11 @@ from simian_army.platforms.aws.facts import Obj
 if TYPE_CHECKING:
     from simian_army.platforms.aws.client import RegionClient
 
-SERVICE, CLUSTER = "Service", "Cluster"
-"""The kind names for an ECS service and an ECS cluster. A task inherits the tags of its service and its cluster.
-
-``SERVICE`` is also part of a task's ``Target.group``: ``account/region/Service/CLUSTER/NAME``.
-"""
+# The kind names for an ECS service and an ECS cluster. A task inherits the tags of its service and its cluster.
+#
+# ``SERVICE`` is also part of a task's ``Target.group``: ``account/region/Service/CLUSTER/NAME``.
+SERVICE = "Service"
+CLUSTER = "Cluster"
 
 _BATCHES = {"clusters": 100, "containerInstances": 100, "services": 10, "tasks": 100}
 """The maximum number of resources of each kind in one ECS ``Describe*`` request."""
@@ -68,7 +68,8 @@ class Cluster(Value):
 
     def arn(self, service: str = "") -> str:
         """Return the cluster's ARN or, if ``service`` is given, that service's ARN."""
-        login, resource = self.region_client.login, f"service/{self.name}/{service}" if service else ""
+        login = self.region_client.login
+        resource = f"service/{self.name}/{service}" if service else ""
         place = f"{login.caller().partition}:ecs:{self.region_client.region}:{login.account}"
         return f"arn:{place}:{resource or f'cluster/{self.name}'}"
 
@@ -117,11 +118,14 @@ def describe(region_client: RegionClient, kind: str, names: Iterable[str], **par
         PlatformError: the complete list could not be fetched. ECS reports such errors under ``failures``, with HTTP
             status 200.
     """
-    wanted, size, operation = sorted(set(names)), _BATCHES[kind], f"Describe{kind[0].upper()}{kind[1:]}"
+    wanted = sorted(set(names))
+    size = _BATCHES[kind]
+    operation = f"Describe{kind[0].upper()}{kind[1:]}"
     found: list[Obj] = []
     for batch in (wanted[start : start + size] for start in range(0, len(wanted), size)):
         answer = region_client.read("ecs", operation, **{kind: batch}, include=["TAGS"], **params)
-        objs, failures = answer.get(kind) or [], answer.get("failures") or []
+        objs = answer.get(kind) or []
+        failures = answer.get("failures") or []
         failed = [f"{each.get('arn')}: {each.get('reason')}" for each in failures if each.get("reason") != "MISSING"]
         if failed or len(objs) + len(failures) < len(batch):
             why = failed[0] if failed else "no reason given"

@@ -16,12 +16,14 @@ def service_health(cluster: ecs.Cluster, name: str) -> Health:
     Raises:
         PlatformError: the service, one of its tasks or one of its target groups cannot be read.
     """
-    group, service = cluster.group(name), cluster.services([name]).get(name)
+    group = cluster.group(name)
+    service = cluster.services([name]).get(name)
     if service is None:
         return Health.of_deleted(group)
     tasks = _passing(cluster.describe("tasks", cluster.arns("task", serviceName=name)))
     serving = _serving(cluster, service, tasks)
-    wanted, deploying = ecs.count_wanted(service), ecs.deployment_under_way(service)
+    wanted = ecs.count_wanted(service)
+    deploying = ecs.deployment_under_way(service)
     more = len(tasks) - len(serving)
     unserved = f" ({more} more running, but not passing load balancer health checks)" if more else ""
     return Health(

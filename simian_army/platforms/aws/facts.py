@@ -85,13 +85,15 @@ def facts_of(kind: str, obj: Json, group: str) -> dict[str, Any]:
 
 def subject_facts(obj: Json) -> dict[str, Any]:
     """Return an instance's AMI and launch template version as ``Target.facts`` entries. Unset values are omitted."""
-    image, version = obj.get("ImageId"), obj["Tags"].get(TEMPLATE_VERSION)
+    image = obj.get("ImageId")
+    version = obj["Tags"].get(TEMPLATE_VERSION)
     return {**({IMAGES: {"ami": str(image)}} if image else {}), **({REVISION: version} if version else {})}
 
 
 def places(obj: Json, region: str) -> dict[str, list[str]]:
     """Return a resource's region and Availability Zones, for ``Target.facts["places"]``."""
-    zone, zones = at(obj, "Placement.AvailabilityZone"), obj.get("AvailabilityZones")
+    zone = at(obj, "Placement.AvailabilityZone")
+    zones = obj.get("AvailabilityZones")
     names = [name for name in ([zone] if zone else zones if isinstance(zones, list) else []) if isinstance(name, str)]
     return {"node": [], "region": [region], **({"zone": names} if names else {})}
 

@@ -54,7 +54,8 @@ class Finder(Value):
         """
         if selector.kind not in KINDS:
             raise PlatformError(f"aws: unknown target kind {selector.kind!r}; valid kinds: {', '.join(KINDS)}")
-        group, needs = group_in_fields(selector.fields), tag_queries.parse(selector.labels)
+        group = group_in_fields(selector.fields)
+        needs = tag_queries.parse(selector.labels)
         if group and selector.kind != "instance":
             raise PlatformError(f"aws: the `group` field is supported only for instances, not for {selector.kind}")
         if group:
@@ -123,7 +124,8 @@ class Finder(Value):
         return [replace(target, facts=about) for (target, _), about in zip(pairs, found_facts, strict=True)]
 
     def _instance(self, region_client: RegionClient, obj: Obj, levels: Mapping[str, tuple[Level, ...]]) -> Target:
-        name, tagged = obj["InstanceId"], obj["Tags"]
+        name = obj["InstanceId"]
+        tagged = obj["Tags"]
         group = group_of(region_client.scope, tagged, self.lists.settings.group_tag)
         return Target(
             platform=PLATFORM,

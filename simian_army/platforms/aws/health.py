@@ -46,7 +46,8 @@ def _scaling_group_health(finder: Finder, group: Group, *, floors: bool) -> Heal
     if not found:
         return Health.of_deleted(group)
     obj = found[0]
-    capacity, names = obj.get("DesiredCapacity"), facts.in_service(obj)
+    capacity = obj.get("DesiredCapacity")
+    names = facts.in_service(obj)
     if not isinstance(capacity, int):
         return Health(None, len(names), 0, f"health unknown: AWS did not report the desired capacity of {group}")
     wanted = _count_wanted(capacity, facts.weights(obj))
@@ -82,11 +83,13 @@ def _min_size(group: Group, obj: Json) -> Floor:
 
     If the instances are weighted, assume the worst case: those with the highest weights are lost first.
     """
-    name, minimum = f"ASG {group.name}", obj.get("MinSize")
+    name = f"ASG {group.name}"
+    minimum = obj.get("MinSize")
     if not isinstance(minimum, int):
         return Floor(name, None, f"{name}: its MinSize is unknown")
     weights = sorted(facts.weights(obj).values(), reverse=True)
-    capacity, room = sum(weights), 0
+    capacity = sum(weights)
+    room = 0
     for weight in weights:
         capacity -= weight
         if capacity < minimum:
@@ -100,7 +103,8 @@ def _min_size(group: Group, obj: Json) -> Floor:
 def _tag_group_health(finder: Finder, group: Group) -> Health:
     members = finder.find(Selector("instance", fields=(("group", str(group)),)))
     up = frozenset(member.id for member in members if member.facts["state"] == "running")
-    ready, wanted = len(up), len(members)
+    ready = len(up)
+    wanted = len(members)
     if not wanted:
         return Health(None, 0, 0, f"health unknown: {group} has no instances")
     return Health(ready == wanted, ready, wanted, f"{ready} of {wanted} instances in {group} are running", up=up)

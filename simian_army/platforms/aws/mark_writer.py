@@ -85,7 +85,8 @@ class Tagger(Value):
             Refused: another fault's mark is present, or the tag limit is reached. None of our tags are left behind.
             Gone, Forbidden, PlatformError, Unknown: a request failed.
         """
-        new, present = aws_marks.to_tags(mark), self._read_tags()
+        new = aws_marks.to_tags(mark)
+        present = self._read_tags()
         if aws_marks.describe(present) and not self._is_only_mark(present, new, mark):
             raise Refused(f"{self.target}: another fault is already active: {aws_marks.describe(present)}")
         aws_marks.check_room(present, new)

@@ -100,7 +100,8 @@ class Aws(Value):
 
     def identity(self, target: Target) -> Identity:
         region_client, arn = self._locate(target)
-        caller, dates = region_client.login.caller(fresh=True), region_client.login.dates
+        caller = region_client.login.caller(fresh=True)
+        dates = region_client.login.dates
         service = sdk_service(arn.service)
         dated = dates.latest(service, region_client.region)
         if dated is None or not is_fresh(dated, self.clock):
@@ -308,7 +309,8 @@ class Aws(Value):
         return lists.each(search, lists.region_clients()) if SHIFTS in self.settings.marked else []
 
     def _marked_targets(self, region_client: RegionClient) -> list[Target]:
-        lists, targets = self.finder.lists, self.finder.targets
+        lists = self.finder.lists
+        targets = self.finder.targets
         states = {"Name": "instance-state-name", "Values": list(EXISTING)}
         instances = lists.instances(region_client, [states, *filters(_IS_MARKED, wild=True)])
         groups = lists.groups(region_client, Filters=filters(_IS_MARKED, wild=False))

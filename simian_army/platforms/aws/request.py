@@ -150,7 +150,8 @@ def _no_answer(call: Call, error: Exception) -> SimianError:
 
 def _answered_error(call: Call, response: Any, operation: str) -> SimianError:
     details = _part(response, "Error")
-    code, message = str(details.get("Code", "")), str(details.get("Message", ""))[:_MAX_TEXT]
+    code = str(details.get("Code", ""))
+    message = str(details.get("Message", ""))[:_MAX_TEXT]
     status = _part(response, "ResponseMetadata").get("HTTPStatusCode")
     text = f"{call}: {code or status}: {message}"
     if code == "DryRunOperation":

@@ -49,7 +49,8 @@ def loader(settings: AwsSettings) -> Load:
     try:
         session = boto3.Session(botocore_session=_core(settings), profile_name=settings.profile or None)
     except BotoCoreError as error:
-        why, fix = f"cannot load the AWS configuration: {error}", "see `aws configure list-profiles`"
+        why = f"cannot load the AWS configuration: {error}"
+        fix = "see `aws configure list-profiles`"
         raise ConfigError([Mistake("simian.yaml", 0, "platforms.aws.profile", why, fix)]) from error
     load: Load = session.get_credentials
     return load

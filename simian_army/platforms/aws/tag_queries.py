@@ -53,7 +53,8 @@ def parse(query: str) -> tuple[TagRequirement, ...]:
     except ValueError as error:
         raise PlatformError(f"aws: invalid tag query: {error}") from error
     needs: list[TagRequirement] = []
-    position, more = 0, bool(query.strip())
+    position = 0
+    more = bool(query.strip())
     while more:
         match = re.compile(_REQUIREMENT).match(query, position)
         need = _parse_requirement(match) if match else None
@@ -64,7 +65,8 @@ def parse(query: str) -> tuple[TagRequirement, ...]:
                 "and put double quotes around text with spaces or commas"
             )
         needs.append(need)
-        position, more = match.end(), match["end"] == ","
+        position = match.end()
+        more = match["end"] == ","
     return tuple(needs)
 
 

@@ -114,9 +114,14 @@ def _target(scope: str, arn: str) -> Target:
     """Build a target from the ARN alone, so that a shift can be cancelled even if its resource is unreadable."""
     service, *_, name = arn_of(arn)
     if service == "autoscaling":
-        kind, group_kind = "asg", ASG
+        kind = "asg"
+        group_kind = ASG
     elif service == "eks":
-        kind, group_kind, name = EksClusters.kind, CLUSTER, name.removeprefix("cluster/")
+        kind = EksClusters.kind
+        group_kind = CLUSTER
+        name = name.removeprefix("cluster/")
     else:  # loadbalancer/app/NAME/ID
-        kind, group_kind, name = LoadBalancers.kind, BALANCER, name.rpartition("/")[0].rpartition("/")[2]
+        kind = LoadBalancers.kind
+        group_kind = BALANCER
+        name = name.rpartition("/")[0].rpartition("/")[2]
     return Target("aws", kind, arn, name, scope, str(Group(scope, group_kind, name)), None, {})

@@ -92,7 +92,8 @@ class FieldMistake(Value):
 
 def find_mistakes(content: Json) -> Iterator[FieldMistake]:
     """Yield the validation errors that an API server would report. Custom resources are not checked."""
-    version, kind = str(content.get("apiVersion")), content.get("kind")
+    version = str(content.get("apiVersion"))
+    kind = content.get("kind")
     if kind not in SERVED.get(version, ()):
         wrong = _wrong_kind(content)
         if wrong:
@@ -109,7 +110,8 @@ def find_mistakes(content: Json) -> Iterator[FieldMistake]:
 
 def _wrong_kind(content: Json) -> FieldMistake | None:
     """Return an error if a manifest looks like a built-in object, but its ``kind`` or ``apiVersion`` is invalid."""
-    version, kind = str(content.get("apiVersion") or ""), content.get("kind")
+    version = str(content.get("apiVersion") or "")
+    kind = content.get("kind")
     if {"metadata", "spec"}.isdisjoint(str(key).lower() for key in content) or "." in version:
         return None  # such as Helm's Chart.yaml, or a custom resource
     if kind is None:

@@ -98,7 +98,8 @@ def context_access(context: Context, clock: Clock, timeout: float) -> Access:
         OSError, ValueError: a kubeconfig entry cannot be used.
         PlatformError: the exec plugin returned no credentials.
     """
-    cluster, user = context.cluster, context.user
+    cluster = context.cluster
+    user = context.user
     headers = impersonation_headers(user)
     authorization = _fixed("")
     certificate = _pem(user.folder, user.client_certificate, user.client_certificate_data)
@@ -113,7 +114,8 @@ def context_access(context: Context, clock: Clock, timeout: float) -> Access:
         if credentials.token:
             authorization = exec_plugin.PluginToken(partial(run, timeout), clock, credentials).authorization
         if credentials.client_certificate_data and credentials.client_key_data:
-            certificate, key = credentials.client_certificate_data.encode(), credentials.client_key_data.encode()
+            certificate = credentials.client_certificate_data.encode()
+            key = credentials.client_key_data.encode()
     tls = Tls(
         verify=not cluster.insecure_skip_tls_verify,
         server_name=cluster.tls_server_name,
@@ -131,7 +133,8 @@ def service_account_access(folder: Path, environment: Mapping[str, str]) -> Acce
     Raises:
         OSError, ValueError: the process is not running in a pod, or the pod has no service account.
     """
-    host, port = environment.get("KUBERNETES_SERVICE_HOST"), environment.get("KUBERNETES_SERVICE_PORT")
+    host = environment.get("KUBERNETES_SERVICE_HOST")
+    port = environment.get("KUBERNETES_SERVICE_PORT")
     if not host or not port:
         raise ValueError("KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set")
     server = f"https://[{host}]:{port}" if ":" in host else f"https://{host}:{port}"

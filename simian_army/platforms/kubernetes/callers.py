@@ -106,7 +106,8 @@ class CallerSearch(Struct):
         return self._cached(scope, read)
 
     def _read_index(self) -> _Index:
-        index, scopes = _Index(), Scopes((self.settings.namespaces,))
+        index = _Index()
+        scopes = Scopes((self.settings.namespaces,))
         kinds = [KINDS[name] for name in ("deployment", "statefulset", "daemonset")]
         if self.settings.rollouts or (ARGO_ROLLOUT.group, ARGO_ROLLOUT.plural) in self.settings.owners:
             kinds.append(ARGO_ROLLOUT)
@@ -116,7 +117,8 @@ class CallerSearch(Struct):
                 config_maps[entry.metadata.namespace][entry.metadata.name] = at(entry.whole or {}, "data") or {}
             workloads = ((kind, entry) for kind in kinds for entry in self._list(kind, scope, index.gaps))
             for kind, entry in workloads:
-                meta, template = entry.metadata, at(entry.whole or {}, "spec.template")
+                meta = entry.metadata
+                template = at(entry.whole or {}, "spec.template")
                 if meta.namespace in scopes and isinstance(template, dict):
                     for service in named_services(template, meta.namespace, config_maps[meta.namespace]):
                         index.workloads[service].append((kind, meta))

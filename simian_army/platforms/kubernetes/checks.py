@@ -177,7 +177,8 @@ class Checks(Value):
 
         A permission that is also listed in ``everywhere`` must be granted cluster-wide.
         """
-        rules, missing = self._rules(scope), list[str]()
+        rules = self._rules(scope)
+        missing = list[str]()
         for verb, group, resource, sub in needed:
             where = "" if (verb, group, resource, sub) in everywhere else scope
             permission = Grant(where, group, with_subresource(resource, sub), verb)

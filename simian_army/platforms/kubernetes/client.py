@@ -169,7 +169,8 @@ class KubernetesClient:
         return (("User-Agent", user_agent()), *self._credentials(self.session))
 
     def _credentials(self, session: Session) -> tuple[Header, ...]:
-        cached, now = self._authentication, self.clock.monotonic()
+        cached = self._authentication
+        now = self.clock.monotonic()
         if cached and cached[0] is session and now < cached[1]:
             return cached[2]
         headers = session.authorize()

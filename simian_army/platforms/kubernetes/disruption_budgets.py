@@ -90,7 +90,9 @@ def _list_budgets(lists: ObjectLists, namespace: str) -> list[Budget] | None:
 
 
 def _parse_budget(entry: Entry) -> Budget:
-    scope, name, whole = entry.metadata.namespace, entry.metadata.name, _keep_needed(entry)
+    scope = entry.metadata.namespace
+    name = entry.metadata.name
+    whole = _keep_needed(entry)
     try:
         # policy/v1: an empty selector selects every pod of the namespace, a missing one selects none
         selects = compile_selector(at(whole, "spec.selector"))
@@ -107,7 +109,8 @@ def healthy_pods_needed(budget: Json, pods: int) -> int:
     Raises:
         ValueError: the spec has no valid limit.
     """
-    least, most = budget.get("minAvailable"), budget.get("maxUnavailable")
+    least = budget.get("minAvailable")
+    most = budget.get("maxUnavailable")
     if least is not None:
         return Amount.parse(least).of(pods)
     return max(0, pods - Amount.parse(1 if most is None else most).of(pods))
@@ -139,7 +142,8 @@ def autoscaler_of(autoscaler: Json) -> Autoscaler:
     If KEDA manages the autoscaler, the minimum is configured in the ScaledObject that owns it.
     """
     spec = at(autoscaler, "spec") or {}
-    least, most = spec.get("minReplicas", 1), spec.get("maxReplicas") or 0
+    least = spec.get("minReplicas", 1)
+    most = spec.get("maxReplicas") or 0
     for owner in at(autoscaler, "metadata.ownerReferences") or ():
         if owner.get("kind") == SCALED_OBJECT:
             return Autoscaler(SCALED_OBJECT, str(owner.get("name")), "spec.minReplicaCount", least, most)
@@ -244,7 +248,8 @@ def _budget(name: str, budget: Json, workload: LimitedWorkload, ready: int | Non
     detail = f"{name}: {counted(allowed, 'disruption')} allowed, {healthy} healthy, {needed} needed"
     if not workload.ready and _allows_unready_eviction(budget, healthy, needed):
         return Floor(name, max(allowed, 1), f"{detail}, but this pod can be evicted because it is not ready")
-    generation, observed = at(budget, "metadata.generation") or 0, at(budget, "status.observedGeneration") or 0
+    generation = at(budget, "metadata.generation") or 0
+    observed = at(budget, "status.observedGeneration") or 0
     if observed < generation:
         return Floor(name, 0, f"{name}: the status is out of date (generation {generation}, observed {observed})")
     expected = at(budget, "status.expectedPods")
@@ -267,7 +272,8 @@ def _fix_for(budget: Json, pods: object, workload: LimitedWorkload) -> Fix | Non
             return more_members(f"{workload.scope}/{workload.kind}/{workload.name}", "pods", pods, 2)
     except ValueError:
         return None
-    name, change = str(at(budget, "metadata.name")), {"spec": {"minAvailable": None, "maxUnavailable": 1}}
+    name = str(at(budget, "metadata.name"))
+    change = {"spec": {"minAvailable": None, "maxUnavailable": 1}}
     text = f"set maxUnavailable: 1 in PodDisruptionBudget {workload.scope}/{name} (it currently blocks every eviction)"
     if pods == 1:
         return Fix("other", f"{text}, but only if it is safe to evict the workload's single pod at any time")
@@ -285,7 +291,8 @@ def _autoscalers(found: Sequence[Json], workload: LimitedWorkload, ready: int | 
 
 
 def _autoscaler(autoscaler: Json, workload: LimitedWorkload, ready: int | None) -> Floor:
-    name, minimum = f"HPA {workload.scope}/{at(autoscaler, 'metadata.name')}", at(autoscaler, "spec.minReplicas")
+    name = f"HPA {workload.scope}/{at(autoscaler, 'metadata.name')}"
+    minimum = at(autoscaler, "spec.minReplicas")
     if not isinstance(minimum, int):
         return Floor(name, None, f"{name}: spec.minReplicas is not set")
     if ready is None:

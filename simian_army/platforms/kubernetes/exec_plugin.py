@@ -163,5 +163,6 @@ class PluginToken(Struct):
             return f"Bearer {self.credentials.token}"
 
     def _plan(self) -> None:
-        end, now = self.credentials.expiration_timestamp, self.clock.now()
+        end = self.credentials.expiration_timestamp
+        now = self.clock.now()
         self._renew_at = max(end - _EARLY, now + (end - now) / 2) if end else None

@@ -113,7 +113,8 @@ def at(obj: Json, path: str) -> Any:
 
 
 def _workload_facts(kind: str, obj: Json) -> dict[str, Any]:
-    replicas, selector = at(obj, "spec.replicas"), at(obj, "spec.selector")
+    replicas = at(obj, "spec.replicas")
+    selector = at(obj, "spec.selector")
     facts: dict[str, Any] = {"replicas": replicas} if isinstance(replicas, int) else {}
     if isinstance(selector, dict) and selector:
         with suppress(ValueError):  # without the fact, faults and guards that need it refuse

@@ -132,7 +132,8 @@ class Finder(Value):
     def _find(self, selector: Selector, *, wide: bool) -> list[Target]:
         kind = find_kind(selector.kind)
         fields = {name for name, _ in selector.fields} if kind.name == "Pod" else set()
-        on_nodes, reach = ON_NODE in fields, not fields.isdisjoint({ON_NODE, USES})
+        on_nodes = ON_NODE in fields
+        reach = not fields.isdisjoint({ON_NODE, USES})
         scopes = Scopes((selector.scopes,) if reach else (self.namespaces, selector.scopes))
         owners = self.owners(wide=wide and (not kind.namespaced or scopes.exact() is None))
         whole = reach or bool(selector.facts) or selector.kind in MAKERS
@@ -260,7 +261,8 @@ def make_target(kind: str, meta: Meta, family: Family, facts: Json = NOTHING) ->
     group = family.group
     if not group and kind not in ("pod", "node", "namespace"):
         group = f"{scope}/{find_kind(kind).name}/{meta.name}"
-    created, levels = meta.creation_timestamp, family.levels
+    created = meta.creation_timestamp
+    levels = family.levels
     replaced = kind == "pod" and bool(group)
     facts = {**facts, **family.facts} if facts and family.facts else facts or family.facts
     return _new_target(PLATFORM, kind, meta.uid, meta.name, scope, group, created, labels, levels, facts, replaced)

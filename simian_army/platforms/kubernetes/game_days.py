@@ -72,8 +72,11 @@ class GameDayObjects(Value):
         Each namespace contributes up to ``most`` GameDays. Beyond that, only new or edited ones (whose status is
         missing or out of date) are added, up to a total of ``2 * most``.
         """
-        scopes, counts, kept = Scopes((self.namespaces,)), Counter[str](), Counter[str]()
-        seen, errors = set[str](), list[str]()
+        scopes = Scopes((self.namespaces,))
+        counts = Counter[str]()
+        kept = Counter[str]()
+        seen = set[str]()
+        errors = list[str]()
         objects: list[GameDayObject] = []
 
         def keep(entry: Entry) -> None:

@@ -136,7 +136,8 @@ class HaltAnnotations(Value):
 
     def _list_all(self) -> dict[str, Halt]:
         found: dict[str, Halt] = {}
-        token, limit = "", ("limit", str(self.page_size))
+        token = ""
+        limit = ("limit", str(self.page_size))
         while True:
             query = (limit, ("continue", token)) if token else (limit,)
             call = Call("list", NAMESPACE, query=query, partial=True)

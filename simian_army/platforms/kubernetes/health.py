@@ -28,7 +28,8 @@ def motion(kind: str, workload: Json) -> str:
     """Describe any change in progress on a workload, such as a rollout; empty if there is none."""
     if at(workload, "metadata.deletionTimestamp"):
         return "the workload is being deleted"
-    generation, observed = at(workload, "metadata.generation"), _number(workload, "status.observedGeneration")
+    generation = at(workload, "metadata.generation")
+    observed = _number(workload, "status.observedGeneration")
     if isinstance(generation, int) and observed < generation:
         return f"the controller has not observed the latest change (generation {generation}, observed {observed})"
     return _MOTIONS[kind](workload) if kind in _MOTIONS else ""
@@ -36,7 +37,8 @@ def motion(kind: str, workload: Json) -> str:
 
 def _deployment(workload: Json) -> str:
     # Do not compare with the desired count: a killed pod also leaves a shortfall, and that is not a rollout.
-    total, new = _number(workload, "status.replicas"), _number(workload, "status.updatedReplicas")
+    total = _number(workload, "status.replicas")
+    new = _number(workload, "status.updatedReplicas")
     if new < total:
         return f"a rollout is in progress: {new} of {total} pods are updated"
     conditions = at(workload, "status.conditions")
@@ -47,10 +49,12 @@ def _deployment(workload: Json) -> str:
 
 
 def _statefulset(workload: Json) -> str:
-    before, after = at(workload, "status.currentRevision"), at(workload, "status.updateRevision")
+    before = at(workload, "status.currentRevision")
+    after = at(workload, "status.updateRevision")
     if before == after:
         return ""
-    new, wanted = _number(workload, "status.updatedReplicas"), _number(workload, "spec.replicas")
+    new = _number(workload, "status.updatedReplicas")
+    wanted = _number(workload, "spec.replicas")
     if at(workload, "spec.updateStrategy.type") == "OnDelete":
         return (
             f"an update is pending, so a deleted pod would be recreated with the new revision {after} (the update "
@@ -208,7 +212,8 @@ def count_ready(group: Group, workload: Json, find_ready: Callable[[str, str], f
         )
     if not workload:
         return Health.of_deleted(group)
-    wanted, uid = at(workload, WANTED[group.kind]), at(workload, "metadata.uid")
+    wanted = at(workload, WANTED[group.kind])
+    uid = at(workload, "metadata.uid")
     if not isinstance(wanted, int) or not isinstance(uid, str):
         return _uncounted(f"cannot determine the desired pod count for {group}")
     try:
@@ -298,11 +303,13 @@ def _custom_health(finder: Finder, group: Group, pods: Sequence[_OwnedPod]) -> C
     try:
         scale = _read_scale(finder, group, pods[0].owners[-1])
     except PlatformError as error:  # RBAC returns 403 even if the subresource does not exist
-        scale, problem = None, f"the scale subresource cannot be read ({error})"
+        scale = None
+        problem = f"the scale subresource cannot be read ({error})"
     else:
         problem = "the workload has no scale subresource"
     if scale is not None:
-        wanted, present = at(scale, "spec.replicas") or 0, at(scale, "status.replicas") or 0
+        wanted = at(scale, "spec.replicas") or 0
+        present = at(scale, "status.replicas") or 0
         moving = f"the workload has more pods ({present}) than desired ({wanted})" if present > wanted else ""
         detail = f"{len(ready_pods)} of {wanted} pods of {group} are ready"
         health = Health(len(ready_pods) >= wanted, len(ready_pods), wanted, detail, moving=moving, up=ready_pods)

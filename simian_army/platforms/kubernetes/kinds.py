@@ -188,7 +188,8 @@ MAKERS = frozenset({"deployment", "replicaset", "statefulset", "daemonset", "job
 These objects are fetched in full, not just as metadata, because an opt-in or opt-out label may be in the pod template.
 """
 
-PDB, HPA = "pdb", "hpa"
+PDB = "pdb"
+HPA = "hpa"
 FLOORS = {PDB: BUDGET, HPA: AUTOSCALER}
 """Maps the ``pdb`` and ``hpa`` options of ``safety.quorum`` to the Kubernetes kinds that they refer to."""
 

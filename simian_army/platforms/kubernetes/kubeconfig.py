@@ -105,7 +105,8 @@ class Kubeconfig(Value):
         Raises:
             ValueError: the cluster or user is missing or invalid.
         """
-        cluster, user = self.contexts[name].cluster, self.contexts[name].user
+        cluster = self.contexts[name].cluster
+        user = self.contexts[name].user
         if not cluster or cluster not in self.clusters:
             raise ValueError(f"cluster {cluster!r} is not defined in the kubeconfig")
         if user and user not in self.users:

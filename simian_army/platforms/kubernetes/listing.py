@@ -237,9 +237,11 @@ class MetadataLists(Value):
     def listed(self, kind: Kind, scope: str) -> list[Meta]:
         """Return the metadata of all objects of a kind in a namespace, or in all namespaces if ``scope`` is empty."""
         try:
-            entries, reason = self.lists.all(Call("list", kind, scope, partial=True)), ""
+            entries = self.lists.all(Call("list", kind, scope, partial=True))
+            reason = ""
         except PlatformError as error:
-            entries, reason = [], str(error)
+            entries = []
+            reason = str(error)
         self.lists.warnings.note((kind, scope), reason, resource=kind.plural, name=scope or "all")
         return [entry.metadata for entry in entries]
 
@@ -252,10 +254,12 @@ class MetadataLists(Value):
         call = Call("get", kind, scope, name, partial=True)
         client = self.lists.client
         try:
-            obj, reason = decode_object(client.host, call, client.read(call)), "invalid object metadata"
+            obj = decode_object(client.host, call, client.read(call))
+            reason = "invalid object metadata"
             meta = parse_metadata(obj, self.lists.forms)
         except PlatformError as error:
-            meta, reason = None, str(error)
+            meta = None
+            reason = str(error)
         self.lists.warnings.note(what, "" if meta else reason, resource=kind.plural, name=f"{scope}/{name}")
         return meta
 

@@ -69,7 +69,8 @@ class ManifestClient(KubernetesClient):
 
 def _answers(stored: Json, call: Call) -> bool:
     """Return whether a get or list request matches this stored object."""
-    kind, metadata = call.kind, stored["metadata"]
+    kind = call.kind
+    metadata = stored["metadata"]
     return (
         kind is not None
         and (stored.get("kind"), group_of(stored)) == (kind.name, kind.group)
@@ -84,8 +85,10 @@ def _is_keda(obj: Json) -> bool:
 
 def _made_by_keda(scaled: Json) -> Json:
     """Return the HorizontalPodAutoscaler that KEDA would create for a ScaledObject, using KEDA's defaults."""
-    metadata, target = scaled["metadata"], at(scaled, "spec.scaleTargetRef")
-    least, most = at(scaled, "spec.minReplicaCount"), at(scaled, "spec.maxReplicaCount")
+    metadata = scaled["metadata"]
+    target = at(scaled, "spec.scaleTargetRef")
+    least = at(scaled, "spec.minReplicaCount")
+    most = at(scaled, "spec.maxReplicaCount")
     owner = {"apiVersion": scaled["apiVersion"], "kind": SCALED_OBJECT, "name": str(metadata.get("name")), "uid": ""}
     return {
         "apiVersion": AUTOSCALER.api_version,
@@ -118,7 +121,8 @@ def _with_budget_status(objects: Sequence[Json]) -> Iterator[Json]:
     budgets = list_budgets(ObjectLists(ManifestClient(objects), PAGE), scopes, wide=True)
     pods: Counter[tuple[object, str]] = Counter()
     for obj in objects:
-        scope, wanted = at(obj, "metadata.namespace"), at(obj, WANTED.get(str(obj.get("kind")), ""))
+        scope = at(obj, "metadata.namespace")
+        wanted = at(obj, WANTED.get(str(obj.get("kind")), ""))
         selecting = budgets.over(scope, pod_labels(str(obj.get("kind")).lower(), obj)) if scope in scopes else ()
         pods.update({(scope, budget.name): wanted for budget in selecting or () if isinstance(wanted, int)})
     for obj in objects:

@@ -156,9 +156,11 @@ class Owners(Struct):
 
     def _kind(self, api_version: str, name: str) -> Kind | None:
         try:
-            kind, reason = self.catalog.find(api_version, name), "not served here"
+            kind = self.catalog.find(api_version, name)
+            reason = "not served here"
         except PlatformError as error:
-            kind, reason = None, str(error)
+            kind = None
+            reason = str(error)
         resource = f"{api_version} {name}"
         self.bulk.lists.warnings.note(resource, "" if kind else reason, resource=resource)
         return kind

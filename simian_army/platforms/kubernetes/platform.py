@@ -203,7 +203,8 @@ class Kubernetes(Value):
         return replace(identity, clock=read_clocks(self.client.dated, self.client.clock))
 
     def identities(self) -> Sequence[Identity]:
-        address, call = self._address(), Call("get", NAMESPACE, name=self.settings.uid_namespace, partial=True)
+        address = self._address()
+        call = Call("get", NAMESPACE, name=self.settings.uid_namespace, partial=True)
         meta = parse_metadata(decode_object(self.client.host, call, self.client.read(call)))
         if meta is None:
             raise PlatformError(
@@ -221,7 +222,8 @@ class Kubernetes(Value):
         return replace(address, id=self._known_uids.get(address, ""))
 
     def _address(self) -> Identity:
-        session, context = self.client.session, self.settings.context
+        session = self.client.session
+        context = self.settings.context
         name = "" if context == IN_CLUSTER else context
         return Identity(self.name, "", session.host, self.settings.embedded, name=name, authority=session.authority)
 

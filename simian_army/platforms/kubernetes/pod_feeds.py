@@ -39,11 +39,11 @@ WATCH_SECONDS = 20
 RETRY_EVERY = 2.0
 """The polling interval in seconds for listing pods when a watch is unavailable."""
 
-FEEDS_PER_NAMESPACE, MAX_FEEDS = 8, 64
-"""The maximum number of per-workload pod watches in one namespace, and in total.
-
-Beyond these limits, workloads share a namespace-wide or cluster-wide watch.
-"""
+# The maximum number of per-workload pod watches in one namespace, and in total.
+#
+# Beyond these limits, workloads share a namespace-wide or cluster-wide watch.
+FEEDS_PER_NAMESPACE = 8
+MAX_FEEDS = 64
 
 
 class PodFeeds(Struct):
@@ -81,7 +81,8 @@ class PodFeeds(Struct):
     def _shared_list(self, scope: str, among: Collection[str]) -> Call | None:
         with self._lock:
             calls = list(self._feeds)
-        cluster, namespace = Call("list", POD), Call("list", POD, scope)
+        cluster = Call("list", POD)
+        namespace = Call("list", POD, scope)
         if cluster in calls or namespace in calls:
             return cluster if cluster in calls else namespace
         planned = Counter(group.partition("/")[0] for group in among)
@@ -186,8 +187,10 @@ class Feed(Struct):
             target = make_target("pod", meta, owners.family(meta))
             pods[pod_group(target)][target.id] = replace(state, target=target)
         with self._lock:
-            self._pods, self._listed_after = pods, version
-            self._version, self.since = min(self.since or version, version), None
+            self._pods = pods
+            self._listed_after = version
+            self._version = min(self.since or version, version)
+            self.since = None
             self._listed = {meta.uid: listed for meta, listed, _ in found}
             for group, listeners in self.listeners.items():
                 for listener in listeners:
@@ -207,7 +210,8 @@ class Feed(Struct):
         assert self._owners and self._pods is not None  # noqa: S101, PT018 - the list has set them
         self._owners.learn([entry.metadata])
         target = make_target("pod", entry.metadata, self._owners.family(entry.metadata))
-        pod, group = replace(_state(entry), target=target), pod_group(target)
+        pod = replace(_state(entry), target=target)
+        group = pod_group(target)
         with self._lock:
             self._pods[group][target.id] = pod
             if is_gone:

@@ -82,7 +82,8 @@ def pod_state(target: Target, pod: Json) -> PodState:
     sidecars = {each.get("name") for each in init_containers if each.get("restartPolicy") == "Always"}
     statuses = items_at(pod, "status.containerStatuses")
     statuses += [status for status in items_at(pod, "status.initContainerStatuses") if status.get("name") in sidecars]
-    is_batch, has_ended = at(pod, "spec.restartPolicy") in ("Never", "OnFailure"), at(pod, "status.phase") in FINISHED
+    is_batch = at(pod, "spec.restartPolicy") in ("Never", "OnFailure")
+    has_ended = at(pod, "status.phase") in FINISHED
     # The kubelet may report the containers that it stopped before the final phase. Only this reason reveals that.
     is_ending = at(conditions.get("Ready", {}), "reason") in ("PodFailed", "PodCompleted")
     containers = (*items_at(pod, "spec.containers"), *init_containers)
@@ -102,7 +103,8 @@ def pod_state(target: Target, pod: Json) -> PodState:
 
 
 def _container(status: Json) -> ContainerState:
-    current, restarts = at(status, "state.terminated"), status.get("restartCount") or 0
+    current = at(status, "state.terminated")
+    restarts = status.get("restartCount") or 0
     last = current or at(status, "lastState.terminated")
     if not last:
         return ContainerState(restarts)

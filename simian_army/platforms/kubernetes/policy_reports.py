@@ -27,8 +27,10 @@ from simian_army.platforms.kubernetes.request import Call
 
 SOURCE = "simian-army"
 MANAGED_BY = "app.kubernetes.io/managed-by"
-FLEET, MONKEY = "simian-army/fleet", "simian-army/monkey"
-"""The labels that identify the fleet and the monkey that wrote a report."""
+
+# The labels that identify the fleet and the monkey that wrote a report.
+FLEET = "simian-army/fleet"
+MONKEY = "simian-army/monkey"
 
 RESULTS = {"error": "fail", "warning": "warn", "info": "warn"}
 """The PolicyReport ``result`` to write for a finding that needs fixing, keyed by the finding's severity."""

@@ -74,7 +74,8 @@ class PolicyResults(Struct):
             Forbidden, PlatformError: a report cannot be read, or the cluster serves no policy report API.
         """
         is_wide = Scopes((self.finder.namespaces,)).exact() is None
-        scope, clock = "" if is_wide else namespace, self.finder.lists.client.clock
+        scope = "" if is_wide else namespace
+        clock = self.finder.lists.client.clock
         with self._lock:
             known = self._known.get(scope)
             if known is None or clock.monotonic() - known.read_at >= KEPT:
@@ -93,7 +94,8 @@ class PolicyResults(Struct):
         return [violation for reports in found for violations in reports for violation in violations]
 
     def _broken(self, entry: Entry) -> list[PolicyViolation]:
-        namespace, name = entry.metadata.namespace, entry.metadata.name
+        namespace = entry.metadata.namespace
+        name = entry.metadata.name
         try:
             report = convert(entry.whole, _Report)
         except msgspec.ValidationError as error:

@@ -114,8 +114,10 @@ class MetadataDecoder:
         names = [name.encode() for name in forms.annotations.__struct_encode_fields__]
         # a long name has a two-byte length prefix
         self._annotations = tuple(bytes([len(name) >> 7] if len(name) > 127 else []) + name for name in names)
-        self._text, self._time = cache(bytes.decode), cache(_time)
-        self._labels, self._owners = cache(_labels), cache(_owners)
+        self._text = cache(bytes.decode)
+        self._time = cache(_time)
+        self._labels = cache(_labels)
+        self._owners = cache(_owners)
         self._latest: tuple[bytes, Repeated] = (b"", {_LABEL: (), _ANNOTATION: (), _OWNER: ()})
 
     def decode(self, data: bytes, start: int, end: int) -> Entry:
@@ -124,13 +126,15 @@ class MetadataDecoder:
         Raises:
             ValueError, LookupError, OverflowError: the message is malformed, or lacks a required field.
         """
-        key, (size, at) = data[start], _integer(data, start + 1)
+        key = data[start]
+        size, at = _integer(data, start + 1)
         if key != _METADATA or at + size > end:
             raise ValueError("an object has no metadata")
         end = at + size
         fields, at = _single_fields(data, at, end)
         repeated = self._repeated_fields(data, at, end)
-        name, uid = fields[_NAME], fields[_UID]
+        name = fields[_NAME]
+        uid = fields[_UID]
         if not 0 < len(name) <= MAX_NAME or not uid:
             raise ValueError("an object's name is invalid or its UID is missing")
         meta = Meta(
@@ -159,7 +163,8 @@ class MetadataDecoder:
         # A next byte above 127 starts a field numbered 16 or higher, so no more labels or owners follow.
         if data.startswith(latest, at) and (after == end or (after < end and data[after] > 127)):
             return fields
-        start, fields = at, {_LABEL: (), _ANNOTATION: (), _OWNER: ()}
+        start = at
+        fields = {_LABEL: (), _ANNOTATION: (), _OWNER: ()}
         while at < end and (key := data[at]) < 128:  # the last fields are managedFields
             size, at = _integer(data, at + 1)
             if key & 7 != 2:
@@ -221,7 +226,8 @@ def _fields(data: bytes, at: int, end: int) -> Iterator[tuple[int, int, int]]:
         key, start = _integer(data, at)
         size, at = _integer(data, start)
         if key & 7 == 2:
-            start, at = at, at + size
+            start = at
+            at = at + size
         else:
             _expect_integer(key)
         yield key, start, at
@@ -243,7 +249,8 @@ def _integer(data: bytes, at: int) -> tuple[int, int]:
 
     Each byte holds seven bits, low bits first.
     """
-    value, shift = data[at] & 127, 7
+    value = data[at] & 127
+    shift = 7
     while data[at] > 127:
         at += 1
         value |= (data[at] & 127) << shift

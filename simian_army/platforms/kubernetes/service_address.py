@@ -85,7 +85,8 @@ def ranked_services(services: Iterable[Json], labels: Mapping[str, str], workloa
     Services with a ``simian-army/request`` annotation come first, followed by the Service that has the same name as the
     workload.
     """
-    name, selecting = at(workload, "metadata.name"), selecting_services(services, labels)
+    name = at(workload, "metadata.name")
+    selecting = selecting_services(services, labels)
     return sorted(selecting, key=lambda each: (_path_of(each) is None, _name(each) != name, _name(each)))
 
 

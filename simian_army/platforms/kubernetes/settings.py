@@ -52,7 +52,8 @@ class ObjectDefaults(Value):
 
     def add_to(self, obj: Json) -> Json:
         """Return the object with these defaults applied, including in its pod template. Existing values are kept."""
-        metadata, spec = dict(obj.get("metadata") or {}), obj.get("spec") or {}
+        metadata = dict(obj.get("metadata") or {})
+        spec = obj.get("spec") or {}
         for key, texts in (("labels", self.labels), ("annotations", self.annotations)):
             if texts:
                 metadata[key] = {**texts, **(metadata.get(key) or {})}

@@ -17,7 +17,8 @@ from simian_army.platforms.kubernetes.settings import summary_name
 SUMMARY_LABEL = "simian-army/summary"
 """The label by which readers find the ConfigMaps, since they do not know the fleet's name, which is its value."""
 
-SUMMARY_KEY, UPDATED_KEY = "summary.json", "updated"
+SUMMARY_KEY = "summary.json"
+UPDATED_KEY = "updated"
 
 _APPLY_OPTIONS = (("fieldManager", "simian-army"), ("force", "true"))  # force overwrites a tenant's edits
 

@@ -81,7 +81,8 @@ class _Event(Struct):
     object: msgspec.Raw
 
 
-_versioned, _event = msgspec.json.Decoder(_Versioned), msgspec.json.Decoder(_Event)
+_versioned = msgspec.json.Decoder(_Versioned)
+_event = msgspec.json.Decoder(_Event)
 
 
 class WatchEvent(Value):
@@ -168,7 +169,8 @@ class Copies:
             Forbidden, PlatformError: the full list could not be fetched.
         """
         # Read the version before listing, so that a watch from it cannot miss a change made during the list.
-        now, version = self._now(), current_version(self.lists, call)
+        now = self._now()
+        version = current_version(self.lists, call)
         copy = Copy(version, {entry.metadata.uid: entry for entry in self.lists.all(call)}, now)
         self._copies[call] = copy
         return copy
@@ -200,11 +202,13 @@ class Copies:
         Raises:
             Forbidden, PlatformError: the changes cannot be read from the API server.
         """
-        now, version = self._now(), current_version(self.lists, call)
+        now = self._now()
+        version = current_version(self.lists, call)
         if copy.version >= version:  # in that case the server would send nothing, not even a bookmark
             return replace(copy, since=now)
         request = _watch_call(call, copy.version, WATCH_SECONDS)
-        entries, reached = copy.entries.copy(), 0
+        entries = copy.entries.copy()
+        reached = 0
         for line in self.lists.client.act(request).splitlines():
             change = _parse_change(self.lists, request, line)
             reached = change.version
@@ -247,7 +251,8 @@ class CopiedLists(ObjectLists):
 
     def update(self) -> None:
         """Refresh the cached lists that have been used since the previous update."""
-        used, self._used = self._used, set()
+        used = self._used
+        self._used = set()
         self._too_many = len(used) > MANY
         self._current = {} if self._too_many else self.copies.update(used)
 

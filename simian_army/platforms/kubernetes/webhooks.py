@@ -143,7 +143,8 @@ class WebhookServices(Struct):
 
     def _items(self, kind: Kind) -> list[_Item]:
         found: list[_Item] = []
-        token, limit = "", ("limit", str(PAGE))
+        token = ""
+        limit = ("limit", str(PAGE))
         while True:
             call = Call("list", kind, query=(limit, ("continue", token)) if token else (limit,))
             body = self.client.act(call)

@@ -9,7 +9,8 @@ from simian_army.core.model import Json, Target
 from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at
 from simian_army.platforms.kubernetes.platform import Kubernetes
 
-POLLS, POLL_INTERVAL = 25, 0.2  # seconds
+POLLS = 25  # seconds
+POLL_INTERVAL = 0.2  # seconds
 
 
 class ChangesSpec(Refused):

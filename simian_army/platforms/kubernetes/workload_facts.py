@@ -78,7 +78,8 @@ class Workload(Value):
     @classmethod
     def of(cls, kind: Kind, metadata: Meta, obj: Json) -> Workload:
         """Build a ``Workload`` summary from a full Kubernetes object, such as a Deployment."""
-        labels, wanted = pod_labels(kind.name.lower(), obj), at(obj, WANTED.get(kind.name, ""))
+        labels = pod_labels(kind.name.lower(), obj)
+        wanted = at(obj, WANTED.get(kind.name, ""))
         found = (metadata.namespace, kind.name, metadata.name, metadata.uid, labels)
         return cls(*found, wanted if isinstance(wanted, int) else None, NodeNeeds.of(obj))
 
@@ -230,7 +231,8 @@ class RelatedObjects(Value):
 
         The limits come from PodDisruptionBudgets, autoscaler minimums and the configured minimum of ready pods.
         """
-        budgets, pods = self.budgets_over(workload), self._pods_of(workload)
+        budgets = self.budgets_over(workload)
+        pods = self._pods_of(workload)
         autoscalers = self.autoscalers if HPA in self.floors else {}
         if autoscalers is None or budgets is None or pods is None or workload.wanted is None:
             return None
@@ -292,7 +294,8 @@ def _scale_down(budget: Budget, autoscaled: Sequence[Workload], minimums: Mappin
 
 def _status(budget: Budget) -> BudgetStatus:
     spec, status = (at(budget.whole, part) or {} for part in ("spec", "status"))
-    generation, observed = at(budget.whole, "metadata.generation") or 0, status.get("observedGeneration") or 0
+    generation = at(budget.whole, "metadata.generation") or 0
+    observed = status.get("observedGeneration") or 0
     counts = ("disruptionsAllowed", "currentHealthy", "expectedPods")
     known = [status.get(count) for count in counts] if observed >= generation else [None] * len(counts)
     return BudgetStatus(budget.name, spec.get("minAvailable"), spec.get("maxUnavailable"), *known)

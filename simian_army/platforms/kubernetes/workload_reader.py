@@ -23,6 +23,7 @@ class WorkloadReader(Value):
         """
         for kind in NAMED_KINDS:
             if found := self.cluster.find_by_name(kind.lower(), namespace, name):
-                uid, group = str(found["metadata"].get("uid", "")), f"{namespace}/{kind}/{name}"
+                uid = str(found["metadata"].get("uid", ""))
+                group = f"{namespace}/{kind}/{name}"
                 return self.cluster.health(Target("kubernetes", kind.lower(), uid, name, namespace, group, None, {}))
         raise PlatformError(f"there is no {', '.join(NAMED_KINDS[:-1])} or {NAMED_KINDS[-1]} with that name")

@@ -15,7 +15,8 @@ def check_answers(server: ProxyServer) -> Evidence:
     """Check that the server responds and lists its proxies."""
     before = server.unreadable
     try:
-        version, proxies = server.version(), server.proxies()
+        version = server.version()
+        proxies = server.proxies()
     except PlatformError as error:
         return Evidence(holds=False, detail=str(error))
     unreadable = server.unreadable - before

@@ -121,7 +121,9 @@ class ToxiproxyClient(Struct):
             raise self._no_answer(method, url, error) from error
         self.dated = server_date(answer.headers.get("Date", ""), started, self.clock.monotonic())
         response = Response()  # toxiproxy-python expects the type that requests returns
-        response.status_code, response.url, response.raw = answer.status, url, BytesIO(answer.body)
+        response.status_code = answer.status
+        response.url = url
+        response.raw = BytesIO(answer.body)
         return response
 
     def _open(self) -> HttpClient:
@@ -247,7 +249,8 @@ def raise_for_error(call: str, response: Response) -> Response:
 
 def error_of(call: str, response: Response) -> SimianError:
     """Build the exception to raise for an unsuccessful response."""
-    status, is_change = response.status_code, not call.startswith("GET ")
+    status = response.status_code
+    is_change = not call.startswith("GET ")
     message = _message(response)
     text = f"{call}: {status} {message or repr(response.content[:_SHOWN].decode(errors='replace'))}"
     if status == 404 and message in _GONE:

@@ -65,7 +65,8 @@ class ProxyServer:
 
         Proxies have no owner, labels or creation time.
         """
-        name, toxics = proxy["name"], sorted(toxic["name"] for toxic in proxy["toxics"])
+        name = proxy["name"]
+        toxics = sorted(toxic["name"] for toxic in proxy["toxics"])
         facts = {**{fact: proxy[fact] for fact in ("enabled", "listen", "upstream")}, "toxics": toxics}
         return Target(PLATFORM, PROXY, id_of(self.endpoint, name), name, self.place, "", None, {}, (), facts)
 

@@ -14,8 +14,11 @@ from msgspec import Struct, field
 from simian_army.core.files import replace_file
 from simian_army.recovery.watchdog.store import RecordsError, Role, StoredRecord
 
-RECORD, ACKNOWLEDGED, REVERTED, FAILED = ".json", ".seen", ".ended", ".failed"
-"""The file name suffixes for a fault's record and its status files. Do not change them: existing files use them."""
+# The file name suffixes for a fault's record and its status files. Do not change them: existing files use them.
+RECORD = ".json"
+ACKNOWLEDGED = ".seen"
+REVERTED = ".ended"
+FAILED = ".failed"
 
 FileVersion: TypeAlias = tuple[int, int]
 """Identifies a version of a file by its inode and its modification time in nanoseconds."""
@@ -110,7 +113,8 @@ class FileRecordStore(Struct):
         """
         with suppress(FileNotFoundError):  # it was deleted just now
             status = entry.stat()
-            version, known = (status.st_ino, status.st_mtime_ns), self._texts.get(name)
+            version = (status.st_ino, status.st_mtime_ns)
+            known = self._texts.get(name)
             if known and known[0] == version:
                 return known
             text = _read_text(self.path / entry.name)

@@ -15,8 +15,11 @@ from simian_army.recovery.watchdog.store import RecordsError, Role, StoredRecord
 RECORD = "simian-army/record"
 """The label that identifies a Secret as a watchdog record. Its value is the fleet name."""
 
-_TEXT, _ACKNOWLEDGED, _REVERTED, _FAILED = "record", "acknowledged", "ended", "failed"
-"""The keys in a Secret's data. They are persisted, so they must not change."""
+# The keys in a Secret's data. They are persisted, so they must not change.
+_TEXT = "record"
+_ACKNOWLEDGED = "acknowledged"
+_REVERTED = "ended"
+_FAILED = "failed"
 
 
 class SecretRecordStore(Value):

@@ -40,7 +40,8 @@ def record_name(run: str, target: str) -> str:
 
 def to_text(key: bytes, record: Record) -> str:
     """Serialise the record as JSON, signed with an HMAC over all of its fields."""
-    mark, run = record.mark, record.run
+    mark = record.mark
+    run = record.run
     body: dict[str, Any] = {
         "fleet": mark.fleet,
         "run": {"id": run.id, "entry": run.entry, "at": run.at.isoformat(), "seed": run.seed},

@@ -34,8 +34,9 @@ HEAD_START = 1.5
 AGENT_TIMEOUT = 60.0
 """If no agent sends a heartbeat for this many seconds, the watchdog reverts every fault."""
 
-FIRST_RETRY, LAST_RETRY = 0.5, 30.0
-"""The initial and the maximum delay between revert attempts, in seconds."""
+# The initial and the maximum delay between revert attempts, in seconds.
+FIRST_RETRY = 0.5
+LAST_RETRY = 30.0
 
 WORKERS = 8
 
@@ -176,7 +177,8 @@ class WatchdogService:
         ``acknowledged`` means that the watchdog saw this record before restarting. The clock may have been set back
         since then, so the current time is taken to be no earlier than the last heartbeat before the restart.
         """
-        hold, now = record.fault.hold, self.clock.now()
+        hold = record.fault.hold
+        now = self.clock.now()
         if acknowledged:
             now = max(now, self._latest_before_start or now)
         if acknowledged and now < record.deadline - hold - CLOCK_TOLERANCE:

@@ -144,7 +144,8 @@ def known_faults(ledger: Sequence[tuple[AuditEvent, Phase]], watchdog: WatchdogS
     """Yield each active fault once: first those in the ledger, then those that only the watchdog has recorded."""
     known = set()
     for event, phase in ledger:
-        data, proof = IntentData.of(event), watchdog.proof(event.run, event.target)
+        data = IntentData.of(event)
+        proof = watchdog.proof(event.run, event.target)
         known.add((event.run, event.target))
         about = (event.run, event.target, data.fault, data.name, data.scope, data.group)
         failure = watchdog.failure(event.run, event.target)
@@ -154,7 +155,8 @@ def known_faults(ledger: Sequence[tuple[AuditEvent, Phase]], watchdog: WatchdogS
         if record.held and key not in known:
             fault = record.held.fault
             about = (*key, fault.kind, fault.target.name, fault.target.scope, fault.target.group)
-            proof, failure = record.revert_proof, watchdog.failure(*key)
+            proof = record.revert_proof
+            failure = watchdog.failure(*key)
             kind = fault.target.kind if fault.target.platform == "kubernetes" else ""
             yield KnownFault(
                 *about, BY_RECORD, record.held.end, is_held=True, proof=proof, failure=failure, kubernetes_kind=kind

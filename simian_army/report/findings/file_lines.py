@@ -12,7 +12,8 @@ from collections.abc import Collection, Mapping
 from os.path import abspath
 from pathlib import Path
 
-WINDOW, FACTOR = 100, 37
+WINDOW = 100
+FACTOR = 37
 END_OF_FILE = "\uffff"
 _INDENT = re.compile(r"[ \t]+")
 

@@ -183,7 +183,8 @@ def rows_of(report: ResilienceReport, test: ResilienceTest) -> Iterator[Row]:
     if not test.checks and not found:
         yield Row("The whole test", test.result, test.evidence)
     for check in checks:
-        name, evidence = check.id, check.evidence
+        name = check.id
+        evidence = check.evidence
         goal = _goal_of(name)
         if not (weakness := found.get(name)):
             yield Row(goal, shown_result(check), evidence, name)
@@ -197,7 +198,9 @@ def show_weakness(
     report: ResilienceReport, test: ResilienceTest, weakness: Weakness, today: date, to_yaml: ToYaml
 ) -> ShownWeakness:
     """Explain a weakness that a test in this report found."""
-    check, patch, plots = all_checks().get(weakness.id), weakness.patch, _plots(report, test)
+    check = all_checks().get(weakness.id)
+    patch = weakness.patch
+    plots = _plots(report, test)
     advice = advice_of(weakness)
     dependency = test.label or test.dependency
     retests = [plot for plot in plots if weakness.id in plot.fixed]

@@ -120,7 +120,8 @@ def figure_of(plot: Plot, retest: Plot | None, dependency: str, *, is_local: boo
     lanes = [lane for each in plots.values() for lane in each.lanes]
     begin = min(each.begin for each in plots.values())
     end = max(each.begin + each.step * len(lane.ok) for each in plots.values() for lane in each.lanes)
-    axis, names = _Axis(begin, max(end, 1)), _informative(lanes)
+    axis = _Axis(begin, max(end, 1))
+    names = _informative(lanes)
     charts = [
         Chart(
             heading,
@@ -178,7 +179,8 @@ def _name(lane: Lane) -> str:
 def _strip(plot: Plot, lane: Lane, axis: _Axis) -> Strip:
     # No real client reaches a replica that is not ready yet, so those failures are not held against it.
     ready = plot.time_of("ready") if plot.time_of("start") is not None else -math.inf
-    buckets, bars = list[dict[str, int]](), dict[str, str]()
+    buckets = list[dict[str, int]]()
+    bars = dict[str, str]()
     for number, (ok, failed, waiting) in enumerate(zip(lane.ok, lane.failed, lane.waiting, strict=False)):
         # The bucket in which it became ready has both kinds of failure only if the failures continue.
         continues = any(lane.failed[number + 1 : number + 2])
@@ -202,7 +204,8 @@ def _stack(counts: Mapping[str, int]) -> Iterator[tuple[str, float, float]]:
 
 
 def _summary(lane: Lane, lost: int) -> str:
-    ok, most_waiting = sum(lane.ok), max(lane.waiting, default=0)
+    ok = sum(lane.ok)
+    most_waiting = max(lane.waiting, default=0)
     parts = [f"{ok} succeeded" if ok else "none succeeded"]
     if lost:
         parts.append(f"{lost} failed ({lane.error})")
@@ -220,7 +223,8 @@ def _marks(plot: Plot, axis: _Axis, names: Mapping[str, str]) -> Iterator[Label]
             continue
         name = "failover" if (mark.kind, plot.stage) == ("outage", "failover") else names[mark.kind]
         text = f"{name} at {_seconds(mark.at)}" if mark.at else name
-        x, width = axis.x(mark.at), _LETTER * (len(text) + 1)
+        x = axis.x(mark.at)
+        width = _LETTER * (len(text) + 1)
         is_left = x + width > 100 and x > 50
         left, right = (x - width, x) if is_left else (x, x + width)
         row = next(

@@ -16,7 +16,8 @@ from simian_army.results.untested import DOES_NOT_APPLY
 
 def write_report(report: Report, to_yaml: ToYaml) -> str:
     """Render the report, for the test view of a CI system."""
-    today, (run,) = heading.day_of(report), report.runs
+    today = heading.day_of(report)
+    (run,) = report.runs
     cases = [case for each in report.resilience or () for case in _cases(each, results_of(each.report, today, to_yaml))]
     result = Result(run.verdict["result"], run.summary, run.verdict["exit_code"])
     checks = with_result(cases, result, run.name) if cases else run.checks

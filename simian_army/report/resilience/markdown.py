@@ -18,7 +18,8 @@ from simian_army.results.model import sentence
 
 def write_report(report: Report, to_yaml: ToYaml) -> str:
     """Render the report, for a pull request comment or a CI job summary."""
-    workloads, today = report.resilience or (), heading.day_of(report)
+    workloads = report.resilience or ()
+    today = heading.day_of(report)
     only = workloads[0] if len(workloads) == 1 else None
     name = heading.name_of(report)
     version = heading.version_of(report)
@@ -85,7 +86,8 @@ def _passed(results: Results) -> Iterator[str]:
 
 
 def _weakness(shown: ShownWeakness) -> Iterator[str]:
-    weakness, patch = shown.weakness, shown.weakness.patch
+    weakness = shown.weakness
+    patch = shown.weakness.patch
     if weakness.exempt:
         yield text(sentence(f"this weakness is {weakness.exempt}"))
     if shown.why:

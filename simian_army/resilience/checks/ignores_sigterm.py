@@ -11,7 +11,8 @@ from simian_army.resilience.observations import Shutdown
 def verdict(shutdown: Shutdown) -> Verdict:
     """Report a killed container, unless more time or a closed client connection lets it exit."""
     nouns = shutdown.nouns
-    end, longer = shutdown.termination, shutdown.longer
+    end = shutdown.termination
+    longer = shutdown.longer
     if not end.ended:
         return not_tested(f"the {nouns.replica}'s exit was not observed")
     if not end.killed:

@@ -141,7 +141,8 @@ class RunningContainer(Replica):
         return Termination(grace, ended, exit_code=state.exit_code, began=began)
 
     def _start_sidecar(self) -> Stream:
-        endpoint, settings = self._plan.endpoint, self._plan.settings
+        endpoint = self._plan.endpoint
+        settings = self._plan.settings
         forwards = self._redirect.forwards if self._redirect else ()
         spec = harness_spec(endpoint, settings, f"localhost:{endpoint.port}", self._probing.headers, forwards)
         self._sandbox.start(self._documents.sidecar(settings.image, self._redirect))

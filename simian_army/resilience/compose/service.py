@@ -33,7 +33,8 @@ class Service(Value):
     @property
     def command(self) -> Command:
         """The container's entry point with its arguments, and its environment."""
-        own, image = self.definition, self.image.config
+        own = self.definition
+        image = self.image.config
         if own.entrypoint is None:
             arguments = image.cmd if own.command is None else own.command
             words = [*(image.entrypoint or ()), *(arguments or ())]
@@ -57,7 +58,8 @@ class Service(Value):
     @property
     def health_command(self) -> Sequence[str]:
         """The command of the health check; empty if there is none."""
-        own, inherited = self.definition.healthcheck, self.image.config.healthcheck
+        own = self.definition.healthcheck
+        inherited = self.image.config.healthcheck
         kind, *words = own.test or (inherited.test if inherited else None) or ["NONE"]
         if own.disable or kind == "NONE":
             return []

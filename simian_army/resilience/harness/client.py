@@ -265,5 +265,6 @@ def _in_body(attempt: Attempt, error: str) -> str:
 def _tls_context() -> ssl.SSLContext:
     # The peer is this pod itself, and no certificate names a pod's IP address.
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
     return context

@@ -12,15 +12,19 @@ from typing import NamedTuple
 
 from simian_army.resilience.harness.messages import ACCEPTED, BUSY_WINDOW, IN_BACKLOG
 
-ESTABLISHED, LISTENING = 1, 10
+ESTABLISHED = 1
+LISTENING = 10
 
 _LONGEST_ACK_DELAY = 0.5
 """The limit in RFC 9293. A later acknowledgement belongs to a keepalive probe."""
 
 # From linux/netlink.h, linux/inet_diag.h and linux/tcp.h; see sock_diag(7).
-_AF_NETLINK, _NETLINK_SOCK_DIAG = 16, 4
-_NLMSG_DONE, _SOCK_DIAG_BY_FAMILY = 3, 20
-_SINGLE_REQUEST, _DUMP_REQUEST = 0x1, 0x301
+_AF_NETLINK = 16
+_NETLINK_SOCK_DIAG = 4
+_NLMSG_DONE = 3
+_SOCK_DIAG_BY_FAMILY = 20
+_SINGLE_REQUEST = 0x1
+_DUMP_REQUEST = 0x301
 _NO_COOKIE = b"\xff" * 8
 _INET_DIAG_INFO = 2
 _NLMSGHDR = struct.Struct("=IH10x")

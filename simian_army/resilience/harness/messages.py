@@ -27,7 +27,11 @@ BURST_HOLD = 0.7
 BUSY_WINDOW = 2.0
 """How long a connection counts as busy after it carried data. This bridges the pauses between a migration's queries."""
 
-FORWARD, REFUSE, HANG, FAIL_OVER, UNREACHABLE = "forward", "refuse", "hang", "fail over", "unreachable"
+FORWARD = "forward"
+REFUSE = "refuse"
+HANG = "hang"
+FAIL_OVER = "fail over"
+UNREACHABLE = "unreachable"
 REJECT = "reject"
 """The proxy's modes. ``proxy.BEHAVIOURS`` defines them."""
 
@@ -37,16 +41,23 @@ HTTP = "HTTP/1"
 CONNECT = -1
 """The route of a connection that is only opened and closed."""
 
-REFUSED, RESET, CLOSED, TRUNCATED = "refused", "reset", "closed", "truncated"
-TIMEOUT, UNFINISHED, NOT_HTTP, WAITING = "timeout", "unfinished", "not-http", "waiting"
-"""The errors of a request.
+REFUSED = "refused"
+RESET = "reset"
+CLOSED = "closed"
+TRUNCATED = "truncated"
 
-The kernel sends a ``RESET`` if a server closes a connection with unread data, or a listener with connections in its
-backlog. ``UNFINISHED`` is a timeout in a body of unknown length. ``WAITING`` marks a request that is in flight.
-"""
+# The errors of a request.
+#
+# The kernel sends a ``RESET`` if a server closes a connection with unread data, or a listener with connections in its
+# backlog. ``UNFINISHED`` is a timeout in a body of unknown length. ``WAITING`` marks a request that is in flight.
+TIMEOUT = "timeout"
+UNFINISHED = "unfinished"
+NOT_HTTP = "not-http"
+WAITING = "waiting"
 
-ACCEPTED, IN_BACKLOG = "accepted", "backlog"
-"""The server's end of a connection, according to the kernel."""
+# The server's end of a connection, according to the kernel.
+ACCEPTED = "accepted"
+IN_BACKLOG = "backlog"
 
 READY_SOCKET = "\0simian-test"
 """The abstract Unix socket that the sidecar binds once its proxy is set up. The application starts after that."""

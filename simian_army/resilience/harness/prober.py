@@ -79,7 +79,8 @@ class Prober:
         """Follow the readiness probe. Without one, the process is ready once its port, if any, is open."""
         if probe is None:
             await self.watch_port()
-            self.is_ready, self.first_ready = True, clock.now()
+            self.is_ready = True
+            self.first_ready = clock.now()
             return
         async for failures in self._failures(probe, is_readiness=True):
             self.is_ready = not failures or (self.is_ready and failures < probe.failure_threshold)

@@ -30,7 +30,9 @@ A frozen server never completes the close, and some clients wait for that. But a
 up our file descriptors, of which macOS allows 256.
 """
 
-_OPEN, _CLOSED, _SILENT = "open", "closed", "silent"
+_OPEN = "open"
+_CLOSED = "closed"
+_SILENT = "silent"
 
 
 class Behaviour(NamedTuple):

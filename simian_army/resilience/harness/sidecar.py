@@ -184,8 +184,10 @@ class Sidecar:
         )
 
     def _tick(self, number: int) -> Tick:
-        client, proxy = self.client, self.proxy
-        finished, client.finished = client.finished, []
+        client = self.client
+        proxy = self.proxy
+        finished = client.finished
+        client.finished = []
         is_idle = not client.concurrency() and all(task.done() for task in self.tasks)
         return Tick(
             number=number,

@@ -106,7 +106,8 @@ def _damage(pod: Json, design: PodDesign) -> Iterator[str]:
 
 def _webhooks_for(port: KubernetesResiliencePort, pod: Json) -> Iterator[str]:
     """Yield the names of the mutating webhooks that may be called for a new pod. A response does not name them."""
-    found, namespace = port.list_each([WEBHOOKS], "")[WEBHOOKS], None
+    found = port.list_each([WEBHOOKS], "")[WEBHOOKS]
+    namespace = None
     with suppress(PlatformError):
         namespace = port.find_by_name("namespace", "", at(pod, "metadata.namespace"))
     selected = {"objectSelector": pod, **({"namespaceSelector": namespace} if namespace else {})}

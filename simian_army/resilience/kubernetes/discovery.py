@@ -29,7 +29,8 @@ class PodDiscovery(Struct):
     def identify(self, peers: Iterable[Peer]) -> Findings:
         planned = self.planned
         self._directory = self._directory or ServiceDirectory(self.port, planned.workload.namespace, planned.services)
-        added, outside = list[Redirect](), list[Peer]()
+        added = list[Redirect]()
+        outside = list[Peer]()
         for peer in peers:
             if planned.mesh_proxy == ZTUNNEL and peer.port == TUNNEL_PORT:
                 continue  # the application's own socket shows the address that it asked for
@@ -44,8 +45,10 @@ class PodDiscovery(Struct):
 
     def _add(self, peer: Peer, services: Sequence[Json]) -> list[Redirect]:
         """Plan the tests of the Services behind an address, unless one of them is known or is the workload's own."""
-        planned, workload = self.planned, self.planned.workload
-        finder, known = Finder.of(self.port, workload, planned.services), dict(planned.redirects)
+        planned = self.planned
+        workload = self.planned.workload
+        finder = Finder.of(self.port, workload, planned.services)
+        known = dict(planned.redirects)
         found = [finder.unnamed(each, Source("connection", str(peer))) for each in services]
         if any(each is None or each.name in known for each in found):
             return []

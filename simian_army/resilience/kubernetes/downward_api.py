@@ -21,12 +21,14 @@ def keep_label_values(spec: Json, labels: Labels) -> dict[str, str]:
         if (value := _value(at(variable, "valueFrom.fieldRef.fieldPath"), labels)) is not None:
             del variable["valueFrom"]
             variable["value"] = value
-    volumes, annotations = items_at(spec, "volumes"), dict[str, str]()
+    volumes = items_at(spec, "volumes")
+    annotations = dict[str, str]()
     sources = [*volumes, *(source for volume in volumes for source in items_at(volume, "projected.sources"))]
     for file in (each for source in sources for each in items_at(source, "downwardAPI.items")):
         if (value := _value(at(file, "fieldRef.fieldPath"), labels)) is not None:
             key = f"{_ANNOTATION}-{len(annotations)}"
-            annotations[key], file["fieldRef"]["fieldPath"] = value, f"metadata.annotations['{key}']"
+            annotations[key] = value
+            file["fieldRef"]["fieldPath"] = f"metadata.annotations['{key}']"
     return annotations
 
 

@@ -72,7 +72,8 @@ def find_target(workload: Workload, services: Iterable[Json], options: TestOptio
         known = ", ".join(str(each["port"]) for _, each in ports)
         missing = maybe_quoted(str(port.get("targetPort")))
         raise Refused(f"the workload's pods have no port named {missing}; set --port to one of {known}")
-    protocol, probes = _protocol(port), list(_http_probes(workload.template, number))
+    protocol = _protocol(port)
+    probes = list(_http_probes(workload.template, number))
     is_http = protocol in ("http", "https") or bool(probes)
     paths = tuple(options.routes.names or _annotated_paths(workload, service))
     # A name is only a hint. A port that answers HTTP after all must not pass on connections alone.
@@ -157,7 +158,8 @@ def port_number(template: Json, port: object) -> int | None:
 
 
 def _annotated_paths(workload: Workload, service: Json) -> Sequence[str]:
-    first, more = annotated_path(workload.obj, service), workload.listed(REQUESTS)
+    first = annotated_path(workload.obj, service)
+    more = workload.listed(REQUESTS)
     if first and not is_path(first):
         raise Refused(f"the annotation {REQUEST} must contain only a path, such as /products")
     paths = list(dict.fromkeys(filter(None, (first, *more))))

@@ -77,7 +77,8 @@ class FaultWatch(Struct):
         mark = marks.from_text(marks.mark_text(obj) or "")
         if mark is None or mark.kind == TEST_POD:
             return None
-        namespace, name = at(obj, "metadata.namespace"), at(obj, "metadata.name")
+        namespace = at(obj, "metadata.namespace")
+        name = at(obj, "metadata.name")
         affects = [at(obj, "metadata.uid"), f"{namespace}/{kind}/{name}"]
         if target := marks.signed_target(mark):
             affects += [target.id, target.group]

@@ -69,7 +69,8 @@ def isolate(
     Raises:
         Refused: the test pod would receive traffic, or affect how real replicas are scaled or scheduled.
     """
-    settings, budgets = port.resilience_settings(), port.list_namespace("poddisruptionbudget", workload.namespace)
+    settings = port.resilience_settings()
+    budgets = port.list_namespace("poddisruptionbudget", workload.namespace)
     forbidden = list(_forbidden_selectors(workload, around.autoscalers))
     gated = [
         *(
@@ -139,7 +140,8 @@ def _relabel(
     A label gets another value, because admission policies often require its key. It is removed only if that is the way
     to escape a selector.
     """
-    labels, needed = dict(original), dict[str, str]()
+    labels = dict(original)
+    needed = dict[str, str]()
     keys = sorted({key for selector in selectors for key in _keys(selector)} & original.keys() - {marks.LABEL})
     for key in keys:
         value = f"{original[key][: 62 - len(_SUFFIX)]}-{_SUFFIX}".lstrip("-")

@@ -34,7 +34,8 @@ def probe_window(probe: Json | None, age: float = float("inf")) -> float:
     """Return how long a probe that starts failing takes to have its effect, in a container of this ``age``."""
     if not probe:
         return 0.0
-    period, timeout = probe.get("periodSeconds", 10), probe.get("timeoutSeconds", 1)
+    period = probe.get("periodSeconds", 10)
+    timeout = probe.get("timeoutSeconds", 1)
     delay = max(0.0, probe.get("initialDelaySeconds", 0) - age)
     return float(delay + probe.get("failureThreshold", 3) * max(period, timeout) + timeout + REPORTING_DELAY)
 

@@ -60,7 +60,8 @@ class Likeness(Value):
 def likeness_to(replica: Json | None, template: Json) -> Likeness:
     """Return what to copy from a running ``replica`` of this pod template; nothing if it is None."""
     replica = replica or {}
-    annotations, statuses = at(replica, "metadata.annotations") or {}, statuses_of(replica)
+    annotations = at(replica, "metadata.annotations") or {}
+    statuses = statuses_of(replica)
     running = {each["name"]: each for each in containers_of(replica)}
     digests = {
         each["name"]: _digest(each, running.get(each["name"], {}), statuses.get(each["name"], {}))
@@ -81,7 +82,8 @@ def _digest(container: Json, running: Json, status: Json) -> str:
 
     An image that was loaded onto the node, or pulled under another name, has no digest in the template's repository.
     """
-    wanted, found = _parse(container.get("image", "")), _IMAGE_ID.fullmatch(status.get("imageID") or "")
+    wanted = _parse(container.get("image", ""))
+    found = _IMAGE_ID.fullmatch(status.get("imageID") or "")
     if not found or container.get("imagePullPolicy") == "Never" or _parse(running.get("image", "")) != wanted:
         return ""
     return found[2] if _parse(found[1])[0] == wanted[0] else ""

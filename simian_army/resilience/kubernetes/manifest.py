@@ -68,7 +68,8 @@ class PodDesign(Value):
         Its sidecar begins with ``step``. If ``dependency`` is given, connections to it go through the sidecar.
         """
         pod = {"metadata": deepcopy(template.get("metadata") or {}), "spec": deepcopy(template["spec"])}
-        spec, labels = pod["spec"], at(template, "metadata.labels") or {}
+        spec = pod["spec"]
+        labels = at(template, "metadata.labels") or {}
         self.likeness.apply(spec)
         label_values = keep_label_values(spec, labels)
         set_variables(pod, self.variables)
@@ -115,7 +116,8 @@ class PodDesign(Value):
         """
         if dependency.problem:
             return dependency
-        spec, endpoint = deepcopy(template["spec"]), self.target.endpoint
+        spec = deepcopy(template["spec"])
+        endpoint = self.target.endpoint
         shared = sorted(used_ports(template, endpoint) & {*dependency.ports})
         blocked = [port for port in shared if not _move_port(spec, dependency, port)]
         ports = tuple(port for port in dependency.ports if port not in blocked)

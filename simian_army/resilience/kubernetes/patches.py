@@ -90,7 +90,8 @@ def patch_between(before: Json, after: Json, source: Json) -> VerifiedPatch | No
     if changes:
         return None
     kind = "rollouts.argoproj.io" if source.get("kind") == "Rollout" else "deployment"
-    namespace, name = at(source, "metadata.namespace"), at(source, "metadata.name")
+    namespace = at(source, "metadata.namespace")
+    name = at(source, "metadata.name")
     return VerifiedPatch(kind, namespace, name, operations, {"spec": {"template": {"spec": spec}}})
 
 

@@ -103,7 +103,8 @@ def plan_tests(
     Raises:
         Refused: a test pod would be unsafe, or there is nothing to test.
     """
-    workload, services = read_workload(port, target), port.list_namespace("service", target.scope)
+    workload = read_workload(port, target)
+    services = port.list_namespace("service", target.scope)
     requests = find_target(workload, services, options)
     expect_permitted(workload.obj, target.kind, requests.endpoint.requests)
     around = read_surroundings(port, workload, lookups.mesh_proxies)
@@ -117,7 +118,8 @@ def plan_tests(
         resources = {**resources, "requests": {**resources["requests"], **resources["limits"]}}
     model = replica if options.attended and not may_list_priority_classes(port) else None
     priority_class = "" if model else choose_priority_class(port, replica)
-    likeness, unchecked = likeness_to(around.replica, workload.template), [UNCHECKED_PRIORITY] if model else []
+    likeness = likeness_to(around.replica, workload.template)
+    unchecked = [UNCHECKED_PRIORITY] if model else []
     names = options.tests
     user = lookups.user(target.scope)
     searches = options.attended and DEPENDENCY in names

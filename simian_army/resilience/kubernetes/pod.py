@@ -40,7 +40,8 @@ class RunningPod(Replica):
 
     def __init__(self, port: KubernetesResiliencePort, progress: Progress, obj: Json) -> None:
         super().__init__(port.clock, progress)
-        self.port, self.obj = port, obj
+        self.port = port
+        self.obj = obj
         self.is_deleted = self.is_gone = False
         self._last_news = self.clock.monotonic()
         self._events: Sequence[Json] = ()
@@ -81,7 +82,9 @@ class RunningPod(Replica):
         return one_line(waiting_reason(self.obj), 200) or "the readiness probe is failing"
 
     def stop(self, grace: int) -> Termination:
-        target, version, states = self.target, str(self.obj["metadata"]["resourceVersion"]), list[Json]()
+        target = self.target
+        version = str(self.obj["metadata"]["resourceVersion"])
+        states = list[Json]()
         is_watching = [True]
 
         def watch() -> None:  # polling would miss the final state, which exists for a moment only
@@ -133,7 +136,8 @@ class RunningPod(Replica):
 
     def _read(self) -> None:
         obj = self.port.get(self.target)
-        self.obj, self.is_gone = obj or self.obj, obj is None
+        self.obj = obj or self.obj
+        self.is_gone = obj is None
         sidecar = pod_status.statuses_of(self.obj).get(SIDECAR, {})
         if self.is_gone or not (at(sidecar, "state.running") or (self.is_deleted and self.tick.number)):
             self._last_news = self.clock.monotonic()

@@ -15,7 +15,9 @@ from simian_army.resilience.kubernetes.lifecycle import only_sleeps
 from simian_army.resilience.replica import HookFailure, Termination
 from simian_army.resilience.timeline import Restart
 
-_KILLED, _TERMINATED = 137, 143  # a JVM also returns 143 after its shutdown hooks
+# a JVM also returns 143 after its shutdown hooks
+_KILLED = 137
+_TERMINATED = 143
 
 
 def long_running(pod: Json) -> list[dict[str, Any]]:
@@ -32,7 +34,8 @@ def statuses_of(pod: Json) -> Mapping[str, Json]:
 
 def exits_of(pod: Json) -> Mapping[str, int]:
     """Return how often each of the application's containers has exited, not counting an init container's success."""
-    lasting, counts = {each["name"] for each in long_running(pod)}, {}
+    lasting = {each["name"] for each in long_running(pod)}
+    counts = {}
     for name, status in statuses_of(pod).items():
         ended = at(status, "state.terminated")
         has_failed = ended and (name in lasting or ended.get("exitCode"))

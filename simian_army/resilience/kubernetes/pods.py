@@ -56,7 +56,8 @@ class Pods(Struct):
             raise NotTested("the previous test pod is still terminating")
 
     def patch(self, fixes: Sequence[Fix]) -> VerifiedPatch | None:
-        workload, port = self.planned.workload, self.planned.plan.endpoint.port
+        workload = self.planned.workload
+        port = self.planned.plan.endpoint.port
         changed = apply_fixes(workload.template, fixes, port)
         if changed == apply_fixes(workload.template, fixes[:-1], port):
             return None

@@ -28,7 +28,8 @@ def expect_headroom(quotas: Sequence[Json], replica: Json, surge: int, sidecar: 
     for quota in (each for each in quotas if _is_shared(each, replica, priority_class)):
         used = at(quota, "status.used") or {}
         for name, hard in (at(quota, "spec.hard") or {}).items():
-            own, free = _usage(test_pod, name), parse_quantity(hard) - parse_quantity(used.get(name, 0))
+            own = _usage(test_pod, name)
+            free = parse_quantity(hard) - parse_quantity(used.get(name, 0))
             if own and (needed := own + surge * _usage(replica, name)) > free:
                 alternative = f", or lower {setting('resilience.sidecar_limits')}" if name.startswith("limits.") else ""
                 raise Refused(

@@ -47,7 +47,8 @@ def sidecar_resources(settings: ResilienceSettings, limit_ranges: Sequence[Json]
     Raises:
         Refused: a LimitRange leaves too little for the sidecar.
     """
-    requests, limits = {**SIDECAR_REQUESTS, **settings.sidecar_requests}, {**SIDECAR_LIMITS, **settings.sidecar_limits}
+    requests = {**SIDECAR_REQUESTS, **settings.sidecar_requests}
+    limits = {**SIDECAR_LIMITS, **settings.sidecar_limits}
     for resource, given in limits.items():
         wanted = parse_quantity(requests.get(resource, given)), parse_quantity(given)
         if (fitted := _fit(resource, *wanted, limit_ranges, replica)) != wanted:
@@ -69,7 +70,8 @@ def _fit(
     step = _MILLI if resource == "cpu" else Decimal(_MEBIBYTE)
     least = max((amount for amount, _ in bounds("min", "Container")), default=step)
     # With less CPU the sidecar is only slower, but with less memory it would be killed.
-    needed, taken = least if resource == "cpu" else max(least, request), pod_total(replica, "limits", resource)
+    needed = least if resource == "cpu" else max(least, request)
+    taken = pod_total(replica, "limits", resource)
     limit = max(limit, least)
     for most, name in (*bounds("max", "Container"), *((most - taken, name) for most, name in bounds("max", "Pod"))):
         if most < needed:

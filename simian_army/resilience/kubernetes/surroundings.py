@@ -62,7 +62,8 @@ def read_surroundings(
     Raises:
         PlatformError: a request failed for another reason than a missing permission.
     """
-    namespace, unchecked = workload.namespace, list[str]()
+    namespace = workload.namespace
+    unchecked = list[str]()
 
     def read(resource: str, request: Callable[[], Iterable[Json] | PlatformError]) -> Sequence[Json]:
         try:

@@ -68,7 +68,8 @@ class Workload(Value):
     @property
     def surge(self) -> int:
         """How many extra replicas the next rollout creates."""
-        replicas, strategy = _replicas(self.running), at(self.running, "spec.strategy") or {}
+        replicas = _replicas(self.running)
+        strategy = at(self.running, "spec.strategy") or {}
         keeps_stable = at(strategy, "canary.trafficRouting") and not at(strategy, "canary.dynamicStableScale")
         if "blueGreen" in strategy or keeps_stable:
             return replicas

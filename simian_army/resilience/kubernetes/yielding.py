@@ -103,7 +103,8 @@ def _try(read: _Reader, port: KubernetesResiliencePort, workload: Workload) -> T
 
 
 def _uncreated(port: KubernetesResiliencePort, workload: Workload) -> Troubles:
-    kind, name = str(workload.running["kind"]).lower(), at(workload.running, "metadata.name")
+    kind = str(workload.running["kind"]).lower()
+    name = at(workload.running, "metadata.name")
     obj = port.find_by_name(kind, workload.namespace, name) or {}
     failure = _condition(obj, "ReplicaFailure", "True")
     is_failing = failure.get("reason") == "FailedCreate"

@@ -149,7 +149,8 @@ class _Edit(NamedTuple):
     template: str
 
     def apply(self, text: str, proxy: Address) -> str:
-        start, end = self.setting.offset + self.start, self.setting.offset + self.end
+        start = self.setting.offset + self.start
+        end = self.setting.offset + self.end
         return text[:start] + self.template.format(host=proxy.host, port=proxy.port) + text[end:]
 
 

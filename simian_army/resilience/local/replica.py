@@ -71,7 +71,10 @@ class RunningProcess(Replica):
 
     def __init__(self, planned: LocalPlan, setup: Setup, host: Host, progress: Progress, watcher: Watcher) -> None:
         super().__init__(host.clock, progress)
-        self._planned, self._service, self._setup, self._host = planned, planned.service, setup, host
+        self._planned = planned
+        self._service = planned.service
+        self._setup = setup
+        self._host = host
         self._redirect = planned.redirects.get(setup.dependency)
         self._liveness = None if NoLivenessProbes() in setup.fixes else self._service.liveness
         self._prober = Prober(self._service.port, self._service.headers)
@@ -100,7 +103,8 @@ class RunningProcess(Replica):
             self._process = Process(command, self._host.output, self.clock)
         except OSError as error:
             raise NotTested(f"{self._service.name} cannot be started: {error.strerror}") from error
-        self.started, self.unready = self.now(), [CONTAINER]
+        self.started = self.now()
+        self.unready = [CONTAINER]
 
     def remove(self) -> None:
         """End the process, its descendants and the sidecar."""

@@ -12,8 +12,9 @@ from simian_army.core.values import Value
 from simian_army.resilience.harness.prober import Probe
 from simian_army.resilience.local.addresses import Command
 
-SCOPE, KIND = "local", "Process"
-"""The namespace and the kind of a local process in reports and exemptions."""
+# The namespace and the kind of a local process in reports and exemptions.
+SCOPE = "local"
+KIND = "Process"
 
 COMPOSE_KIND = "Container"
 

@@ -13,7 +13,9 @@ import psutil
 from simian_army.core.values import Value
 from simian_army.resilience.discovery import Peer
 
-IPV4, IPV6 = LOOPBACKS = ("127.0.0.1", "::1")
+IPV4 = "127.0.0.1"
+IPV6 = "::1"
+LOOPBACKS = (IPV4, IPV6)
 
 # A socket on "::" usually accepts IPv4 too, which matters in containers that have no "::1".
 _WILDCARDS = {"0.0.0.0": (IPV4,), "::": (IPV6, IPV4)}  # noqa: S104

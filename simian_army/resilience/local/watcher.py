@@ -23,8 +23,9 @@ from simian_army.resilience.plan import UNKNOWN_PORT
 from simian_army.resilience.replica import NotTested
 from simian_army.resilience.traffic import finished, usual_error
 
-_SHORTEST_GAP, _LONGEST_GAP = 1.0, 8.0
-"""The seconds between snapshots, which double. One takes 30 ms per process on a machine with 8,000 sockets."""
+# The seconds between snapshots, which double. One takes 30 ms per process on a machine with 8,000 sockets.
+_SHORTEST_GAP = 1.0
+_LONGEST_GAP = 8.0
 
 
 class Watcher(Struct):

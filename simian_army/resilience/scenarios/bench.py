@@ -28,7 +28,8 @@ from simian_army.resilience.writes import WriteBudget
 RATE = 20
 """Requests per second in the startup and shutdown scenarios. Each route has only one in flight."""
 
-PENDING_LIMIT, START_LIMIT = 120.0, 300.0
+PENDING_LIMIT = 120.0
+START_LIMIT = 300.0
 CLIENT_ERROR_LIMIT = 12.0
 """A server may return 404 while it deploys its routes. With the next poll, a mistake is still named within 15 s."""
 
@@ -47,7 +48,8 @@ class KilledWhileStarting(NotTested):
 
     def __init__(self, container: str, attempt: Period, nouns: Nouns) -> None:
         super().__init__(f"a failing probe causes {nouns.container(container)} to restart before it is ready")
-        self.container, self.attempt = container, attempt
+        self.container = container
+        self.attempt = attempt
 
 
 class NotServing(NotTested):
@@ -164,7 +166,8 @@ class Bench(Struct):
 
     def take(self, dependency: str = "", *changes: Fix) -> Replica | None:
         """Return the offered replica, if it proxies this dependency and has these changes."""
-        idle, self._idle = self._idle, None
+        idle = self._idle
+        self._idle = None
         wanted = (dependency, (*self.needed, *self.trial, *changes))
         return idle if (self._setup.dependency, self._setup.fixes) == wanted else None
 

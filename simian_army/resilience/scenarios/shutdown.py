@@ -183,7 +183,8 @@ def _begin_last_requests(bench: Bench, replica: Replica, step: Step, drain: floa
         lead = at_least
         if slowest >= LONG_ENOUGH:  # restart the slow route, so that the deletion comes early in one of its requests
             _wait_until_idle(replica, slowest)
-            cycle, early = slowest + 1 / step.rate, min(slowest / 2, 0.6)
+            cycle = slowest + 1 / step.rate
+            early = min(slowest / 2, 0.6)
             lead += 0 if early <= at_least % cycle <= slowest / 2 else (early - at_least) % cycle
         began = replica.begin(step._replace(seconds=lead + drain + LAST_CALL / 2))
         _expect_no_failure(bench, replica, began)

@@ -14,11 +14,14 @@ from simian_army.resilience.traffic import finished
 
 def start_up(bench: Bench) -> Iterator[Startup]:
     """Observe a start. If a probe interrupts it, observe another one with more time, which later scenarios get too."""
-    killed, attempt = "", None
+    killed = ""
+    attempt = None
     try:
         replica = _serve_from_start(bench)
     except KilledWhileStarting as error:
-        killed, attempt, more_time = error.container, error.attempt, StartupProbe(error.container)
+        killed = error.container
+        attempt = error.attempt
+        more_time = StartupProbe(error.container)
         if bench.plan.has_manifest and not bench.replicas.patch([more_time]):
             raise
         # An application that never starts is restarted too. Only one that starts when given time has a weakness.

@@ -12,7 +12,8 @@ from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, Column
 from simian_army.core.values import Value
 from simian_army.resilience.harness.messages import FAIL_OVER, REFUSE
 
-IDLE, BUSY = "idle", "busy"
+IDLE = "idle"
+BUSY = "busy"
 
 SHORT_OUTAGE = 2.0
 """In seconds. Celery 5.3 stops consuming after an outage this short, but not after a long one."""

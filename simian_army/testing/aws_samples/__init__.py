@@ -22,7 +22,8 @@ class Samples(ABC):
     kind: ClassVar[str]
 
     def __init__(self, client: Callable[[str], Any], server: CloudServer) -> None:
-        self.client, self.server = client, server
+        self.client = client
+        self.server = server
 
     @abstractmethod
     def make(self, name: str, tags: Mapping[str, str]) -> None:

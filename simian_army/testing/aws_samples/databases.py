@@ -22,7 +22,8 @@ class _Tagged(Samples):
     """Base class for resources that are tagged through the Resource Groups Tagging API."""
 
     def tag(self, target: Target, tags: Mapping[str, str | None]) -> None:
-        client, arns = self.client("resourcegroupstaggingapi"), [target.id]
+        client = self.client("resourcegroupstaggingapi")
+        arns = [target.id]
         if written := {key: value for key, value in tags.items() if value is not None}:
             client.tag_resources(ResourceARNList=arns, Tags=written)
         if removed := [key for key in tags if key not in written]:
@@ -36,20 +37,23 @@ class Clusters(_Tagged):
 
     def make(self, name: str, tags: Mapping[str, str], engine: str = "aurora-postgresql", zones: str = "ab") -> None:
         """Create an Aurora cluster with one instance per zone. For example, ``zones="ab"`` means zones a and b."""
-        rds, cluster = self.client("rds"), {"DBClusterIdentifier": name, "Engine": engine}
+        rds = self.client("rds")
+        cluster = {"DBClusterIdentifier": name, "Engine": engine}
         rds.create_db_cluster(**cluster, **_LOGIN, Tags=_listed(tags))
         for number, zone in enumerate(zones, 1):
             place = {"DBInstanceClass": _CLASS, "AvailabilityZone": f"{REGION}{zone}"}
             rds.create_db_instance(DBInstanceIdentifier=f"{name}-{number}", **cluster, **place)
 
     def look(self) -> Mapping[str, Json]:
-        found, failovers = self.client("rds").describe_db_clusters()["DBClusters"], self.server.addition(Rds).failovers
+        found = self.client("rds").describe_db_clusters()["DBClusters"]
+        failovers = self.server.addition(Rds).failovers
         return {
             each["DBClusterIdentifier"]: _state(each, failovers.count(each["DBClusterIdentifier"])) for each in found
         }
 
     def remove(self, target: Target) -> None:
-        rds, of_cluster = self.client("rds"), [{"Name": "db-cluster-id", "Values": [target.name]}]
+        rds = self.client("rds")
+        of_cluster = [{"Name": "db-cluster-id", "Values": [target.name]}]
         for each in rds.describe_db_instances(Filters=of_cluster)["DBInstances"]:
             rds.delete_db_instance(DBInstanceIdentifier=each["DBInstanceIdentifier"])
         with suppress(rds.exceptions.DBClusterNotFoundFault):
@@ -72,7 +76,8 @@ class MultiAzInstances(_Tagged):
         self.server.addition(Rds).show(name, **zones)
 
     def look(self) -> Mapping[str, Json]:
-        found, failovers = self.client("rds").describe_db_instances(), self.server.addition(Rds).failovers
+        found = self.client("rds").describe_db_instances()
+        failovers = self.server.addition(Rds).failovers
         alone = {
             each["DBInstanceIdentifier"]: each for each in found["DBInstances"] if "DBClusterIdentifier" not in each
         }
@@ -97,7 +102,8 @@ class Caches(_Tagged):
         )
 
     def look(self) -> Mapping[str, Json]:
-        client, failovers = self.client("elasticache"), self.server.addition(ElastiCache).failovers
+        client = self.client("elasticache")
+        failovers = self.server.addition(ElastiCache).failovers
         groups = {
             each["ReplicationGroupId"]: each for each in client.describe_replication_groups()["ReplicationGroups"]
         }

@@ -86,7 +86,8 @@ class BalancerSamples(ZonalSamples):
 
         By default, it routes to one IP address in each zone.
         """
-        api, protocol = self.client("elbv2"), {"Protocol": "HTTP" if kind == "application" else "TCP", "Port": 80}
+        api = self.client("elbv2")
+        protocol = {"Protocol": "HTTP" if kind == "application" else "TCP", "Port": 80}
         common = {"Name": name, **({"Tags": _listed(tags)} if tags else {})}
         subnets = [subnet["SubnetId"] for subnet in self.subnets]
         arn = api.create_load_balancer(Subnets=subnets, Type=kind, **common)["LoadBalancers"][0]["LoadBalancerArn"]
@@ -129,7 +130,8 @@ class GroupSamples(ZonalSamples):
 
         The instances are started separately and attached, because moto would launch them all in one zone.
         """
-        api, group = self.client("autoscaling"), {"AutoScalingGroupName": name}
+        api = self.client("autoscaling")
+        group = {"AutoScalingGroupName": name}
         self.client("ec2").create_launch_template(LaunchTemplateName=name, LaunchTemplateData={"ImageId": _IMAGE})
         api.create_auto_scaling_group(
             MinSize=0,
@@ -151,7 +153,8 @@ class GroupSamples(ZonalSamples):
         return dict(group)
 
     def tag(self, target: Target, tags: Mapping[str, str | None]) -> None:
-        api, (written, removed) = self.client("autoscaling"), _split(tags)
+        api = self.client("autoscaling")
+        written, removed = _split(tags)
         group = {"ResourceId": target.name, "ResourceType": "auto-scaling-group", "PropagateAtLaunch": False}
         if written:
             api.create_or_update_tags(Tags=[{**tag, **group} for tag in _listed(written)])
@@ -195,7 +198,8 @@ class ClusterSamples(ZonalSamples):
         return {name: self.client("eks").describe_cluster(name=name)["cluster"]["tags"] for name in names}
 
     def _delete(self, target: Target) -> None:
-        ec2, tagged = self.client("ec2"), [{"Name": "tag-key", "Values": [f"kubernetes.io/cluster/{target.name}"]}]
+        ec2 = self.client("ec2")
+        tagged = [{"Name": "tag-key", "Values": [f"kubernetes.io/cluster/{target.name}"]}]
         found = ec2.describe_instances(Filters=tagged)["Reservations"]
         ec2.terminate_instances(InstanceIds=[node["InstanceId"] for each in found for node in each["Instances"]])
         self.client("eks").delete_cluster(name=target.name)

@@ -79,7 +79,8 @@ def _expect_marks_kept(harness: FaultHarness) -> None:
     """
     fault = harness.fault()
     harness.world.forge(fault.target, _forge(replace(harness.mark(fault), undo={"stranger": 1})))
-    before, marks = harness.world.look(), list(harness.world.marks())
+    before = harness.world.look()
+    marks = list(harness.world.marks())
     try:
         fault = replace(fault, undo=harness.kind().prepare(fault))
         harness.kind().inject(fault, harness.mark(fault, "others2345"))
@@ -104,7 +105,8 @@ class _Held:
 
 
 def _inject(harness: FaultHarness) -> _Held:
-    fault, before = harness.prepared(), harness.world.look()
+    fault = harness.prepared()
+    before = harness.world.look()
     mark = harness.mark(fault)
     harness.kind().inject(fault, mark)
     return _Held(fault, mark, before, harness.world.look())
@@ -131,7 +133,8 @@ def _revert(harness: FaultHarness, held: _Held, event: str, *, unmarked: bool = 
 
 def _same_field_changed(held: _Held, changed: Json) -> bool:
     """Return whether another writer changed a field that the fault had changed."""
-    injected_fields, changed_fields = fields_of(held.injected), fields_of(changed)
+    injected_fields = fields_of(held.injected)
+    changed_fields = fields_of(changed)
     return any(
         injected_fields.get(path) != changed_fields.get(path) for path in changed_paths(held.before, held.injected)
     )

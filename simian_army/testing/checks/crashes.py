@@ -55,7 +55,8 @@ def _fail_at_each_call(
 
 
 def _die_while_injecting(harness: FaultHarness, watcher: CallWatcher) -> None:
-    fault, before = harness.prepared(), harness.world.look()
+    fault = harness.prepared()
+    before = harness.world.look()
     mark = harness.mark(fault)
     with suppress(ProcessDied):
         harness.kind(watcher).inject(fault, mark)
@@ -74,7 +75,8 @@ def _die_while_injecting(harness: FaultHarness, watcher: CallWatcher) -> None:
 
 
 def _die_while_reverting(harness: FaultHarness, watcher: CallWatcher) -> None:
-    fault, before = harness.prepared(), harness.world.look()
+    fault = harness.prepared()
+    before = harness.world.look()
     mark = harness.mark(fault)
     harness.kind().inject(fault, mark)
     with suppress(ProcessDied):
@@ -83,7 +85,8 @@ def _die_while_reverting(harness: FaultHarness, watcher: CallWatcher) -> None:
 
 
 def _lose_answer_while_preparing(harness: FaultHarness, watcher: CallWatcher) -> None:
-    fault, writes = harness.fault(), harness.world.writes()
+    fault = harness.fault()
+    writes = harness.world.writes()
     kind = harness.kind(watcher)
     _result_or_error(lambda: kind.prepare(fault), "preparing", watcher)
     expect(
@@ -105,8 +108,10 @@ def _lose_answer_while_observing(harness: FaultHarness, watcher: CallWatcher) ->
 
 
 def _lose_answer_while_injecting(harness: FaultHarness, watcher: CallWatcher) -> None:
-    fault, before = harness.prepared(), harness.world.look()
-    mark, kind = harness.mark(fault), harness.kind(watcher)
+    fault = harness.prepared()
+    before = harness.world.look()
+    mark = harness.mark(fault)
+    kind = harness.kind(watcher)
     result = _result_or_error(lambda: kind.inject(fault, mark), "injecting", watcher)
     when = f"while injecting, {_failed_call(watcher)}"
     if isinstance(result, NOTHING_CHANGED):
@@ -123,10 +128,12 @@ def _lose_answer_while_injecting(harness: FaultHarness, watcher: CallWatcher) ->
 
 
 def _lose_answer_while_reverting(harness: FaultHarness, watcher: CallWatcher) -> None:
-    fault, before = harness.prepared(), harness.world.look()
+    fault = harness.prepared()
+    before = harness.world.look()
     mark = harness.mark(fault)
     harness.kind().inject(fault, mark)
-    kind, recorded = harness.kind(watcher), harness.written(fault)
+    kind = harness.kind(watcher)
+    recorded = harness.written(fault)
     result = _result_or_error(lambda: kind.revert(recorded, mark), "reverting", watcher)
     when = f"while reverting, {_failed_call(watcher)}"
     if isinstance(result, Evidence) and result.holds:

@@ -29,7 +29,8 @@ def check_docstring(harness: FaultHarness) -> None:
 
 
 def _documentation_errors(kind: FaultKind, make: object) -> Iterator[str]:
-    doc, class_name = (getattr(make, "__doc__", None) or "").strip(), getattr(make, "__name__", "")
+    doc = (getattr(make, "__doc__", None) or "").strip()
+    class_name = getattr(make, "__name__", "")
     if not doc or doc.startswith(f"{class_name}("):  # a dataclass without a docstring gets its signature as one
         yield "the class has no docstring: describe what the fault does and when it is reverted"
     if not _KIND_NAME.fullmatch(kind.name):
@@ -48,7 +49,8 @@ def _documentation_errors(kind: FaultKind, make: object) -> Iterator[str]:
 
 def check_json(harness: FaultHarness) -> None:
     """The fault's parameters and the value that `prepare` returns are documented, and survive a JSON round trip."""
-    kind, fault = harness.kind(), harness.prepared()
+    kind = harness.kind()
+    fault = harness.prepared()
     for attribute, value, documented in (
         ("params", fault.params, kind.params),
         ("undo", fault.undo or {}, kind.undo),
@@ -69,7 +71,8 @@ def check_permissions(harness: FaultHarness) -> None:
     """
     used, used_by_reverts = _used_permissions(harness)
     # Read this last: it includes read access to each kind of target that has been created so far.
-    kind, always_granted = harness.kind(), {*harness.world.always()}
+    kind = harness.kind()
+    always_granted = {*harness.world.always()}
     declared = {tuple(permission) for permission in kind.permissions}
     _expect_none(used - always_granted - declared, "the fault uses permissions that it does not declare")
     if not FaultOptions.of(kind).run_tests:  # the suite only creates and deletes a test pod, and runs no tests on it
@@ -105,7 +108,8 @@ def _used_permissions(harness: FaultHarness) -> tuple[set[Permission], set[Permi
         ends.append(_revert_with_others)
     for variant in (harness, *harness.others):
         for end in ends:
-            target, first_call = variant.target(), len(harness.world.asked())
+            target = variant.target()
+            first_call = len(harness.world.asked())
             fault, mark, before = _inject_and_find(variant, target)
             revert_begins = end(variant, fault, mark, before)
             used.update(harness.world.asked()[first_call:])
@@ -118,8 +122,10 @@ def _inject_and_find(harness: FaultHarness, target: Target) -> tuple[Fault, Mark
 
     Return the fault, its mark and a snapshot taken before the injection.
     """
-    fault, before = harness.prepared(target), harness.world.look()
-    mark, kind = harness.mark(fault), harness.kind()
+    fault = harness.prepared(target)
+    before = harness.world.look()
+    mark = harness.mark(fault)
+    kind = harness.kind()
     FaultOptions.of(kind).warnings_for(fault)
     kind.inject(fault, mark)
     harness.settled(lambda: kind.observe(fault))
@@ -145,7 +151,8 @@ def _revert(harness: FaultHarness, fault: Fault, mark: Mark, before: Json) -> in
 def _revert_with_others(harness: FaultHarness, fault: Fault, mark: Mark, before: Json) -> int:
     """Revert through ``revert_all``, as the agent and watchdog do when many faults of one kind end together."""
     del before
-    revert_begins, revert_all = len(harness.world.asked()), FaultOptions.of(harness.kind()).revert_all
+    revert_begins = len(harness.world.asked())
+    revert_all = FaultOptions.of(harness.kind()).revert_all
     if revert_all:
         harness.settled(lambda: revert_all([(fault, mark)])[0])
     return revert_begins

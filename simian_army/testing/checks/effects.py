@@ -15,8 +15,10 @@ from simian_army.testing.lifecycle import FaultHarness, expect, expect_unchanged
 
 def check_prepare(harness: FaultHarness) -> None:
     """`prepare` and `observe` do not write to the platform."""
-    fault, kind = harness.fault(), harness.kind()
-    before, writes = harness.world.look(), harness.world.writes()
+    fault = harness.fault()
+    kind = harness.kind()
+    before = harness.world.look()
+    writes = harness.world.writes()
     fault = replace(fault, undo=kind.prepare(fault))
     expect(harness.world.writes() == writes, "prepare() must be read-only, but it wrote to the platform")
     kind.observe(fault)
@@ -31,7 +33,8 @@ def check_write_ahead(harness: FaultHarness) -> None:
     copy must be sufficient on its own.
     """
     for source in ("record", "mark"):
-        fault, before = harness.prepared(), harness.world.look()
+        fault = harness.prepared()
+        before = harness.world.look()
         mark = harness.mark(fault)
         harness.kind().inject(fault, mark)
         expect(
@@ -50,9 +53,11 @@ def check_write_ahead(harness: FaultHarness) -> None:
 
 def check_restores(harness: FaultHarness) -> None:
     """`inject` makes a change, and the `restores` attribute lists each field changed on existing objects."""
-    fault, before = harness.prepared(), harness.world.look()
+    fault = harness.prepared()
+    before = harness.world.look()
     harness.kind().inject(fault, harness.mark(fault))
-    changed, restores = changed_paths(before, harness.world.look()), harness.kind().restores
+    changed = changed_paths(before, harness.world.look())
+    restores = harness.kind().restores
     expect(changed, "inject() did not change anything")
     undeclared = [path for path in changed if path[0] in before and not _is_below(".".join(path[1:]), restores)]
     expect(
@@ -72,7 +77,8 @@ def check_effect(harness: FaultHarness) -> None:
 
 
 def _check_effect_of(harness: FaultHarness) -> None:
-    fault, kind = harness.prepared(), harness.kind()
+    fault = harness.prepared()
+    kind = harness.kind()
     expect(not harness.seen(fault).holds, "observe() reported an effect before the fault was injected")
     mark = harness.mark(fault)
     kind.inject(fault, mark)
@@ -85,8 +91,10 @@ def _check_effect_of(harness: FaultHarness) -> None:
 
 def check_inject_twice(harness: FaultHarness) -> None:
     """A second `inject` has no further effect, and a single revert undoes both injections."""
-    fault, before = harness.prepared(), harness.world.look()
-    kind, mark = harness.kind(), harness.mark(fault)
+    fault = harness.prepared()
+    before = harness.world.look()
+    kind = harness.kind()
+    mark = harness.mark(fault)
     kind.inject(fault, mark)
     injected = harness.world.look()
     with suppress(SimianError):  # refusing the second inject is also acceptable
@@ -100,7 +108,8 @@ def check_revert_twice(harness: FaultHarness) -> None:
     """A second `revert` succeeds and writes nothing."""
     fault, mark = harness.struck()
     harness.revert(fault, mark)
-    after, writes = harness.world.look(), harness.world.writes()
+    after = harness.world.look()
+    writes = harness.world.writes()
     result = harness.revert(fault, mark)
     expect(result.holds, f"a second revert failed: {result.detail}")
     expect(harness.world.writes() == writes, "a second revert wrote to the platform instead of being a no-op")
@@ -110,7 +119,8 @@ def check_revert_twice(harness: FaultHarness) -> None:
 def check_revert_without_inject(harness: FaultHarness) -> None:
     """A `revert` without `inject` succeeds and writes nothing."""
     fault = harness.prepared()
-    before, writes = harness.world.look(), harness.world.writes()
+    before = harness.world.look()
+    writes = harness.world.writes()
     result = harness.revert(fault, harness.mark(fault))
     expect(result.holds, f"revert() failed for a fault that was never injected: {result.detail}")
     expect(harness.world.writes() == writes, "revert() wrote to the platform, although no fault was injected")
@@ -119,8 +129,10 @@ def check_revert_without_inject(harness: FaultHarness) -> None:
 
 def check_revert_many(harness: FaultHarness) -> None:
     """`revert_all` reverts several faults in one call, and returns evidence for each."""
-    first, second = harness.fault(), harness.fault()
-    before, kind = harness.world.look(), harness.kind()
+    first = harness.fault()
+    second = harness.fault()
+    before = harness.world.look()
+    kind = harness.kind()
     faults = [replace(fault, undo=kind.prepare(fault)) for fault in (first, second)]
     held = [(harness.written(fault), harness.mark(fault)) for fault in faults]
     for fault, (_, mark) in zip(faults, held, strict=True):

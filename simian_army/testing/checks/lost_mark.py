@@ -36,7 +36,8 @@ def warn(message: str) -> None:
 
 
 def _left_after_success(harness: FaultHarness) -> list[str]:
-    fault, before = harness.prepared(), harness.world.look()
+    fault = harness.prepared()
+    before = harness.world.look()
     mark = harness.mark(fault)
     harness.kind().inject(fault, mark)
     harness.world.strip(fault.target)

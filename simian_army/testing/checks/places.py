@@ -22,7 +22,8 @@ def check_other_place(harness: FaultHarness) -> None:
     world = harness.world
     if not isinstance(world, HasOtherPlaces):
         return
-    fault, before = harness.prepared(), world.look()
+    fault = harness.prepared()
+    before = world.look()
     mark = harness.mark(fault)
     harness.kind().inject(fault, mark)
     recorded = harness.written(replace(fault, origin=world.port().identity(fault.target)))

@@ -21,7 +21,8 @@ def latency_delays_open_connections_and_adds_up_until_it_is_removed(api: ProbedA
     with api.client() as client:
         before = quickest(client)
         api.toxic("latency", latency=200)
-        one, much_data = quickest(client), quickest(client, b"z" * 300_000)
+        one = quickest(client)
+        much_data = quickest(client, b"z" * 300_000)
         api.toxic("latency", name="up", stream="upstream", latency=50)
         api.toxic("latency", name="down", latency=50)
         three = quickest(client)
@@ -63,11 +64,13 @@ def delayed_data_is_sent_when_latency_is_changed_or_removed(api: ProbedApi) -> J
 def toxicity_is_drawn_for_each_connection(api: ProbedApi) -> Json:
     api.proxy()
     api.toxic("latency", toxicity=0.5, latency=100)
-    late, same = [], []
+    late = []
+    same = []
     for _ in range(16):
         with api.client() as client:
             client.round_trip()
-            first, second = client.round_trip() > 0.09, client.round_trip() > 0.09
+            first = client.round_trip() > 0.09
+            second = client.round_trip() > 0.09
         late.append(first)
         same.append(first == second)
     return [0 < sum(late) < 16, sum(same) > 13]

@@ -22,10 +22,12 @@ def open_sockets() -> int:
 
 
 def test_stopping_leaves_no_thread_and_no_connection_whatever_is_under_way() -> None:
-    threads, sockets = set(threading.enumerate()), open_sockets()
+    threads = set(threading.enumerate())
+    sockets = open_sockets()
     server = ToxiServer()
     server.start()
-    api, clients = ProbedApi(server.url), []
+    api = ProbedApi(server.url)
+    clients = []
     for kind, attributes in (("latency", {"latency": 60_000}), ("bandwidth", {"rate": 0}), ("timeout", {"timeout": 0})):
         api.proxy(kind)
         api.toxic(kind, kind, **attributes)

@@ -59,7 +59,8 @@ class Client:
 
     def receive(self, length: int = 1) -> float:
         """Seconds until so many bytes are there."""
-        began, heard = CLOCK.monotonic(), 0
+        began = CLOCK.monotonic()
+        heard = 0
         while heard < length:
             part = len(self._socket.recv(65536))
             assert part, f"the connection ended after {heard} of {length} bytes"

@@ -169,7 +169,8 @@ def test_only_the_opt_out_of_what_was_chosen_ends_it(account: Account, shop: Sho
 
 
 def test_one_wrong_target_stops_it(account: Account, app: App) -> None:
-    chosen, reason = "i-0123456789abcdef0", "which the safety checks did not cover"
+    chosen = "i-0123456789abcdef0"
+    reason = "which the safety checks did not cover"
     account.fis.choices["a"].append(instance(chosen))
     account.run(app)
     account.wait(app, 0)

@@ -35,7 +35,9 @@ class Questions:
     """Asks one fleet about new templates. The tests of this file share it, and tell their resources apart by tags."""
 
     def __init__(self, account: Account, app: Any) -> None:
-        self.account, self.world, self.app = account, account.world, app
+        self.account = account
+        self.world = account.world
+        self.app = app
 
     def answer(self, *steps: Step, **more: Any) -> MonkeyAnswer:
         (answer,) = why(self.app.engine.context, self.app.entries, self.account.template(*steps, **more))
@@ -165,7 +167,8 @@ def test_terminated_candidate_needs_a_state_filter(ask: Questions) -> None:
 
 
 def test_managed_instance_that_ec2_hides_can_opt_out(ask: Questions) -> None:
-    ec2, subnet = ask.world.api("ec2"), ask.account.subnet("auto")
+    ec2 = ask.world.api("ec2")
+    subnet = ask.account.subnet("auto")
     node = ask.world.start({**OPTED_IN, "app": "auto", "simian-army/opt-out": "true"}, SubnetId=subnet)
     in_subnet = [{"Name": "subnet-id", "Values": [subnet]}]
     (interface,) = ec2.describe_network_interfaces(Filters=in_subnet)["NetworkInterfaces"]
@@ -285,7 +288,8 @@ def answering_interfaces(interfaces: list[Any]) -> tuple[type, str, Callable[...
 def test_a_paused_volume_needs_the_consent_of_its_instance_and_spares_the_agent(
     ask: Questions, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    name, ec2 = ask.world.start({}), ask.world.api("ec2")
+    name = ask.world.start({})
+    ec2 = ask.world.api("ec2")
     (volume,) = ec2.describe_volumes(Filters=[{"Name": "attachment.instance-id", "Values": [name]}])["Volumes"]
     ask.world.tag(volume["VolumeId"], {**OPTED_IN, "app": "disk"})
     pause = tagged("ebs:pause-volume-io", fis.VOLUME, "disk", **MINUTE)
@@ -341,7 +345,8 @@ def test_launch_errors_need_the_consent_of_the_group(ask: Questions) -> None:
 
 @pytest.mark.slow
 def test_a_template_cannot_get_around_the_opt_in_to_failovers(ask: Questions) -> None:
-    rds, about = ask.world.api("rds"), {"DBClusterIdentifier": "orders", "Engine": "aurora-postgresql"}
+    rds = ask.world.api("rds")
+    about = {"DBClusterIdentifier": "orders", "Engine": "aurora-postgresql"}
     rds.create_db_cluster(**about, MasterUsername="admin", MasterUserPassword="not a secret", Tags=pairs(OPTED_IN))
     rds.create_db_instance(**about, DBInstanceIdentifier="one", DBInstanceClass="db.r6g.large", Tags=pairs(FAILOVER))
     rds.create_db_instance(**about, DBInstanceIdentifier="two", DBInstanceClass="db.r6g.large")
@@ -361,7 +366,8 @@ def test_a_template_cannot_get_around_the_opt_in_to_failovers(ask: Questions) ->
 
 @pytest.mark.parametrize("host", ["cluster", "instance"])
 def test_a_template_spares_the_database_of_the_ledger(ask: Questions, host: str) -> None:
-    rds, name = ask.world.api("rds"), f"ledger-by-{host}"
+    rds = ask.world.api("rds")
+    name = f"ledger-by-{host}"
     about = {"DBClusterIdentifier": name, "Engine": "aurora-postgresql"}
     cluster = rds.create_db_cluster(**about, MasterUsername="admin", MasterUserPassword="not a secret")["DBCluster"]
     member = rds.create_db_instance(**about, DBInstanceIdentifier=name, DBInstanceClass="db.r6g.large")["DBInstance"]

@@ -11,7 +11,9 @@ import pytest
 from tests.judge.metrics import noisy
 from tools.command import Done, run_simian
 
-PASS, FAIL, USAGE = 0, 1, 2
+PASS = 0
+FAIL = 1
+USAGE = 2
 
 
 def judge(folder: Path, number: int, *options: str) -> Done:
@@ -28,7 +30,9 @@ def test_six_releases_that_each_pass_alone_fail_before_the_end_until_one_is_name
     def release(number: int, *more: str) -> Done:
         return judge(tmp_path, number, "--history", "history.json", "--release", f"v{number}", *more)
 
-    first, second, third = release(1, "--previous", "v0"), release(2), release(3)
+    first = release(1, "--previous", "v0")
+    second = release(2)
+    third = release(3)
     assert (first.returncode, second.returncode, third.returncode) == (PASS, PASS, FAIL)
     assert "this comparison is the first entry in the release history" in first.stderr
     *_, line, advice, _, verdict = third.stdout.splitlines()
@@ -45,7 +49,8 @@ def test_six_releases_that_each_pass_alone_fail_before_the_end_until_one_is_name
 def test_json_and_pages_have_the_line_over_the_releases_also_if_these_have_no_names(tmp_path: Path) -> None:
     for number, report in enumerate(("first.htm", "judge.HTML", "judge.json"), 1):
         done = judge(tmp_path, number, "--history", "history.json", "--json", "--report", report)
-    printed, page = json.loads(done.stdout), json.loads((tmp_path / "judge.json").read_text())
+    printed = json.loads(done.stdout)
+    page = json.loads((tmp_path / "judge.json").read_text())
     assert (done.returncode, printed["verdict"], page["verdict"]) == (FAIL, "fail", "fail")
     assert printed["losses"] == page["losses"]
     assert [point["release"] for point in page["losses"]["metrics"][0]["line"]] == [

@@ -73,7 +73,8 @@ def test_it_keeps_100_releases_and_says_that_the_good_one_is_before_them(store: 
 
 
 def test_of_thousands_of_metrics_fewer_releases_are_kept() -> None:
-    history, changes = History(), {f"metric {number}": SLOWER for number in range(5000)}
+    history = History()
+    changes = {f"metric {number}": SLOWER for number in range(5000)}
     for number in range(30):
         history = history.with_entry(Entry(f"v{number + 1}", f"v{number}", "pass", changes))
     assert [each.new for each in history.entries] == [f"v{number}" for number in range(11, 31)]
@@ -129,7 +130,8 @@ def test_a_full_disk_leaves_the_file_as_it_was(tmp_path: Path, monkeypatch: pyte
 
 
 def test_a_job_waits_for_another_that_writes_and_loses_nothing_of_it(tmp_path: Path) -> None:
-    store, other = HistoryFile(tmp_path / "history.json"), HistoryFile(tmp_path / "other/history.json")
+    store = HistoryFile(tmp_path / "history.json")
+    other = HistoryFile(tmp_path / "other/history.json")
     other.add(entry(1))
     folder = os.open(tmp_path, os.O_RDONLY)
     assert lock_file(folder)
@@ -143,7 +145,8 @@ def test_a_job_waits_for_another_that_writes_and_loses_nothing_of_it(tmp_path: P
 
 
 def test_a_link_stays_a_link_and_the_file_keeps_its_permissions(tmp_path: Path) -> None:
-    file, link = tmp_path / "kept.json", tmp_path / "history.json"
+    file = tmp_path / "kept.json"
+    link = tmp_path / "history.json"
     file.touch(0o600)
     link.symlink_to(file)
     HistoryFile(link).add(entry(1))
@@ -193,7 +196,8 @@ def test_commands_notices_and_metrics_know_the_events(ledger: SqlLedger, tmp_pat
         done = run_simian(*command, cwd=tmp_path)
         assert (done.returncode in (0, 3), done.stderr) == (True, ""), done
 
-    event, metrics = next(iter(ledger.query())), Metrics("shop", "1")
+    event = next(iter(ledger.query()))
+    metrics = Metrics("shop", "1")
     notice = notice_of(event, "shop")
     assert (notice.title, "What: web: v2 against v1: pass" in notice.body) == ("(shop) COMPARED: web", True)
     metrics.handle(event)

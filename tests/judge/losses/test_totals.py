@@ -123,7 +123,8 @@ def test_the_largest_ratios_stay_numbers() -> None:
 
 @pytest.mark.slow
 def test_simulated_chains_fail_if_they_get_slower_and_rarely_otherwise() -> None:
-    cases, random = {case.name: (releases, case) for releases, case in CHAINS}, Random(1)
+    cases = {case.name: (releases, case) for releases, case in CHAINS}
+    random = Random(1)
     harmless = [first_failure(*cases["no harm"], random)[0] for _ in range(20)]
     slower = [first_failure(*cases["each 5 % slower, noise of 5 %"], random) for _ in range(20)]
     assert harmless.count(None) >= 19
@@ -218,7 +219,8 @@ def test_naming_a_release_good_does_not_pass_one_that_is_worse_than_the_one_befo
 
 
 def test_a_commit_is_shown_by_its_first_digits_and_can_be_named_by_them() -> None:
-    pipeline, commits = Pipeline(), [digit * 40 for digit in "abc"]
+    pipeline = Pipeline()
+    commits = [digit * 40 for digit in "abc"]
     pipeline.judge(commits[1], commits[0], latency=1)
     found = losses(pipeline.judge(commits[2], commits[1], Naming(good="bbbbbbbb"), latency=1))
     assert found.baseline == commits[1]
@@ -227,7 +229,8 @@ def test_a_commit_is_shown_by_its_first_digits_and_can_be_named_by_them() -> Non
 
 
 def test_a_reason_that_names_another_metric_says_that_losses_count_too() -> None:
-    pipeline, fine = Pipeline(), {f"m{number}": 1.0 for number in range(40)}
+    pipeline = Pipeline()
+    fine = {f"m{number}": 1.0 for number in range(40)}
     pipeline.release(3, **fine, slowly=1.05, at_once=1)
     reason = pipeline.judge("v4", "v3", None, **fine, slowly=1.05, at_once=2).judgement.reason
     assert "but at_once regressed" in reason
@@ -267,7 +270,8 @@ def test_a_release_that_is_compared_with_a_role_keeps_its_name() -> None:
 
 
 def test_the_same_samples_do_not_count_twice() -> None:
-    pipeline, compared = Pipeline(), compare(measured("new.csv", "old.csv", {"latency": 1.05}), {})
+    pipeline = Pipeline()
+    compared = compare(measured("new.csv", "old.csv", {"latency": 1.05}), {})
     for _ in range(4):
         last = add_to_history(compared, pipeline, Naming(), TEN)
     assert losses(last).releases == ("release-1",)

@@ -27,7 +27,8 @@ def run_aws(world: World, command: str) -> Any:
     parameters: dict[str, Any] = {}
     for word in words:
         if word.startswith("--"):
-            option, values = word, list[str]()
+            option = word
+            values = list[str]()
             parameters[option] = values
         else:
             values.append(word)

@@ -12,7 +12,10 @@ from simian_army.testing.aws import SAMPLES
 from tests.platforms.aws.world import World
 
 OPT_IN = {"simian-army/chaos.db-failover": "enabled"}
-CLUSTER, INSTANCE, CACHE, SHARDS = "database", "database-instance", "cache", "cache-shards"
+CLUSTER = "database"
+INSTANCE = "database-instance"
+CACHE = "cache"
+SHARDS = "cache-shards"
 REQUESTS = {
     CLUSTER: "rds:FailoverDBCluster",
     INSTANCE: "rds:RebootDBInstance",

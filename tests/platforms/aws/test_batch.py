@@ -17,7 +17,9 @@ TARGET = Target("aws", "instance", ARN, "i-1", f"{HOME}/{NORTH}", "", None, {})
 
 @pytest.mark.slow
 def test_of_instances_in_the_expected_state_only_the_marks_are_read(world: World) -> None:
-    held, stopped, running = world.start({"app": "a"}), world.start({"app": "b"}), world.start({"app": "c"})
+    held = world.start({"app": "a"})
+    stopped = world.start({"app": "b"})
+    running = world.start({"app": "c"})
     with world.connected() as aws:
         targets = [named(aws, name) for name in (held, stopped, running)]
         mark = mark_of(Fault("instance-stop", targets[0], undo={"state": "running"}))

@@ -44,7 +44,8 @@ def health(aws: Aws) -> Health:
 
 def test_a_task_belongs_to_its_service_and_cluster(ecs: Containers, aws: Aws) -> None:
     first, starting, stopping = ecs.service(tags={"team": "shop"})
-    starting["lastStatus"], stopping["desiredStatus"] = "PENDING", "STOPPED"
+    starting["lastStatus"] = "PENDING"
+    stopping["desiredStatus"] = "STOPPED"
     (task,) = aws.find(TASKS)
     assert (task.id, task.name) == (first["taskArn"], f"shop/web/{first['taskArn'][-32:]}")
     assert (task.group, task.replaced) == (WEB, True)
@@ -69,7 +70,8 @@ def test_the_nearest_tag_decides(ecs: Containers, aws: Aws) -> None:
 @pytest.mark.parametrize("trouble", ["denied", "MISSING", "another failure"])
 def test_a_level_that_cannot_be_read_denies(ecs: Containers, aws: Aws, kind: str, trouble: str) -> None:
     ecs.service(tags=OPTED_IN | {"team": "shop"})
-    action, failed = f"ecs:Describe{kind}s", {"failures": [{"arn": "it", "reason": trouble}]}
+    action = f"ecs:Describe{kind}s"
+    failed = {"failures": [{"arn": "it", "reason": trouble}]}
     with failing(ecs.world.server, action) if trouble == "denied" else ecs.altered(action, lambda _: failed):
         found = aws.find(Selector("task", labels="team=shop"))
     verdicts = [consent("chaos", "task-stop", task) for task in found]
@@ -147,7 +149,8 @@ def test_a_task_counts_once_it_runs_and_passes_the_health_check_that_it_has(ecs:
     assert (health(aws).whole, health(aws).detail) == (True, f"3 of 3 tasks in {WEB} are healthy")
     first["healthStatus"] = "HEALTHY"  # so the others have a check too, and no result yet
     assert (health(aws).whole, health(aws).up) == (False, {first["taskArn"]})
-    second["healthStatus"], third["healthStatus"] = "UNHEALTHY", "HEALTHY"
+    second["healthStatus"] = "UNHEALTHY"
+    third["healthStatus"] = "HEALTHY"
     assert health(aws).ready == 2
     third["lastStatus"] = "ACTIVATING"
     assert health(aws).ready == 1
@@ -172,7 +175,8 @@ def test_a_task_without_an_address_is_known_by_instance_and_port(ecs: Containers
         task.update(containerInstanceArn=host, containers=[{"name": "app", "networkBindings": [{"hostPort": port}]}])
     hosts = {"containerInstances": [{"containerInstanceArn": host, "ec2InstanceId": f"i-{host}"} for host in "ab"]}
     healthy = {"Target": {"Id": "i-a", "Port": 32768}, "TargetHealth": {"State": "healthy"}}
-    server, targets = ecs.world.server, {"TargetHealthDescriptions": [healthy]}
+    server = ecs.world.server
+    targets = {"TargetHealthDescriptions": [healthy]}
     with (
         answering(server, "ecs:DescribeContainerInstances", lambda request: write_answer(request, hosts)),
         answering(server, "elasticloadbalancing:DescribeTargetHealth", lambda request: write_answer(request, targets)),

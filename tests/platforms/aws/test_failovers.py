@@ -109,7 +109,8 @@ def test_a_risk_is_refused_until_it_is_accepted_and_then_a_warning(
 
 def test_only_maintenance_of_its_own_that_has_a_date_counts(world: World, aws: Aws) -> None:
     make(world, CLUSTER)
-    pending, planned = world.server.addition(Rds).maintenance, {"CurrentApplyDate": datetime(2031, 3, 4, tzinfo=UTC)}
+    pending = world.server.addition(Rds).maintenance
+    planned = {"CurrentApplyDate": datetime(2031, 3, 4, tzinfo=UTC)}
     pending |= {ARN: [{"Action": "os-upgrade"}], f"{ARN}2": [{"Action": "db-upgrade", **planned}]}
     assert prepared(aws, CLUSTER).undo
     pending[ARN.replace("cluster:orders", "db:orders-2")] = [{"Action": "system-update", **planned}]
@@ -221,7 +222,8 @@ def test_the_test_failovers_of_a_day_are_limited(world: World, aws: Aws) -> None
 @pytest.mark.parametrize("sample", [CLUSTER, INSTANCE, CACHE, SHARDS])
 def test_nothing_is_requested_once_another_failover_has_begun_or_ended(world: World, aws: Aws, sample: str) -> None:
     make(world, sample)
-    ours, theirs = prepared(aws, sample), prepared(aws, sample)
+    ours = prepared(aws, sample)
+    theirs = prepared(aws, sample)
     inject(aws, theirs)
     for _ in range(4):  # each try lets it go on by a step
         with pytest.raises(Refused, match="the target's state changed after the safety checks"):

@@ -42,7 +42,8 @@ def test_members_in_service_count_and_others_are_changing(world: World) -> None:
 
 def test_instances_with_the_same_group_tag_are_counted_while_they_run(world: World) -> None:
     one, two, three = (world.start({"simian-army/group": "tills"}) for _ in range(3))
-    alone, ec2 = world.start(), world.api("ec2")
+    alone = world.start()
+    ec2 = world.api("ec2")
     with world.connected() as aws:
         till = named(aws, one)
         assert (aws.health(till).whole, aws.health(till).ready) == (True, 3)

@@ -38,7 +38,8 @@ def role_credentials(seconds: float) -> Reply:
 
 @pytest.mark.slow
 def test_each_account_is_entered_by_its_role(world: World) -> None:
-    here, there = world.start(), world.start(account=AWAY)
+    here = world.start()
+    there = world.start(account=AWAY)
     with world.connected(accounts=(HOME, AWAY), role=ROLE) as aws:
         found = {target.name: target for target in aws.find(INSTANCE)}
         scopes = {name: target.scope for name, target in found.items()}
@@ -75,7 +76,8 @@ def test_credentials_of_another_account_do_nothing(role: str) -> None:
 
 
 def test_the_account_is_proved_once_by_all_threads_and_again_each_minute() -> None:
-    clock, account = FakeClock(), [HOME]
+    clock = FakeClock()
+    account = [HOME]
     regions = tuple(f"eu-west-{number}" for number in range(1, 7))
     with serving(lambda _: ONE_INSTANCE, lambda: caller(account[0])) as stub:
 

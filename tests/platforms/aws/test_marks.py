@@ -104,7 +104,9 @@ class TaggedInstance:
     ) -> None:
         self.tags: dict[str, str] = {}
         self.answers = answers
-        self.change, self.hidden, self.hidden_left = change, hidden, 0
+        self.change = change
+        self.hidden = hidden
+        self.hidden_left = 0
 
     def __call__(self, call: Request) -> Reply:
         keys = [key for key in form_of(call) if key.startswith("Tag.") and key.endswith(".Key")]

@@ -74,7 +74,8 @@ def test_each_identity_has_a_policy_of_its_own(tmp_path: Path) -> None:
     aws = f'regions: [cn-north-1], accounts: ["{HOME}", "{AWAY}"], role: "{ROLE}a", scheduler_role: "{ROLE}b"'
     probes = "safety: {probes: [{cloudwatch: shop}, {prometheus: 'https://a', query: up, min: 1, sigv4: eu-west-2}]}"
     configure(tmp_path, monkey("instance-stop", ", params: {accept: [customer-key]}"), aws, probes)
-    role, agent = allowed(tmp_path), allowed(tmp_path, "--for", "agent")
+    role = allowed(tmp_path)
+    agent = allowed(tmp_path, "--for", "agent")
     assert {"cloudwatch:DescribeAlarms", "scheduler:CreateSchedule", "kms:CreateGrant"} <= {*role}
     assert role["iam:PassRole"]["Resource"] == ["arn:aws:iam::*:role/b"]
     assert role["ec2:StopInstances"]["Resource"] == ["arn:aws-cn:ec2:cn-north-1:*:instance/*"]
@@ -114,7 +115,8 @@ def test_failover_may_name_its_reader(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("count", "fits"), [(3, True), (30, False)])
 def test_policy_fits_the_size_limit_or_warns(tmp_path: Path, count: int, fits: bool) -> None:
-    regions, accounts = [f"eu-west-{n + 1}" for n in range(count)], [f"{n + 1:012}" for n in range(50)]
+    regions = [f"eu-west-{n + 1}" for n in range(count)]
+    accounts = [f"{n + 1:012}" for n in range(50)]
     aws = f'regions: {regions}, accounts: {accounts}, role: "{ROLE}a", scheduler_role: "{ROLE}b"'
     configure(tmp_path, monkey("asg-suspend"), aws)
     done = run_simian("iam", *(word for fault in FAULTS for word in ("--fault", fault)), cwd=tmp_path)

@@ -24,7 +24,8 @@ ROLE = "arn:aws:iam::{account}:role/starter"
 def test_an_instance_whose_volume_has_a_key_of_the_customer_is_refused(world: World) -> None:
     key = world.api("kms").create_key()["KeyMetadata"]["Arn"]
     volume = {"DeviceName": "/dev/sda1", "Ebs": {"VolumeSize": 8, "Encrypted": True, "KmsKeyId": key}}
-    plain, encrypted = world.start(), world.start(BlockDeviceMappings=[volume])
+    plain = world.start()
+    encrypted = world.start(BlockDeviceMappings=[volume])
     with world.connected() as aws:
         assert InstanceStop(aws).prepare(Fault("instance-stop", named(aws, plain))) == {"state": "running"}
         with pytest.raises(Refused, match="add customer-key to the `accept` parameter"):
@@ -36,7 +37,8 @@ def test_an_instance_whose_volume_has_a_key_of_the_customer_is_refused(world: Wo
 
 
 def test_the_schedule_starts_that_instance_once_two_minutes_after_the_deadline(world: World) -> None:
-    name, api = world.start(), world.api("scheduler")
+    name = world.start()
+    api = world.api("scheduler")
     with world.connected(scheduler_role=ROLE) as aws:
         target = named(aws, name)
         mark = mark_of(Fault("instance-stop", target, undo={}))

@@ -83,7 +83,8 @@ def test_a_service_of_code_deploy_at_rest_is_allowed_and_a_daemon_with_a_warning
 
 
 def test_the_stop_names_fleet_and_run_and_lasts_while_the_task_runs(ecs: Containers, aws: Aws) -> None:
-    kind, fault = TaskStop(aws), on_first(aws)
+    kind = TaskStop(aws)
+    fault = on_first(aws)
     ecs.state.is_paused = True
     kind.inject(fault, mark_of(fault))
     assert ecs.state.tasks[fault.target.id]["stoppedReason"] == "Simian Army: task-stop by fleet shop, run run-1"
@@ -116,7 +117,8 @@ def test_a_stop_by_somebody_else_is_not_our_effect(ecs: Containers, aws: Aws) ->
 def test_an_error_says_whether_the_task_may_have_been_stopped(
     ecs: Containers, aws: Aws, action: str, code: str, error: type[SimianError]
 ) -> None:
-    fault, status = on_first(aws), 500 if code == "ServerException" else 400
+    fault = on_first(aws)
+    status = 500 if code == "ServerException" else 400
     with failing(ecs.world.server, f"ecs:{action}", code, status), pytest.raises(error):
         TaskStop(aws).inject(fault, mark_of(fault))
     assert ecs.world.writes() == ["StopTask"] * (action == "StopTask")

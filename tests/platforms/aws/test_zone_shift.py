@@ -116,7 +116,8 @@ def test_a_zone_is_left_only_if_the_others_can_take_over(world: ZonalWorld, aws:
 
 
 def test_each_target_group_must_do_without_the_zone(world: ZonalWorld, aws: Aws) -> None:
-    api, balancer = world.api("elbv2"), prepared(aws).target.id
+    api = world.api("elbv2")
+    balancer = prepared(aws).target.id
     where = {"Protocol": "HTTP", "Port": 81}
     (made,) = api.create_target_group(Name="admin", VpcId=world.balancers.subnets[0]["VpcId"], **where)["TargetGroups"]
     group = {"TargetGroupArn": made["TargetGroupArn"]}
@@ -298,7 +299,8 @@ def test_only_a_fleet_with_this_fault_asks_arc(world: ZonalWorld, aws: Aws) -> N
 
 
 def test_a_shift_whose_comment_was_changed_is_somebody_elses(world: ZonalWorld, aws: Aws) -> None:
-    kind, fault = ZoneShift(aws), prepared(aws)
+    kind = ZoneShift(aws)
+    fault = prepared(aws)
     kind.inject(fault, mark_of(fault))
     assert "left active" in ZoneShift(aws).revert(fault, mark_of(fault, run="run-2")).detail
     world.arc.shifts[0]["comment"] = "the zone is really down"
@@ -313,7 +315,8 @@ def test_a_shift_that_is_not_applied_has_no_effect(
 ) -> None:
     def answer(request: AwsRequest) -> HttpAnswer:
         usual = request.usual_answer()
-        usual["zonalShifts"][0]["appliedStatus"], usual["appliedWeights"][B] = status, weight
+        usual["zonalShifts"][0]["appliedStatus"] = status
+        usual["appliedWeights"][B] = weight
         return write_answer(request, usual)
 
     fault, _ = injected(aws)
@@ -390,7 +393,8 @@ def test_a_conflict_is_a_success_only_if_the_shift_is_over(world: ZonalWorld, aw
 
 @pytest.mark.parametrize("older", [0, 1], ids=["an empty list", "a list with a practice run that it replaced"])
 def test_a_shift_that_no_list_shows_yet_is_cancelled(world: ZonalWorld, aws: Aws, older: int) -> None:
-    kind, fault = ZoneShift(aws), prepared(aws)
+    kind = ZoneShift(aws)
+    fault = prepared(aws)
     kind.inject(fault, mark_of(fault))
     listed = [{**world.arc.shifts[0], "zonalShiftId": "replaced", "comment": "practice"}] * older
     with answering(world.server, LIST, lambda request: write_answer(request, {"items": listed})):

@@ -19,7 +19,8 @@ from tests.platforms.aws.stub import HOME as HOME  # noqa: PLC0414 - tests impor
 from tools.aws_admin import AwsAdmin
 
 AWAY = "210987654321"
-NORTH, SOUTH = "eu-west-1", "eu-south-1"
+NORTH = "eu-west-1"
+SOUTH = "eu-south-1"
 KEY = b"a key that only tests have"
 FLEET = "shop"
 LATER = datetime(2030, 1, 1, tzinfo=UTC)

@@ -8,8 +8,10 @@ from simian_army.embedded.aws_additions.zonal_shifts import TargetHealth, ZonalS
 from simian_army.testing.aws_samples.zonal import BalancerSamples, ClusterSamples, GroupSamples
 from tests.platforms.aws.world import World
 
-A, B, C = "euw1-az3", "euw1-az1", "euw1-az2"
-"""The ids of eu-west-1a, b and c in this account."""
+# The ids of eu-west-1a, b and c in this account.
+A = "euw1-az3"
+B = "euw1-az1"
+C = "euw1-az2"
 
 OPTED_IN = {"simian-army/chaos": "enabled"}
 

@@ -11,7 +11,9 @@ from typing import Any
 
 from tests.stub_server import Answer, Request, hang
 
-STDOUT, STDERR, ERROR = 1, 2, 3
+STDOUT = 1
+STDERR = 2
+ERROR = 3
 SUCCESS = {"metadata": {}, "status": "Success"}
 
 

@@ -78,7 +78,8 @@ def ready(pod: Obj, status: str = "True") -> Obj:
 
 def collections_of(found: Obj) -> tuple[str, str]:
     """The paths of the lists that have an object: that of its namespace, and that of the whole cluster."""
-    version, plural = found["apiVersion"], f"{found['kind'].lower()}s"
+    version = found["apiVersion"]
+    plural = f"{found['kind'].lower()}s"
     root = "/api/v1" if version == "v1" else f"/apis/{version}"
     scope = found["metadata"].get("namespace")
     return (f"{root}/namespaces/{scope}/{plural}" if scope else f"{root}/{plural}", f"{root}/{plural}")

@@ -89,7 +89,8 @@ def ask(
 
 def test_halts_of_all_namespaces_are_read_page_by_page_or_of_those_in_use_one_by_one() -> None:
     namespaces = [obj("v1", "Namespace", meta(name, annotations={HALT: "x"})) for name in "abc"]
-    api, names = FakeApi(namespaces, page_size=2), ("b", "d", "e", "f")
+    api = FakeApi(namespaces, page_size=2)
+    names = ("b", "d", "e", "f")
     found, requests = ask(api, lambda halts: halts.on_namespaces(None))
     assert (sorted(found), [request.query["limit"] for request in requests]) == (["a", "b", "c"], ["2", "2"])
     # where config names the namespaces, the list is not even tried

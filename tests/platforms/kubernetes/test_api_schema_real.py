@@ -82,7 +82,8 @@ def changed(obj: dict[str, Any], random: Random) -> dict[str, Any]:
 def test_a_real_server_refuses_what_we_refuse(real_cluster: Cluster, resource: str) -> None:
     assert list(find_mistakes(example(resource))) == []
     dry_run(real_cluster, resource, example(resource))
-    random, refused = Random(resource), 0
+    random = Random(resource)
+    refused = 0
     for _ in range(150):
         obj = changed(example(resource), random)
         if mistakes := list(find_mistakes(obj)):

@@ -52,7 +52,8 @@ def test_version_cluster_and_permissions_are_reported() -> None:
         "may create pods/eviction in other",
         "may patch nodes in the whole cluster",
     }
-    text, commands_are_off = "\n".join(lines), "fault container-kill: running commands"
+    text = "\n".join(lines)
+    commands_are_off = "fault container-kill: running commands"
     assert "v1.36.3" in text and "uid--kube-system" in text and "till" not in text
     assert commands_are_off in text and commands_are_off not in "\n".join(with_commands)
 
@@ -136,7 +137,8 @@ def test_a_cluster_that_is_away_or_answers_something_else_fails_the_check() -> N
 
 def test_custom_resources_that_are_not_installed_are_named() -> None:
     """One of two is enough: each is a target of the same faults."""
-    mesh, gateway = Selector("virtualservice"), Selector("backendtrafficpolicy")
+    mesh = Selector("virtualservice")
+    gateway = Selector("backendtrafficpolicy")
 
     def answer_as(*installed: str) -> Callable[[Request], Reply]:
         def reply(request: Request) -> Reply:

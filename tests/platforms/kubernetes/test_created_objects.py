@@ -21,9 +21,11 @@ def test_created_objects_and_their_pods_have_the_configured_labels_besides_their
         cluster.create("deployment", {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": about, "spec": spec})
         cluster.secrets().create_secret("shop", {"kind": "Secret", "metadata": {"name": "record"}})
         cluster.close()
-        (deployment,), (secret,) = server.objects("Deployment"), server.objects("Secret")
+        (deployment,) = server.objects("Deployment")
+        (secret,) = server.objects("Secret")
     for one in (deployment, deployment["spec"]["template"], secret):
-        labels, annotations = one["metadata"]["labels"], one["metadata"]["annotations"]
+        labels = one["metadata"]["labels"]
+        annotations = one["metadata"]["annotations"]
         assert (labels["cost-centre"], annotations["contact"]) == ("4711", "sre")
         assert labels["app"] == ("other" if one is secret else "proxy")
     assert deployment["spec"]["template"]["spec"]["imagePullSecrets"] == [{"name": "registry"}]

@@ -121,7 +121,8 @@ def test_login_matches_the_official_client(kind, split, tmp_path, monkeypatch):
     if split:  # the cluster comes from the first file, the user from the second
         files[0].write_text(json.dumps(json.loads(files[0].read_text()) | {"users": []}))
     files = files if split else files[:1]
-    path, official = os.pathsep.join(map(str, files)), Configuration()
+    path = os.pathsep.join(map(str, files))
+    official = Configuration()
 
     ours = _read_access(read_kubeconfig(files), path, ClusterSettings(context="shop"))
     load_kube_config(path, "shop", official)
@@ -174,7 +175,8 @@ def test_of_several_files_the_first_counts_and_paths_start_from_its_folder(tmp_p
 
 
 def test_a_certificate_is_shown_and_its_key_left_in_no_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    authority, tls = Authority(tmp_path), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority = Authority(tmp_path)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(*authority.issue("api", hosts=["kubernetes"]))
     tls.load_verify_locations(authority.file)
     tls.verify_mode = ssl.CERT_REQUIRED
@@ -212,6 +214,7 @@ def test_a_session_knows_its_ca_by_content(tmp_path: Path) -> None:
 
     for name in ("eu", "us"):
         (tmp_path / name).mkdir()
-    eu, us = Authority(tmp_path / "eu").file, Authority(tmp_path / "us").file
+    eu = Authority(tmp_path / "eu").file
+    us = Authority(tmp_path / "us").file
     assert fingerprint(str(eu)) == fingerprint(b"\n" + eu.read_bytes()) != fingerprint(str(us))
     assert fingerprint("") == ""

@@ -53,7 +53,8 @@ def test_the_status_of_a_budget_says_how_many_may_go(found: Obj, room: int | Non
 
 def test_a_budget_that_has_not_yet_counted_the_last_deletion_has_no_room() -> None:
     for wanted, expected, room in ((3, 3, 0), (3, 4, 1), (3, None, 1), (0, 3, 1)):
-        late, workload = budget(expectedPods=expected), replace(WEB, wanted=wanted)
+        late = budget(expectedPods=expected)
+        workload = replace(WEB, wanted=wanted)
         (floor,) = floors_of(late, workload=workload, ready=2)
         assert floor.room == room, "where the budget selects more than this workload, other pods may be ready"
         assert ("but only 2 are ready now" in floor.detail) is (room == 0)

@@ -18,13 +18,15 @@ HOUR = timedelta(hours=1)
 
 
 def evict(url: str, lasts: timedelta, lease: float) -> list[SimianError | None]:
-    clock, settings = SystemClock(), ClusterSettings(url=url, timeout=5.0)
+    clock = SystemClock()
+    settings = ClusterSettings(url=url, timeout=5.0)
     with closing(Kubernetes.connect(settings, clock, lambda: lease)) as cluster:
         return list(cluster.evict_all(PODS, None, clock.now() + lasts))
 
 
 def test_each_eviction_is_sent_once_and_only_while_the_fault_lasts_and_this_agent_leads() -> None:
-    success, refusal = Reply(201, {"kind": "Status", "status": "Success"}), status(429, "Cannot evict pod")
+    success = Reply(201, {"kind": "Status", "status": "Success"})
+    refusal = status(429, "Cannot evict pod")
     with serving(lambda request: refusal if "web-0/" in request.path else success) as server:
         # a request may take 5 s, and 2 s more of the lease must be left
         for lasts, lease, cause in ((timedelta(0), 100, "deadline passed"), (HOUR, 6.9, "lease has 6.9 s left")):

@@ -69,7 +69,8 @@ def test_a_plugin_that_hangs_is_ended_with_its_own_programs(tmp_path: Path) -> N
 
 
 def test_a_token_is_renewed_before_it_expires() -> None:
-    clock, failure = FakeClock(), PlatformError("the plugin fails")
+    clock = FakeClock()
+    failure = PlatformError("the plugin fails")
     answers = iter([("b", 20), failure, ("c", 4), ("d", 20)])
 
     def run_plugin() -> Credentials:

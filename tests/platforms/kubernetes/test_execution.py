@@ -98,7 +98,8 @@ def test_the_real_server_wants_both_verbs_and_logs_one(
     real_ground.deploy("app", 1)  # on a node without kubelet: the API server accepts commands, and none is run
     (pod,) = real_ground.pods()
     target = replace(POD, id=pod["metadata"]["uid"], name=pod["metadata"]["name"], scope=real_ground.scope)
-    mark, forbidden = real_cluster.audit_mark(), []
+    mark = real_cluster.audit_mark()
+    forbidden = []
     for verbs in ("get", "create", "get create"):
         name = f"may-{verbs.replace(' ', '-')}"
         kubeconfig = account(real_cluster, real_ground.scope, name, [rule("", "pods/exec", verbs)], [])

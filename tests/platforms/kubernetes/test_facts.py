@@ -41,7 +41,8 @@ def place_of(cluster: Kubernetes, name: str = "web") -> dict[str, tuple[str, ...
 
 def test_a_pod_stands_in_the_zone_and_region_of_its_node() -> None:
     objects = [node("n1"), node("n2", {"topology.kubernetes.io/zone": ""}), *pods_on(web="n1", other="n2", pending="")]
-    api, everything = FakeApi(objects), {"node": ("n1",), "zone": ("eu-1a",), "region": ("eu-1",)}
+    api = FakeApi(objects)
+    everything = {"node": ("n1",), "zone": ("eu-1a",), "region": ("eu-1",)}
     with serving(api) as server:
         with connected(server.url) as cluster:
             assert (place_of(cluster, "n1"), place_of(cluster)) == (everything, {"node": ("n1",)})
@@ -94,7 +95,8 @@ def test_running_pods_are_listed_on_each_selected_node() -> None:
     assert (second.fields[-1], second.labels) == (("spec.nodeName", "n2"), "app=web")
 
 
-CONFIGMAP, SECRET = "configmap/a", "secret/a"
+CONFIGMAP = "configmap/a"
+SECRET = "secret/a"
 
 
 def with_container(part: str = "containers", **fields: Any) -> dict[str, Any]:

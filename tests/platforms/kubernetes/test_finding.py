@@ -177,8 +177,10 @@ def test_pods_of_a_workload_share_one_copy_of_their_labels_and_levels() -> None:
 
 
 def test_owners_that_own_each_other_end_unread() -> None:
-    one, two = replicaset("one"), replicaset("two")
-    one["metadata"], two["metadata"] = meta("one", "shop", two), meta("two", "shop", one)
+    one = replicaset("one")
+    two = replicaset("two")
+    one["metadata"] = meta("one", "shop", two)
+    two["metadata"] = meta("two", "shop", one)
     with serving(FakeApi([namespace("shop"), one, two, pod("a", "shop", one)])) as server:
         with connected(server.url, namespaces=("shop",)) as cluster:
             assert cluster.find(POD)[0].levels[-2].labels is None

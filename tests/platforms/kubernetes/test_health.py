@@ -25,7 +25,8 @@ WEB = pod_of("shop/Deployment/web")
 def test_only_the_workloads_own_ready_pods_count() -> None:
     for ready_pods in (2, 3):
         objects = shop(ready_pods, replicas=3)
-        replicaset, other = objects[2], obj("apps/v1", "ReplicaSet", meta("other-1", "shop"))
+        replicaset = objects[2]
+        other = obj("apps/v1", "ReplicaSet", meta("other-1", "shop"))
         leaving = pod("leaving", "shop", replicaset, deletionTimestamp="2026-01-02T03:04:05Z")
         uncounted = [ready(pod("unready", "shop", replicaset), "False"), ready(leaving), ready(pod("a", "shop", other))]
         with serving(FakeApi([*objects, other, *uncounted])) as server, connected(server.url) as cluster:

@@ -19,7 +19,8 @@ from tests.platforms.kubernetes.stub import FakeApi, connected, meta, obj, page,
 from tests.stub_server import Reply, Request, serving
 
 LIST_PODS = Call("list", POD, "shop", partial=True)
-PARTIAL, WHOLE = Call("list", POD, partial=True), Call("list", POD)
+PARTIAL = Call("list", POD, partial=True)
+WHOLE = Call("list", POD)
 PAGES = {"": page([pod("a", "shop")], "2"), "2": page([pod("b", "shop")], "3"), "3": page([pod("c", "shop")])}
 
 

@@ -168,7 +168,8 @@ def test_a_login_that_hangs_ends_in_time_and_one_that_fails_raises() -> None:
 
 
 def test_expired_credentials_are_renewed_once_and_others_reused_for_a_second() -> None:
-    tokens, clock = iter(["old", "new", "newer"]), FakeClock()
+    tokens = iter(["old", "new", "newer"])
+    clock = FakeClock()
 
     def answer(request: Request) -> Reply:
         return Reply(401 if request.headers["authorization"] == "old" else 200, pod("web", "shop"))

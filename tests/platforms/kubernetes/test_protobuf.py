@@ -78,7 +78,8 @@ def test_a_damaged_answer_raises_no_other_error(start: int, length: int, inserte
 
 
 def test_an_object_that_cannot_be_read_hides_no_other() -> None:
-    good, created = GOOD[0], field(8, time_message("2026-01-02T03:04:05Z"))
+    good = GOOD[0]
+    created = field(8, time_message("2026-01-02T03:04:05Z"))
     bad = {
         "shop/\ufffd": good.replace(field(1, "a"), field(1, b"\xff"), 1),
         "shop/a": good.replace(created, field(8, field(1, 1 << 60))),

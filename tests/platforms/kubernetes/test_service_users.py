@@ -15,11 +15,9 @@ from tests.stub_server import Reply, Request, serving
 from tools.cluster.mesh import defined
 from tools.cluster.plane import Cluster
 
-BINDINGS, ROUTES, INGRESSES = (
-    "targetgroupbindings.elbv2.k8s.aws",
-    "httproutes.gateway.networking.k8s.io",
-    "ingresses.networking.k8s.io",
-)
+BINDINGS = "targetgroupbindings.elbv2.k8s.aws"
+ROUTES = "httproutes.gateway.networking.k8s.io"
+INGRESSES = "ingresses.networking.k8s.io"
 BINDING = obj("elbv2.k8s.aws/v1", "TargetGroupBinding", meta("web", "shop"))
 
 

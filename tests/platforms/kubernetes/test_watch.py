@@ -66,7 +66,8 @@ ADDED = event("ADDED", pod("b", "shop"))
     ],
 )
 def test_only_complete_changes_save_a_list(answer: Answer, is_enough: bool) -> None:
-    pods, versions = [pod("a", "shop")], count(5)
+    pods = [pod("a", "shop")]
+    versions = count(5)
 
     def respond(request: Request) -> Answer:
         if "watch" in request.query:

@@ -15,7 +15,8 @@ from simian_army.testing import FakeClock
 from tests.platforms.kubernetes.stub import FakeApi, Obj, connected, meta, obj, status
 from tests.stub_server import Reply, Request, serving
 
-ADMISSION, REGISTRATION = "admissionregistration.k8s.io/v1", "apiregistration.k8s.io/v1"
+ADMISSION = "admissionregistration.k8s.io/v1"
+REGISTRATION = "apiregistration.k8s.io/v1"
 POLICY = ExtensionService("validating webhook policy", "shop", "policy")
 
 
@@ -71,7 +72,8 @@ def test_every_way_to_name_a_service_is_found_on_every_page() -> None:
 
 
 def test_what_was_read_is_reused_for_a_while() -> None:
-    api, clock = FakeApi([service(selector={"app": "policy"})]), FakeClock()
+    api = FakeApi([service(selector={"app": "policy"})])
+    clock = FakeClock()
     with extensions(api, clock) as found:
         assert (found.services(), found.selector(POLICY)) == ((), {"app": "policy"})
         api.objects = [VALIDATING_POLICY, service(selector={"app": "other"})]
@@ -104,7 +106,8 @@ def test_a_missing_permission_is_named_and_the_list_is_tried_again() -> None:
 
 
 def test_an_expired_list_is_read_again_and_another_answer_is_an_error() -> None:
-    api, expired = FakeApi([webhooks("Validating", "none"), VALIDATING_POLICY], page_size=1), iter([True])
+    api = FakeApi([webhooks("Validating", "none"), VALIDATING_POLICY], page_size=1)
+    expired = iter([True])
 
     def answer(request: Request) -> Reply:
         return status(410, "expired") if request.query.get("continue") and next(expired, False) else api(request)

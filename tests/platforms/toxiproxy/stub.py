@@ -12,7 +12,8 @@ from simian_army.platforms.toxiproxy.server import id_of
 from simian_army.platforms.toxiproxy.settings import ToxiproxySettings
 from tests.stub_server import Reply
 
-FLEET, KEY = "shop-eu", b"a key of the fleet"
+FLEET = "shop-eu"
+KEY = b"a key of the fleet"
 MARK = Mark(FLEET, "abcdefgh27", "proxy-latency", datetime(2030, 1, 1, tzinfo=UTC), {}, "")
 LATENCY = {"type": "latency", "stream": "downstream", "toxicity": 1.0, "attributes": {"latency": 50, "jitter": 0}}
 

@@ -13,7 +13,9 @@ from simian_army.core.errors import UsageError
 from simian_army.core.model import Mark
 from simian_army.platforms.toxiproxy.marks import is_genuine, parse, toxic_name, without_number
 
-KEY, SERVER, PROXY = b"a key of the fleet", "http://127.0.0.1:8474", "shop-cart"
+KEY = b"a key of the fleet"
+SERVER = "http://127.0.0.1:8474"
+PROXY = "shop-cart"
 MARK = Mark("shop-eu", "abcdefgh27", "proxy-latency", datetime(2026, 5, 6, 7, 8, 9, 987654, tzinfo=UTC), {}, "")
 NAME = toxic_name(KEY, SERVER, PROXY, MARK)
 

@@ -49,7 +49,8 @@ def test_a_proxy_is_described(links: Links) -> None:
 def test_another_fleet_neither_sees_a_toxic_as_its_own_nor_adds_a_second(links: Links) -> None:
     links.proxy("p")
     with connected(links.url) as toxiproxy, connected(links.url, fleet="shop-eu-2") as other_fleet:
-        target, nobody = at(links.url, "p"), at(links.url, "none")
+        target = at(links.url, "p")
+        nobody = at(links.url, "none")
         toxiproxy.add(target, MARK, {**LATENCY, "toxicity": 0.3})
         (toxic,) = links.proxies()["p"]["toxics"]
         assert (toxic["attributes"], toxic["toxicity"]) == (LATENCY["attributes"], 0.3)
@@ -97,7 +98,8 @@ def test_a_forged_mark_is_reported_and_left_alone(links: Links) -> None:
     for name in ("a", "b"):
         links.proxy(name)
     with connected(links.url) as toxiproxy:
-        a, b = at(links.url, "a"), at(links.url, "b")
+        a = at(links.url, "a")
+        b = at(links.url, "b")
         copied = toxiproxy.toxic(a, MARK)
         longer = toxiproxy.toxic(b, replace(MARK, deadline=datetime(2031, 1, 1, tzinfo=UTC)))
         for toxic in (copied, "simian-shop-eu-nonsense", longer.replace("-1924992000-", "-1924992999-")):

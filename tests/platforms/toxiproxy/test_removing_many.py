@@ -121,7 +121,8 @@ def test_what_is_not_sent_in_time_follows_with_the_next_attempt(monkeypatch: pyt
     server = ProxyServer(dict.fromkeys(NAMES, take_long))
     with serving(server) as stub, connected(stub.url, clock=clock, timeout=60.0) as toxiproxy:
         marked = add_toxics(toxiproxy, stub, server)
-        first, second = toxiproxy.remove_all(marked), toxiproxy.remove_all(marked)
+        first = toxiproxy.remove_all(marked)
+        second = toxiproxy.remove_all(marked)
     assert [(removal.removed, removal.under_way) for removal in first] == [(True, False)] * 2 + [(False, True)] * 2
     postponed = "p2: removal of the toxic was postponed, because this batch exceeded its 10 s time limit"
     assert postponed in first[2].trouble
@@ -129,7 +130,8 @@ def test_what_is_not_sent_in_time_follows_with_the_next_attempt(monkeypatch: pyt
 
 
 def test_removals_are_sent_together_and_a_server_that_is_away_keeps_back_no_other() -> None:
-    together, server = threading.Barrier(4, timeout=20), ProxyServer()
+    together = threading.Barrier(4, timeout=20)
+    server = ProxyServer()
 
     def wait_for_all(request: Request) -> Reply:
         if request.method == "DELETE":

@@ -4,7 +4,8 @@ import pytest
 
 from simian_army.resilience.local.addresses import Address, Command, addresses_in, redirect
 
-CACHE, PROXY = Address("localhost", 6379), Address("127.0.0.1", 40000)
+CACHE = Address("localhost", 6379)
+PROXY = Address("127.0.0.1", 40000)
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,8 @@ from simian_army.core.errors import ConfigError
 from simian_army.resilience.local.addresses import Address, Command, redirect
 from simian_army.resilience.local.env_files import MAX_BYTES, read_env_files
 
-SHOP, OTHER = "URL=postgres://localhost:5432/shop\n", "URL=postgres://localhost:5432/other\n"
+SHOP = "URL=postgres://localhost:5432/shop\n"
+OTHER = "URL=postgres://localhost:5432/other\n"
 PROXIED = {"URL": "postgres://localhost:40000/shop"}
 
 

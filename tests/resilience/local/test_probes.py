@@ -16,7 +16,9 @@ def probe(responses, watch, headers=None):
 
     Return each request with its time, and the prober's state after each.
     """
-    requests, states, left = [], [], list(responses)
+    requests = []
+    states = []
+    left = list(responses)
 
     async def answer(reader, writer):
         with closing(writer):
@@ -30,7 +32,8 @@ def probe(responses, watch, headers=None):
     with closing(VirtualLoop()) as loop, patch.object(clock, "now", loop.unix_time):
         with closing(loop.run_until_complete(asyncio.start_server(answer, "127.0.0.1", 0))) as server:
             prober = Prober(server.sockets[0].getsockname()[1], headers or {})
-            began, _task = loop.unix_time(), loop.create_task(watch(prober))
+            began = loop.unix_time()
+            _task = loop.create_task(watch(prober))
             while len(states) < len(responses) and loop.time() < 100:
                 loop.sleep(0.2)
         loop.cancel_all()

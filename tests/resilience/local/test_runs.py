@@ -41,7 +41,8 @@ class Laptop:
     """Runs `simian test` as a process, in a folder of its own."""
 
     def __init__(self, folder):
-        self.folder, self.port = folder, str(free_port())
+        self.folder = folder
+        self.port = str(free_port())
         self.env = {"PORT": self.port, "TMPDIR": str(folder), "no_proxy": "*"}
 
     def start(self, *words, **env):

@@ -15,7 +15,8 @@ from simian_army.results.record import RunRecord
 from simian_army.results.resilience import report_result
 from tests.resilience.workers.queue_world import EXITS, NEVER, Queue
 
-ABANDONS, STOPS = "abandons-jobs-on-shutdown", "stops-consuming"
+ABANDONS = "abandons-jobs-on-shutdown"
+STOPS = "stops-consuming"
 
 
 def results(report):

@@ -25,7 +25,8 @@ CONNECT = ""
 MAX_OUTSTANDING = 50
 
 _TLS = ssl.create_default_context()
-_TLS.check_hostname, _TLS.verify_mode = False, ssl.CERT_NONE
+_TLS.check_hostname = False
+_TLS.verify_mode = ssl.CERT_NONE
 
 
 @dataclass(frozen=True)
@@ -62,17 +63,21 @@ class Connection:
     """Sends requests one at a time. Like a connection pool of one, it reconnects when necessary."""
 
     def __init__(self, target: Target, *, reuse: bool = False) -> None:
-        self._target, self._reuse = target, reuse
+        self._target = target
+        self._reuse = reuse
         self._socket: socket.socket | None = None
         self._previous: float | None = None
 
     def get(self, path: str, timeout: float) -> Request:
         """Send a request and read the whole response. Nothing is retried. ``path`` may be ``METHOD PATH JSON``."""
-        began, previous = CLOCK.monotonic(), self._previous
+        began = CLOCK.monotonic()
+        previous = self._previous
         try:
             end, status, keeps_alive = self._exchange(path, timeout)
         except (OSError, HTTPException) as error:
-            end, status, keeps_alive = _classify(error), 0, False
+            end = _classify(error)
+            status = 0
+            keeps_alive = False
         if self._reuse and keeps_alive:
             self._previous = began
         else:
@@ -116,7 +121,8 @@ class Load:
     """Sends requests in the background until the ``with`` block ends, which abandons those that are waiting."""
 
     def __init__(self) -> None:
-        self._stopping, self._lock = threading.Event(), threading.Lock()
+        self._stopping = threading.Event()
+        self._lock = threading.Lock()
         self._finished: list[Request] = []
         self._waiting: dict[Connection, tuple[str, float]] = {}
         self._threads: list[threading.Thread] = []
@@ -134,7 +140,8 @@ class Load:
         """Send a request every ``interval`` seconds, but only after the previous one has ended."""
 
         def send() -> None:
-            connection, delay = Connection(target, reuse=reuse), 0.0
+            connection = Connection(target, reuse=reuse)
+            delay = 0.0
             while not self._stopping.wait(delay):
                 delay = max(0, interval - self._send(connection, path, timeout).seconds)
             connection.close()

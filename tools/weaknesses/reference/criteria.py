@@ -35,8 +35,10 @@ STALL = 5
 """A route that does not use a dependency stalls if a request takes this many seconds longer than usual."""
 ONSET = 5
 """A request that waits for all of an outage except this many seconds has waited for the whole outage."""
-TOLERANCE_SECONDS, TOLERANCE_SHARE = 3, 0.25
-"""The reported duration of a hang may differ from the real one by the larger of these."""
+
+# The reported duration of a hang may differ from the real one by the larger of these.
+TOLERANCE_SECONDS = 3
+TOLERANCE_SHARE = 0.25
 
 SIGKILL = 137
 NOT_USED = "not used"

@@ -23,8 +23,10 @@ from tools.weaknesses.reference.server import PAUSE, FailingServer, RealServer
 from tools.weaknesses.reference.workload import Workload
 
 RESTARTS = 3
-BURST_INTERVAL, BURST_SECONDS = 0.025, 5
-"""New connections race with kube-proxy, so 40 a second are opened around the deletion of the old pod."""
+
+# New connections race with kube-proxy, so 40 a second are opened around the deletion of the old pod.
+BURST_INTERVAL = 0.025
+BURST_SECONDS = 5
 TIMEOUT = 20
 IDLE = 60
 DRAIN = 2
@@ -132,7 +134,9 @@ def _first_requests(workload: Workload) -> tuple[Requests, bool]:
 
 def _restart(workload: Workload) -> tuple[Ending, dict[Request, str]]:
     """Return how the old pod ended, and the outcome of every request."""
-    old, service, baselines = workload.pod, workload.service_target(), workload.baselines
+    old = workload.pod
+    service = workload.service_target()
+    baselines = workload.baselines
     fastest = min(baselines, key=lambda path: baselines[path].seconds)
     began = CLOCK.monotonic()
     until("kube-proxy's rules", lambda: Connection(service).get(fastest, TIMEOUT).end == "answered", every=0.5)
@@ -237,7 +241,8 @@ def _wait_for_end(pod: Pod, grace_period: int, listening: Load) -> tuple[Ending,
     pause(1)  # for the Event of a failed hook
     if not pod.exits:
         raise UnreliableError(f"the kubelet did not report how {pod.name} ended")
-    (exited, code), deleted = max(pod.exits.values()), pod.deleted or CLOCK.monotonic()
+    exited, code = max(pod.exits.values())
+    deleted = pod.deleted or CLOCK.monotonic()
     stopped_after = None if refused is None else round(refused - deleted, 1)
     return Ending(grace_period, code, round(exited - deleted, 1), stopped_after, pod.hook_failed), refused
 

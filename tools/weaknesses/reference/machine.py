@@ -54,9 +54,13 @@ class Machine:
     """A node that is being observed. Use ``open_machine``."""
 
     def __init__(self, node: Node, in_network: ThreadPoolExecutor, control: Load) -> None:
-        self.node, self.pods = node, PodWatch(node)
-        self._in_network, self._control, self._turn = in_network, control, threading.Lock()
-        self._freezer, self._is_closed = threading.Lock(), False
+        self.node = node
+        self.pods = PodWatch(node)
+        self._in_network = in_network
+        self._control = control
+        self._turn = threading.Lock()
+        self._freezer = threading.Lock()
+        self._is_closed = False
         self.cpu = CpuMeter(CGROUPS / "cpuacct" / node.folder.name / "cpuacct.usage")
 
     def target(self, address: str, port: int, *, https: bool = False) -> Target:

@@ -44,7 +44,8 @@ class Observer:
             yield Job(f"{entry.name}-{part}", partial(self._observe_part, entry, part, observe))
 
     def _observe_part(self, entry: Entry, part: str, observe: Callable[[Workload], object]) -> str:
-        file, service = self._file(entry, part), entry.service
+        file = self._file(entry, part)
+        service = entry.service
         if not file.exists():
             with deployed(self.machine, self.testbed, entry, f"{entry.name}-{part}") as testbed:
                 store.write(file, observe(Workload(self.machine, testbed, entry.name, service)))

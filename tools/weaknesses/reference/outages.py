@@ -56,7 +56,8 @@ class DependencyObserver:
     """Runs the failures of one dependency in turn. Once a probe has hidden a fact, it uses a copy without liveness."""
 
     def __init__(self, workload: Replica, server: FailingServer) -> None:
-        self._workload, self._server = workload, server
+        self._workload = workload
+        self._server = server
         self._template = workload.template
         self._used: list[str] = []
 
@@ -150,8 +151,10 @@ class DependencyObserver:
         return self._workload.observe(scenario, self._template)
 
     def _measure_traffic(self, path: str) -> Route:
-        received, seconds = self._server.received_segments, self._workload.baselines[path].seconds
-        busy, idle = [], []
+        received = self._server.received_segments
+        seconds = self._workload.baselines[path].seconds
+        busy = []
+        idle = []
         for _ in range(3 if seconds > SLOW else 9):
             before = received()
             request = Connection(self._workload.target()).get(path, GIVE_UP)
@@ -236,7 +239,8 @@ class DependencyObserver:
         workload = self._workload
         usual = workload.pod.readiness[0][0] - workload.pod.created
         with self._server.stopped():
-            pod, serving_since = workload.replace_pod(), None
+            pod = workload.replace_pod()
+            serving_since = None
             end = CLOCK.monotonic() + usual + STOPPED_AT_START
             while not (restart := pod.first_restart(pod.created)):
                 now = CLOCK.monotonic()
@@ -291,7 +295,8 @@ class DependencyObserver:
 
     def _hold(self, load: Load, seconds: float, since: float, is_known: Callable[[], bool] = bool) -> Outage:
         """Wait while a failure lasts, unless a probe has killed the container after ``since``. Then stop the load."""
-        pod, began = self._workload.pod, CLOCK.monotonic()
+        pod = self._workload.pod
+        began = CLOCK.monotonic()
         while CLOCK.monotonic() < began + seconds and not by_probe(pod.first_restart(since)) and not is_known():
             pause(1)
         load.stop()

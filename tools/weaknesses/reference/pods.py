@@ -122,7 +122,8 @@ class PodWatch:
         return max((delay for pod in pods for reported, delay in pod.delays if reported > since), default=0)
 
     def _follow(self, path: str, record: Callable[[str, Obj], None]) -> None:
-        admin, version = self._node.admin, ""
+        admin = self._node.admin
+        version = ""
         trust = ssl.create_default_context(cafile=str(self._node.ca))
         with suppress(OSError, HTTPException):  # the cluster has stopped
             while True:
@@ -135,12 +136,14 @@ class PodWatch:
                             record(change["type"], change["object"])
 
     def _record_pod(self, change: str, pod: Obj) -> None:
-        metadata, now = pod["metadata"], CLOCK.monotonic()
+        metadata = pod["metadata"]
+        now = CLOCK.monotonic()
         new = Pod(metadata["name"], metadata["namespace"], metadata.get("labels", {}).get("app", ""), now)
         history = self._pods.setdefault(metadata["uid"], new)
         history.update(pod, now)
         if change == "DELETED":
-            history.deleted, history.is_gone = history.deleted or now, True
+            history.deleted = history.deleted or now
+            history.is_gone = True
 
     def _record_event(self, change: str, event: Obj) -> None:
         pod = self._pods.get(event["involvedObject"].get("uid"))

@@ -134,7 +134,9 @@ class Replica(ABC):
 
     def _works(self, path: str) -> bool:
         """Send a few requests. The first time that all succeed, they become the route's baseline."""
-        baseline, connection, requests = self.baselines.get(path), Connection(self.target(), reuse=True), []
+        baseline = self.baselines.get(path)
+        connection = Connection(self.target(), reuse=True)
+        requests = []
         for _ in range(3 if baseline is None or baseline.seconds < SLOW else 1):
             requests.append(last := connection.get(path, 15))
             if last.end != "answered" or (last.status != baseline.status if baseline else last.status >= 400):

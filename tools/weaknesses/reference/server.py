@@ -48,8 +48,11 @@ class RealServer:
     """The server of a dependency, in a namespace that no other observation uses. Each failure is a ``with`` block."""
 
     def __init__(self, machine: Machine, testbed: Testbed, dependency: Dependency) -> None:
-        self._machine, self._testbed, self._name = machine, testbed, dependency.server
-        self._admin, self._service = machine.node.admin, f"{testbed.objects}/services/{dependency.host}"
+        self._machine = machine
+        self._testbed = testbed
+        self._name = dependency.server
+        self._admin = machine.node.admin
+        self._service = f"{testbed.objects}/services/{dependency.host}"
         self.is_optional = dependency.optional
         # Otherwise a frozen server would fail its readiness probe, and the Service would turn the hang into a refusal.
         spec = self._admin.patch(self._service, {"spec": {"publishNotReadyAddresses": True}})["spec"]

@@ -71,7 +71,9 @@ def _versions(runtime: str) -> Mapping[str, str]:
 def _own_code(runtime: str) -> list[str]:
     """Identify our files by their contents, and builds by their folder in the cache, whose name is a digest."""
     files, config = IMAGES[runtime].contents()
-    found, sources, builds = {repr(config.get("Cmd"))}, f"{_SOURCES}/", f"{build.cache()}/"
+    found = {repr(config.get("Cmd"))}
+    sources = f"{_SOURCES}/"
+    builds = f"{build.cache()}/"
     for file in (str(each) for each in files.values() if isinstance(each, Path)):  # strings are much faster here
         if file.startswith(sources):
             found.add(hashlib.sha256(Path(file).read_bytes()).hexdigest())
@@ -82,7 +84,8 @@ def _own_code(runtime: str) -> list[str]:
 
 def _format(value: object, indent: str = "", taken: int = 0) -> str:
     """Return JSON in which whatever fits is on one line, so that a changed fact is a small diff."""
-    line, inner = json.dumps(value), f"{indent}  "
+    line = json.dumps(value)
+    inner = f"{indent}  "
     if len(indent) + taken + len(line) < _WIDTH or not isinstance(value, dict | list):
         return line
     if isinstance(value, list):

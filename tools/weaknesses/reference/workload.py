@@ -21,7 +21,8 @@ class Workload(Replica):
     def __init__(self, machine: Machine, testbed: Testbed, name: str, service: Service) -> None:
         self.machine = machine
         self.testbed = testbed
-        self._admin, self._path = machine.node.admin, f"{testbed.deployments}/{name}"
+        self._admin = machine.node.admin
+        self._path = f"{testbed.deployments}/{name}"
         super().__init__(name, service, self._admin.get(self._path)["spec"]["template"])
         self.pod = self._next_pod()
 

@@ -152,7 +152,8 @@ class Manager:
             self._queue[heapq.heappop(self._due)[1]] = None
 
     def _reconcile(self, key: Key) -> None:
-        work, obj = RECONCILE.get(key.resource), self.cluster.store.get(key)
+        work = RECONCILE.get(key.resource)
+        obj = self.cluster.store.get(key)
         if work is None or obj is None or (key.resource == POD.id and self.kubelet and self.kubelet.take(key, obj)):
             return
         try:

@@ -36,7 +36,9 @@ from simian_army.embedded.kube.resources import (
 from simian_army.embedded.kube.store import Key
 
 Json = dict[str, Any]
-HASH, REVISION, STATEFUL = "pod-template-hash", "controller-revision-hash", "statefulset.kubernetes.io"
+HASH = "pod-template-hash"
+REVISION = "controller-revision-hash"
+STATEFUL = "statefulset.kubernetes.io"
 ROLLOUT = "deployment.kubernetes.io/revision"
 """The annotation that numbers a Deployment's rollouts. It is set on the Deployment and on each ReplicaSet."""
 
@@ -78,7 +80,8 @@ def _with_availability(obj: Json) -> Json:
 
     The condition is true if at most a quarter of its pods are unavailable.
     """
-    wanted, status = int(spec_of(obj).get("replicas", 1)), obj["status"]
+    wanted = int(spec_of(obj).get("replicas", 1))
+    status = obj["status"]
     available = {"type": "Available", "status": str(status["availableReplicas"] >= wanted - wanted // 4)}
     others = [condition for condition in status.get("conditions") or () if condition["type"] != "Available"]
     return put(obj, ("status", "conditions"), [*others, available])
@@ -131,7 +134,8 @@ def daemonset(cluster: Cluster, key: Key, startup: float) -> float:
     """Reconcile a DaemonSet: run one pod on each node whose taints the pod tolerates."""
     del startup
     owner = cluster.get(DAEMONSET, key.namespace, key.name)
-    pods, revision = _alive(cluster, owner), _digest(spec_of(owner)["template"])
+    pods = _alive(cluster, owner)
+    revision = _digest(spec_of(owner)["template"])
     _keep_revision(cluster, owner)
     served = {spec_of(pod).get("nodeName") for pod in pods}
     spec = spec_of(owner)["template"]["spec"]
@@ -195,7 +199,8 @@ def _keep_revision(cluster: Cluster, owner: Json) -> None:
 
     If the same template was used before, its existing ControllerRevision is renumbered.
     """
-    template, namespace = spec_of(owner)["template"], str(meta(owner)["namespace"])
+    template = spec_of(owner)["template"]
+    namespace = str(meta(owner)["namespace"])
     name = f"{name_of(owner)}-{_digest(template)}"
     numbers = {name_of(kept): kept["revision"] for kept in _children(cluster, owner, CONTROLLER_REVISION.id)}
     newest = max(numbers.values(), default=0)

@@ -23,15 +23,17 @@ PERMISSIONS = (
     ("elasticache:TestFailover",),
 )
 
-MOST_TESTS, DAY = 15, timedelta(hours=24)
-"""AWS's quota for test failovers, and the rolling period that it applies to."""
+# AWS's quota for test failovers, and the rolling period that it applies to.
+MOST_TESTS = 15
+DAY = timedelta(hours=24)
 
 LONGEST_REPLACEMENT = timedelta(hours=1)
 """A node replacement is assumed to have finished after this long, even if AWS has reported no completion event."""
 
 # text to match in the messages of ElastiCache events
 _TESTED = "Test Failover API called"
-_RECOVERING, _RECOVERED = "Recovering cache nodes", ("Finished recovery", "Recovery completed")
+_RECOVERING = "Recovering cache nodes"
+_RECOVERED = ("Finished recovery", "Recovery completed")
 _PROMOTED = "Failover *to replica node * completed"
 _LISTED = 10
 
@@ -42,7 +44,8 @@ class CacheFailover(Failover):
     def plan(self, obj: Json, now: datetime) -> FailoverPlan:
         if self.params["to"]:
             raise self.refusal("ElastiCache chooses the new primary automatically; remove the `to` parameter")
-        shards, nodes = obj.get("NodeGroups") or (), obj["Nodes"]
+        shards = obj.get("NodeGroups") or ()
+        nodes = obj["Nodes"]
         self.expect_available(
             [
                 ("the cache", obj.get("Status")),
@@ -84,7 +87,9 @@ class CacheFailover(Failover):
         shard = next((each for each in obj.get("NodeGroups") or () if each.get("NodeGroupId") == before["shard"]), None)
         if shard is None:
             return Evidence(holds=False, detail=f"shard {before['shard']} no longer exists") if obj else GONE
-        nodes, old, new = _names(shard), before["writer"], _primary(shard)
+        nodes = _names(shard)
+        old = before["writer"]
+        new = _primary(shard)
         # the group reports the failovers of its other shards too
         events = [
             event
@@ -109,7 +114,8 @@ class CacheFailover(Failover):
 
         Tags and nodes are omitted to reduce the number of API requests.
         """
-        region, name = self.port.region(self.target), self.target.name
+        region = self.port.region(self.target)
+        name = self.target.name
         try:
             found = region.each(
                 "elasticache", "DescribeReplicationGroups", "ReplicationGroups", ReplicationGroupId=name
@@ -123,7 +129,8 @@ class CacheFailover(Failover):
 
         The choice is seeded with the date, so that `simian why` can predict it.
         """
-        named, ids = self.params["shard"], [str(shard.get("NodeGroupId")) for shard in shards]
+        named = self.params["shard"]
+        ids = [str(shard.get("NodeGroupId")) for shard in shards]
         if named and named not in ids:
             raise self.refusal(f"shard {named} does not exist; set `shard` to one of {join_first(ids, _LISTED)}")
         possible = [shard for shard in shards if named in (None, "", shard.get("NodeGroupId")) and _names(shard)[1:]]

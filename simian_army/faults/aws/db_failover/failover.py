@@ -17,7 +17,11 @@ from simian_army.core.model import Evidence, Json, Target
 from simian_army.core.ports.aws import AwsPort
 from simian_army.core.values import Value
 
-GLOBAL, MAINTENANCE, OTHER_CLASS, PARAMETERS = RISKS = ("global", "maintenance", "other-class", "parameters")
+GLOBAL = "global"
+MAINTENANCE = "maintenance"
+OTHER_CLASS = "other-class"
+PARAMETERS = "parameters"
+RISKS = (GLOBAL, MAINTENANCE, OTHER_CLASS, PARAMETERS)
 """The conditions under which a failover could cause more than a brief outage.
 
 The fault is refused if one of them applies, unless the user lists it in the ``accept`` parameter.
@@ -51,7 +55,9 @@ class Failover(ABC):
     """Fails over one database or cache. AWS request errors propagate to the caller."""
 
     def __init__(self, port: AwsPort, target: Target, params: Json) -> None:
-        self.port, self.target, self.params = port, target, params
+        self.port = port
+        self.target = target
+        self.params = params
 
     @abstractmethod
     def plan(self, obj: Json, now: datetime) -> FailoverPlan:

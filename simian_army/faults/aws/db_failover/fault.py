@@ -14,7 +14,8 @@ from simian_army.faults.aws.common import READ_PERMISSIONS, MomentaryFault, last
 from simian_army.faults.aws.db_failover import elasticache, rds
 from simian_army.faults.aws.db_failover.failover import RISKS, UNTOUCHED, Failover
 
-DATABASE, CACHE = "database", "cache"
+DATABASE = "database"
+CACHE = "cache"
 
 TAKES = {DATABASE: 600.0, CACHE: 1800.0}
 """The time limit for a failover, in seconds, by kind of target.
@@ -74,12 +75,14 @@ class DbFailover(MomentaryFault):
         return TAKES[fault.target.kind]
 
     def prepare(self, fault: Fault) -> Json | None:
-        failover, obj = self._failover(fault), self.port.get(fault.target)
+        failover = self._failover(fault)
+        obj = self.port.get(fault.target)
         if obj is None:
             raise failover.refusal("not found")
         plan = failover.plan(obj, self.clock.now())
         if refused := sorted(plan.risks.keys() - failover.params["accept"]):
-            reasons, accept = "; ".join(plan.risks[risk] for risk in refused), ", ".join(sorted(plan.risks))
+            reasons = "; ".join(plan.risks[risk] for risk in refused)
+            accept = ", ".join(sorted(plan.risks))
             raise failover.refusal(f"{reasons}; to allow this, set `accept: [{accept}]` in the fault's `params`")
         return {**plan.before, "accepted": list(plan.risks.values())}
 
@@ -105,7 +108,8 @@ class DbFailover(MomentaryFault):
         return self._failover(fault).progress(fault.undo)
 
     def _failover(self, fault: Fault) -> Failover:
-        target, params = fault.target, read_params(fault, self.params)
+        target = fault.target
+        params = read_params(fault, self.params)
         if target.kind == CACHE:
             return elasticache.CacheFailover(self.port, target, params)
         return rds.failover_type(target)(self.port, target, params)

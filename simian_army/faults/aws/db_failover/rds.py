@@ -100,7 +100,8 @@ class _RdsFailover(Failover):
         if obj.get("Engine") in _WITHOUT_BLUE_GREEN:
             return
         for each in self.port.region(self.target).each("rds", "DescribeBlueGreenDeployments", "BlueGreenDeployments"):
-            is_over, name = each.get("Status") == "SWITCHOVER_COMPLETED", each.get("BlueGreenDeploymentName")
+            is_over = each.get("Status") == "SWITCHOVER_COMPLETED"
+            name = each.get("BlueGreenDeploymentName")
             if is_over and self.target.id == each.get("Source"):
                 raise self.refusal(
                     f"this database was replaced in the blue/green deployment {name}; fail over the new database "
@@ -127,7 +128,8 @@ class ClusterFailover(_RdsFailover):
                 else "remove its opt-in tag"
             )
             raise self.refusal(f"the cluster has {len(writers)} writers, but a failover needs exactly one; {hint}")
-        writer, successors = writers[0], self._successors(obj)
+        writer = writers[0]
+        successors = self._successors(obj)
         self._expect_no_blue_green(obj)
         risks = self._risks(obj)
         if name := obj.get("GlobalClusterIdentifier"):
@@ -147,10 +149,12 @@ class ClusterFailover(_RdsFailover):
 
     def progress(self, before: Json) -> Evidence:
         events = self._events("db-cluster", datetime.fromisoformat(before["since"]))
-        obj, old = self.port.get(self.target), before["writer"]
+        obj = self.port.get(self.target)
+        old = before["writer"]
         if obj is None:
             return GONE
-        writers, status = [member["name"] for member in obj["Members"] if member["writer"]], obj.get("Status")
+        writers = [member["name"] for member in obj["Members"] if member["writer"]]
+        status = obj.get("Status")
         if writers and old not in writers:
             return Evidence(holds=True, detail=f"{writers[0]} has taken over from {old}")
         detail = f"the writer is still {old}" if writers else "the cluster has no writer"
@@ -159,7 +163,8 @@ class ClusterFailover(_RdsFailover):
 
     def _successors(self, obj: Json) -> list[Json]:
         """Return the readers that may be promoted: the one the user named, or else those with the highest priority."""
-        readers, named = [member for member in obj["Members"] if not member["writer"]], self.params["to"]
+        readers = [member for member in obj["Members"] if not member["writer"]]
+        named = self.params["to"]
         if not readers:
             raise self.refusal("the cluster has no reader to promote; add one in another zone")
         if not named:
@@ -202,10 +207,12 @@ class InstanceFailover(_RdsFailover):
 
     def progress(self, before: Json) -> Evidence:
         events = self._events("db-instance", datetime.fromisoformat(before["since"]))
-        obj, old = self.port.get(self.target), before["writer"]
+        obj = self.port.get(self.target)
+        old = before["writer"]
         if obj is None:
             return GONE
-        zone, status = obj["Members"][0]["zone"], obj.get("DBInstanceStatus")
+        zone = obj["Members"][0]["zone"]
+        status = obj.get("DBInstanceStatus")
         if zone and old and zone != old:
             return Evidence(holds=True, detail=f"the standby in {zone} has taken over from the writer in {old}")
         if last(events, *_COMPLETED):  # AWS shows the new zone minutes later

@@ -69,7 +69,8 @@ def unconfirmed_failovers(
 
 
 def _plan(port: AwsPort, target: Target, now: datetime) -> Json:
-    failover, obj = _failover(port, target), port.get(target)
+    failover = _failover(port, target)
+    obj = port.get(target)
     if obj is None:
         raise failover.refusal("not found; remove it from the template")
     plan = failover.plan(obj, now)

@@ -88,7 +88,8 @@ class Experiment(Value):
         the experiment's status message. An experiment that was stopped at the fault's ``deadline`` is not considered
         aborted, as long as all of its actions had started.
         """
-        status, ended = self.status, moment(self.described.get("endTime"))
+        status = self.status
+        ended = moment(self.described.get("endTime"))
         if status in (*STARTING, "running"):
             return "", ""
         if status != "completed" and not any(map(_has_started, self._actions.values())):

@@ -136,7 +136,8 @@ class Fis(Value):
 
     def prepare(self, fault: Fault) -> Json | None:
         read_params(fault, self.params)
-        template, region = _checked_template(fault), self.port.region(fault.target)
+        template = _checked_template(fault)
+        region = self.port.region(fault.target)
         expect_free(self.port, fault)
         running = [each for each in list_experiments(region, fault.target.name) if each.status not in ENDED]
         _refuse(
@@ -177,7 +178,8 @@ class Fis(Value):
             raise Gone(f"{fault.target}: not found")
         if _read(obj).digest != _undo(fault, "template"):
             raise Refused("the template was modified after the safety checks")
-        start, token = self._start(fault, mark), _token(fault, mark)
+        start = self._start(fault, mark)
+        token = _token(fault, mark)
         # Recorded before the request: if its response is lost, the revert waits for a late start.
         start.sent = self.clock.monotonic()
         request = {"clientToken": token, "experimentTemplateId": fault.target.name, "tags": tags_for(mark)}
@@ -203,7 +205,8 @@ class Fis(Value):
         if mark is None:
             detail = "the fault's tags are missing from the experiment template" if obj else "the template was deleted"
             return Evidence(holds=False, detail=detail, code=Code.LOST_MARK if obj else Code.OTHER)
-        experiment, start = self._find(fault, mark), self._start(fault, mark)
+        experiment = self._find(fault, mark)
+        start = self._start(fault, mark)
         if experiment is None:
             return Evidence(holds=False, detail="this run's experiment has not appeared in FIS yet", under_way=True)
         ending, more = experiment.ending()
@@ -269,7 +272,8 @@ class Fis(Value):
             return (
                 f"FIS has not reported any resources for target {maybe_quoted(unnamed[0])} in the experiment template"
             )
-        start.reach, start.chosen = template.with_chosen(chosen).reach(fault.target.scope), chosen
+        start.reach = template.with_chosen(chosen).reach(fault.target.scope)
+        start.chosen = chosen
         return ""
 
     def _is_loss_unnoticed(self, fault: Fault, experiment: Experiment, chosen: Mapping[str, Sequence[str]]) -> bool:
@@ -316,7 +320,8 @@ class Fis(Value):
         """Describe how a stopped or completed experiment ended."""
         ending, more = experiment.ending(mark.deadline)
         if ending in ("", COMPLETED) and (unconfirmed := self._unconfirmed_failovers(fault, start, experiment)):
-            ending, more = ABORTED, f", but {join_first([each.detail for each in unconfirmed], _NAMED, '; ')}"
+            ending = ABORTED
+            more = f", but {join_first([each.detail for each in unconfirmed], _NAMED, '; ')}"
         detail = f"{experiment}{more}; {experiment.summary}"
         return Evidence(holds=True, detail=detail, facts={STEPS: list(experiment.steps())}, ending=ending)
 
@@ -337,7 +342,9 @@ class Fis(Value):
 
     def _find(self, fault: Fault, mark: Mark) -> Experiment | None:
         """Return the fault's experiment. If another process started it, look it up by its tags."""
-        start, region, template_id = self._start(fault, mark), self.port.region(fault.target), fault.target.name
+        start = self._start(fault, mark)
+        region = self.port.region(fault.target)
+        template_id = fault.target.name
         if not start.id:
             ours: list[Experiment] = []
             with suppress(PlatformError):  # the result for a deleted template is undocumented

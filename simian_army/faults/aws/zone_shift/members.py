@@ -66,7 +66,8 @@ def read_members(region: AwsRegion, target: Target, obj: Json) -> list[Members]:
 def _instances(target: Target, group: Json) -> Members:
     if refusal := node_refusal(group):
         raise Refused(f"{target}: each instance in the group is {refusal}")
-    weights, wanted = facts.weights(group), group.get("DesiredCapacity") or 0
+    weights = facts.weights(group)
+    wanted = group.get("DesiredCapacity") or 0
     if (serving := sum(weights.values())) < wanted:
         raise Refused(f"{target}: only {serving} of {wanted} instances are in service; wait for full capacity")
     zones = [each.get("AvailabilityZone") for each in group.get("Instances") or () if each.get("InstanceId") in weights]
@@ -86,7 +87,8 @@ def _targets(region: AwsRegion, target: Target, balancer: Json) -> Iterator[Memb
     if balancer.get("Type") == "application":
         _expect_no_balancer_in_front(region, target)
     for group in groups_behind(region, target.id):
-        name, targets = f"target group {group['TargetGroupName']}", targets_of(region, group)
+        name = f"target group {group['TargetGroupName']}"
+        targets = targets_of(region, group)
         if ailing := next(filter(is_ailing, targets), None):
             may_be_nodes = balancer.get("Type") == "network" and group.get("TargetType") == "instance"
             advice = f"wait until all targets are healthy{_LOCAL_TRAFFIC if may_be_nodes else ''}"

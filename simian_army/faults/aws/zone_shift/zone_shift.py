@@ -119,7 +119,9 @@ class ZoneShift(Value):
         return Selector(TargetGroups.kind, (target.scope,), names=names) if names else None
 
     def prepare(self, fault: Fault) -> Json | None:
-        params, target, region = read_params(fault, self.params), fault.target, self.port.region(fault.target)
+        params = read_params(fault, self.params)
+        target = fault.target
+        region = self.port.region(fault.target)
         for problem in FaultOptions.of(self).find_hold_problems(fault.kind, fault.hold):
             raise Refused(f"{problem.text}, {problem.hint}")
         obj = expect_free(self.port, fault)
@@ -140,14 +142,18 @@ class ZoneShift(Value):
 
     def warnings(self, fault: Fault) -> Sequence[str]:
         """Return a warning that explains how shifting away from the chosen zone will affect the target."""
-        target, region = fault.target, self.port.region(fault.target)
+        target = fault.target
+        region = self.port.region(fault.target)
         (zone,) = read_zones(region, [_zone(fault)])
         members = read_members(region, target, expect_free(self.port, fault))
-        there, total = sum(each.by_zone.get(zone.name, 0) for each in members), sum(each.total for each in members)
+        there = sum(each.by_zone.get(zone.name, 0) for each in members)
+        total = sum(each.total for each in members)
         return [_EFFECTS[target.kind].format(zone=zone, there=there, total=total)]
 
     def inject(self, fault: Fault, mark: Mark) -> None:
-        target, region, comment = fault.target, self.port.region(fault.target), comment_of(mark)
+        target = fault.target
+        region = self.port.region(fault.target)
+        comment = comment_of(mark)
         # Check again: ARC would let this shift cancel a practice run, or take precedence over an autoshift.
         with last_check("no zonal shift was started"):
             self._expect_no_other_shift(target, _zone(fault), active_shifts(region))
@@ -163,7 +169,8 @@ class ZoneShift(Value):
         self._started[comment] = Shift.of(answer).id
 
     def observe(self, fault: Fault) -> Evidence:
-        zone, managed = _zone(fault), self._managed(fault.target)
+        zone = _zone(fault)
+        managed = self._managed(fault.target)
         if managed is None:
             return Evidence(holds=False, detail="the resource was deleted, or zonal shift was disabled")
         listed = [(Shift.of(raw), raw.get("appliedStatus")) for raw in managed.get("zonalShifts") or ()]
@@ -174,7 +181,8 @@ class ZoneShift(Value):
                 detail=f"the zonal shift that this fault started for {zone} was not found in Application Recovery "
                 "Controller (ARC)",
             )
-        (name, status), weight = ours, (managed.get("appliedWeights") or {}).get(zone)
+        name, status = ours
+        weight = (managed.get("appliedWeights") or {}).get(zone)
         if status != "APPLIED":
             return Evidence(holds=False, detail=f"ARC has not applied the zonal shift {name} (status: {status})")
         if weight:
@@ -196,7 +204,8 @@ class ZoneShift(Value):
         return shift_of_others(region, shifts) or _second_zone(_zone(fault), shifts)
 
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
-        shifts, comment = self._shifts_of(fault.target), comment_of(mark)
+        shifts = self._shifts_of(fault.target)
+        comment = comment_of(mark)
         ours = [shift.id for shift in shifts if shift.belongs_to(mark)]
         if (started := self._started.get(comment)) and started not in (shift.id for shift in shifts):
             ours.append(started)

@@ -93,7 +93,8 @@ class CreatedObject(Value):
                 return Evidence(holds=True, detail=detail)
             if is_terminating(obj):
                 return Evidence(holds=False, detail=f"the {self.kind} is being deleted", under_way=True)
-            uid, scope = str(obj["metadata"]["uid"]), self.fault.target.scope
+            uid = str(obj["metadata"]["uid"])
+            scope = self.fault.target.scope
             with suppress(Conflict, Gone):
                 self.port.delete(Target("kubernetes", self.kind, uid, self.name, scope, "", None, {}))
         return Evidence(holds=False, detail=f"the {self.kind} still exists after {TRIES} delete requests; try again")

@@ -99,9 +99,11 @@ class FieldFault(KubernetesFault):
         raise NotImplementedError
 
     def prepare(self, fault: Fault) -> Json | None:
-        params, obj = read_params(fault, self.params), read_unmarked(self.port, fault)
+        params = read_params(fault, self.params)
+        obj = read_unmarked(self.port, fault)
         path = self._path()
-        before, after = value_at(obj, path), self.new_value(obj, params)
+        before = value_at(obj, path)
+        after = self.new_value(obj, params)
         if is_same(before, after):
             raise Refused(
                 f"{fault.target}: {self.restores[0]} already has the requested value, so nothing would change"
@@ -186,7 +188,8 @@ def observe_field(port: KubernetesPort, fault: Fault, change: FieldChange) -> tu
     obj = port.get(fault.target)
     if obj is None:
         return Evidence(holds=False, detail=f"the {fault.target.kind} is gone"), {}
-    changed, marked = change.is_left_on(obj), marks.is_marked(obj)
+    changed = change.is_left_on(obj)
+    marked = marks.is_marked(obj)
     state = f"{change} is {'changed' if changed else 'no longer set to the injected value'}"
     return marks.marked_evidence(state, is_changed=changed, is_marked=marked), obj
 

@@ -136,7 +136,8 @@ def _owners_below(obj: Json, path: Path, *, ours: bool = False) -> dict[tuple[st
 
     By default, Simian Army's own field manager is left out. With ``ours=True``, it is the only one included.
     """
-    start, owners = tuple(f"f:{key}" for key in path), dict[tuple[str, ...], list[Owner]]()
+    start = tuple(f"f:{key}" for key in path)
+    owners = dict[tuple[str, ...], list[Owner]]()
     for entry in _entries(obj):
         for leaf in _leaves(entry.get("fieldsV1")) if _is_ours(entry) is ours else ():
             if leaf[: len(start)] == start:
@@ -189,7 +190,8 @@ def _has_field(fields: Any, path: Path) -> bool:
 
 def _remove_field(fields: dict[str, Any], path: Path) -> None:
     """Remove a field, along with any parent fields that are left empty."""
-    key, rest = f"f:{path[0]}", path[1:]
+    key = f"f:{path[0]}"
+    rest = path[1:]
     if rest:
         _remove_field(fields[key], rest)
     if not rest or set(fields[key]) <= {"."}:

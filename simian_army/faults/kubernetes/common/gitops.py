@@ -86,7 +86,8 @@ def healing_warnings(fault: Fault, path: Path, owners: Iterable[Owner]) -> Itera
     ``owners`` lists the field's managers (from ``managedFields``) before the fault. A GitOps tool restores only the
     fields that it manages.
     """
-    name, field = find_deployer(manager for manager, *_ in owners), ".".join(path)
+    name = find_deployer(manager for manager, *_ in owners)
+    field = ".".join(path)
     if name:
         tool = DEPLOYERS[name]
         setting = tool.setting.format(path=pointer(path))

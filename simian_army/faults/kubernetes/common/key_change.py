@@ -124,7 +124,8 @@ _HOST_LIST = re.compile(rf"{_HOST}(?:[,\s]+{_HOST})*")
 
 def _replace_hosts(fault: Fault, text: str) -> str:
     """Return the text with every host name replaced by one that does not exist."""
-    replaced, count = text, 0
+    replaced = text
+    count = 0
     for pattern in (_HOST_IN_URL, _HOST_WITH_PORT):
         replaced, found = pattern.subn(rf"\g<before>{UNKNOWN_HOST}", replaced)
         count += found

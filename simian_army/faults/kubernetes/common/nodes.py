@@ -187,7 +187,8 @@ def release_node(node: Json, undo: Json) -> UndoPatch:
 
 def _planned(node: Json, undo: Json) -> Sequence[str]:
     """Return the autoscaler annotations that the fault planned to add to this node, according to its undo data."""
-    uids, uid = undo.get(marks.MARKED_OBJECTS, ()), node["metadata"]["uid"]
+    uids = undo.get(marks.MARKED_OBJECTS, ())
+    uid = node["metadata"]["uid"]
     position = uids.index(uid) if uid in uids else None
     return [name for name in undo.get("annotations", ()) if position not in undo.get("annotated", {}).get(name, ())]
 

@@ -17,8 +17,9 @@ from simian_army.core.values import Value
 UNKNOWN_HOST = "simian-army.invalid"
 """A host name that never resolves (RFC 6761)."""
 
-_START, _END = "\ud800", "\ud801"
-"""Sentinel lines for the start and end of a text. They are lone surrogates, which cannot occur in the text itself."""
+# Sentinel lines for the start and end of a text. They are lone surrogates, which cannot occur in the text itself.
+_START = "\ud800"
+_END = "\ud801"
 
 
 def revert_lines(before: str, after: str, current: str) -> str | None:
@@ -27,7 +28,9 @@ def revert_lines(before: str, after: str, current: str) -> str | None:
     The change to undo is the diff between ``before`` and ``after``. Return ``current`` unchanged if it no longer
     contains any of that diff. Return None if undoing the change conflicts with the other edits.
     """
-    original, injected, text = _lines(before), _lines(after), _join(_lines(current))
+    original = _lines(before)
+    injected = _lines(after)
+    text = _join(_lines(current))
     edits: list[tuple[int, int, str]] = []
     for hunk in _hunks(injected, original):
         if edit := _locate(hunk, injected, original, text):
@@ -89,7 +92,8 @@ def _locate(hunk: _Hunk, injected: Sequence[str], original: Sequence[str], text:
     than once.
     """
     first, last = (hunk.start - 1, hunk.end + 1) if hunk.start == hunk.end else (hunk.start, hunk.end)
-    injected_text, original_text = _join(injected), _join(original)
+    injected_text = _join(injected)
+    original_text = _join(original)
     while _find_only(block := _join(injected[first:last]), injected_text) is None or block in original_text:
         first, last = (first - 1, last) if first else (first, last + 1)
     offset = _find_only(block, text)

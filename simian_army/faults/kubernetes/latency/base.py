@@ -73,10 +73,8 @@ class ProxyFault(KubernetesFault):
         Raises:
             Refused: the server would reject an object, or a quota would be exceeded.
         """
-        helper, selector = (
-            CreatedObject(self.port, HELPER_KIND, fault),
-            new_selector(fault, self.port.clock.now(), keys),
-        )
+        helper = CreatedObject(self.port, HELPER_KIND, fault)
+        selector = new_selector(fault, self.port.clock.now(), keys)
         undo = helper.undo()
         helper.try_create({"apiVersion": "v1", "kind": "Service", "spec": {"clusterIP": "None", "selector": selector}})
         ProxyPods(self.port, fault, selector).try_start()
@@ -119,10 +117,12 @@ class ProxyFault(KubernetesFault):
         return True
 
     def inject(self, fault: Fault, mark: Mark) -> None:
-        service, change = read_unmarked(self.port, fault), self.change(mark.undo)
+        service = read_unmarked(self.port, fault)
+        change = self.change(mark.undo)
         if value_at(service, change.path) != change.before:
             raise Conflict(f"{fault.target}: {change} has changed since the safety checks ran")
-        helper, proxies = CreatedObject(self.port, HELPER_KIND, fault), self._proxies(fault, mark.undo)
+        helper = CreatedObject(self.port, HELPER_KIND, fault)
+        proxies = self._proxies(fault, mark.undo)
         metadata = helper.metadata(mark)
         manifest = {
             "apiVersion": "v1",
@@ -172,7 +172,8 @@ class ProxyFault(KubernetesFault):
         return restored
 
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
-        undo, helper = fault.undo or mark.undo, CreatedObject(self.port, HELPER_KIND, fault)
+        undo = fault.undo or mark.undo
+        helper = CreatedObject(self.port, HELPER_KIND, fault)
         change = self.change(undo)
         restored = restore_field(self.port, fault, mark, change)
         # clients may still reach the proxy pods, which end the fault themselves if the Service cannot be restored

@@ -99,7 +99,8 @@ class DependencyLatency(ProxyFault):
     def prepare(self, fault: Fault) -> Json | None:
         read_params(fault, self.params)
         self.check_params(fault)
-        service, helper = read_unmarked(self.port, fault), CreatedObject(self.port, HELPER_KIND, fault)
+        service = read_unmarked(self.port, fault)
+        helper = CreatedObject(self.port, HELPER_KIND, fault)
         host = self._allowed_host(fault, service)
         self._expect_open_ports(fault, _ports(fault, service))
         name = f"{helper.name}.{fault.target.scope}.svc.{_domain(fault)}"
@@ -125,7 +126,8 @@ class DependencyLatency(ProxyFault):
 
     def plan(self, fault: Fault, mark: Mark, service: Json, helper: Json) -> ProxyPodPlan:
         del helper
-        host, ports = str(value_at(service, _HOST)), _ports(fault, service)
+        host = str(value_at(service, _HOST))
+        ports = _ports(fault, service)
         spec = SidecarSpec(
             tuple(ProxiedPort(f"port-{port}", port, f"{host}:{port}") for port in ports),
             toxics_from_params(toxic_params(fault)),
@@ -143,7 +145,9 @@ class DependencyLatency(ProxyFault):
 
         A client that looked them up any earlier would cache a negative DNS response.
         """
-        clock, (scope, name) = self.port.clock, (helper["metadata"]["namespace"], helper["metadata"]["name"])
+        clock = self.port.clock
+        scope = helper["metadata"]["namespace"]
+        name = helper["metadata"]["name"]
         deadline = clock.monotonic() + PUBLISHED_WITHIN
         while len(self._published(scope, name)) < COUNT:
             if clock.monotonic() >= deadline:

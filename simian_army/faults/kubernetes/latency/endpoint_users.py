@@ -220,7 +220,8 @@ def monitor_warnings(port: KubernetesServicePort, service: Json) -> Iterator[str
 
 def _selects(monitor: Json, service: Json) -> bool:
     """Return whether a ServiceMonitor or equivalent selects the Service. An invalid selector is assumed to match."""
-    metadata, namespaces = service["metadata"], value_at(monitor, ("spec", "namespaceSelector")) or {}
+    metadata = service["metadata"]
+    namespaces = value_at(monitor, ("spec", "namespaceSelector")) or {}
     names = namespaces.get("matchNames") or [monitor["metadata"]["namespace"]]
     if namespaces.get("any") is not True and metadata["namespace"] not in names:
         return False

@@ -26,7 +26,8 @@ _SSL_REQUEST = bytes.fromhex("00000008 04d2162f")
 
 def _client_hello(host: str) -> bytes:
     """Return a TLS ClientHello for this host."""
-    data, context = ssl.MemoryBIO(), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    data = ssl.MemoryBIO()
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     with suppress(ssl.SSLWantReadError):
         context.wrap_bio(ssl.MemoryBIO(), data, server_hostname=host).do_handshake()
     return data.read()
@@ -111,7 +112,8 @@ def find_request(service: Json, pods: Sequence[Json], path: str = "") -> Service
     The request is copied from the pods' readiness probe. Pass ``path`` to override the probe's URL path. If there is no
     readiness probe, ``path`` is requested on the Service's first port.
     """
-    address, ports = value_at(service, ("spec", "clusterIP")), items_at(service, ("spec", "ports"))
+    address = value_at(service, ("spec", "clusterIP"))
+    ports = items_at(service, ("spec", "ports"))
     found = next((probe for pod in pods if is_ready(pod) for probe in _probes(service, pod)), None)
     if found is None and path and ports:
         found = ServiceRequest(str(address), int(ports[0]["port"]))

@@ -28,7 +28,8 @@ COUNT = 2
 SIDECAR = "sidecar"
 """The container that sets the toxics and reports measurements."""
 
-_FORWARDER, _TOXIPROXY = "forwarder", "toxiproxy"
+_FORWARDER = "forwarder"
+_TOXIPROXY = "toxiproxy"
 _FIRST_FREE_PORT = 1024  # only root may listen on lower ports
 _SPARE_SECONDS = 15  # for the last measurement, before and after open connections are drained
 
@@ -89,8 +90,10 @@ def pod_of(manifest: Json) -> dict[str, Any]:
 
     The Pod gets a placeholder owner reference, because some admission policies reject pods that have no owner.
     """
-    template, metadata = manifest["spec"]["template"], manifest["metadata"]
-    name, namespace = metadata["name"], metadata["namespace"]
+    template = manifest["spec"]["template"]
+    metadata = manifest["metadata"]
+    name = metadata["name"]
+    namespace = metadata["namespace"]
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": name, "uid": name, "controller": True}
     metadata = {**template["metadata"], "name": name, "namespace": namespace, "ownerReferences": [owner]}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template["spec"]}

@@ -71,7 +71,9 @@ deadline arrives first, the proxy pods end the fault themselves, which may close
 """
 
 _LAST_SECONDS = 2.0  # with less time than this left, injecting the fault is pointless
-_FIRST_PAUSE, _LONGEST_PAUSE = 0.05, 1.0  # seconds between polls of starting pods
+# seconds between polls of starting pods
+_FIRST_PAUSE = 0.05
+_LONGEST_PAUSE = 1.0
 
 
 _statuses = msgspec.json.Decoder(SidecarStatus)  # created here: msgspec crashes if two threads prepare a type at once
@@ -205,7 +207,8 @@ class ProxyPods(Value):
 
     def _metadata(self, owner: Json, mark: Mark) -> dict[str, Any]:
         # includes part of the owner's uid, because an earlier fault's pods may still exist
-        uid, name = str(owner["metadata"]["uid"]), created_object_name(self.fault)
+        uid = str(owner["metadata"]["uid"])
+        name = created_object_name(self.fault)
         reference = {"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": owner["metadata"]["name"]}
         return {
             **self._place(f"{name}-{uid[:5]}"),
@@ -218,7 +221,8 @@ class ProxyPods(Value):
         return {"name": name, "namespace": self.fault.target.scope, "labels": labels}
 
     def _wait_until_ready(self, name: str, seconds: float) -> None:
-        clock, pause = self.port.clock, _FIRST_PAUSE
+        clock = self.port.clock
+        pause = _FIRST_PAUSE
         deadline = clock.monotonic() + seconds
         while True:
             if reason := self.port.reason_to_stop():
@@ -256,7 +260,8 @@ class ProxyPods(Value):
         return self.port.list_namespace("pod", self.fault.target.scope, query)
 
     def _read(self, pods: Sequence[Json]) -> Reports:
-        statuses, problem = list[SidecarStatus](), ""
+        statuses = list[SidecarStatus]()
+        problem = ""
         for pod in pods:
             try:
                 line = self.port.last_log_line(_target(pod), SIDECAR)
@@ -338,7 +343,8 @@ def _problems(quota: Json, needed: dict[str, Decimal]) -> Iterator[str]:
         value_at(quota, ("spec", "scopes")) or ()
     ):
         return
-    limits, used = value_at(quota, ("status", "hard")) or {}, value_at(quota, ("status", "used")) or {}
+    limits = value_at(quota, ("status", "hard")) or {}
+    used = value_at(quota, ("status", "used")) or {}
     for name, limit in limits.items():
         if name in needed and parse_quantity(used.get(name, "0")) + needed[name] > parse_quantity(limit):
             yield f"ResourceQuota {quota['metadata']['name']}: {used.get(name, 0)} of {limit} {name} are used"

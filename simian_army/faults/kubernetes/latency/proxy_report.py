@@ -59,7 +59,8 @@ def describe_end(reports: Reports) -> str:
     """Summarise a finished fault: its intended effect, and the response times before, during and after it."""
     if reports.is_waiting:
         return "no delay was added"
-    during, why = _most(reports, "during"), _why_unmeasured(reports)
+    during = _most(reports, "during")
+    why = _why_unmeasured(reports)
     if reports.spec and during and not why:
         why = why_hidden(reports.spec, _most(reports, "before") or Measurement(), during)
     elif not why:
@@ -80,7 +81,8 @@ def _describe_measured(reports: Reports) -> Evidence:
     why = _why_unmeasured(reports)
     if why or reports.spec is None:
         return Evidence(holds=True, detail=_sentence(reports, f"not measured: {why}"))
-    before, during = _most(reports, "before") or Measurement(), _most(reports, "during") or Measurement()
+    before = _most(reports, "before") or Measurement()
+    during = _most(reports, "during") or Measurement()
     effect = has_effect(reports.spec, before, during)
     if not during.requests or (effect is None and during.requests < _FEW):
         return Evidence(holds=False, detail=_sentence(reports, "not measured yet"), under_way=True)
@@ -140,7 +142,8 @@ def _times(reports: Reports, now: str) -> str:
 
 
 def _time(measurement: Measurement, when: str, details: list[str]) -> str:
-    failed, requests = measurement.failed, measurement.requests
+    failed = measurement.failed
+    requests = measurement.requests
     if failed and failed == requests:
         return f"all {requests} requests failed {when}"
     details = [*details, *([f"{failed} of {requests} requests failed"] if failed else [])]

@@ -51,7 +51,8 @@ def proxied_ports(service: Json, named: Mapping[str, int], address: str) -> tupl
     Raises:
         Refused: a named port no longer exists in the Service's pods.
     """
-    host, found = f"[{address}]" if ":" in address else address, dict[int, ProxiedPort]()
+    host = f"[{address}]" if ":" in address else address
+    found = dict[int, ProxiedPort]()
     for port in items_at(service, ("spec", "ports")):
         target = target_port(port)
         listen = named.get(target) if isinstance(target, str) else target

@@ -111,7 +111,8 @@ def _service_reasons(service: Json) -> Iterator[str]:
 
 
 def _field_reasons(service: Json) -> Iterator[str]:
-    spec, annotations = service["spec"], service["metadata"].get("annotations") or {}
+    spec = service["spec"]
+    annotations = service["metadata"].get("annotations") or {}
     for name, (unfit, reason) in UNFIT_SPEC.items():
         if spec.get(name) and unfit in (spec[name], ...):
             yield f"spec.{name} is {spec[name]}: {reason}"
@@ -131,7 +132,8 @@ def _cluster_reasons(port: KubernetesServicePort, service: Json) -> Iterator[str
 
     This checks the Service's clients (the API server, load balancers and gateways), its pods and their NetworkPolicies.
     """
-    namespace, name = service["metadata"]["namespace"], service["metadata"]["name"]
+    namespace = service["metadata"]["namespace"]
+    name = service["metadata"]["name"]
     for called in port.extension_services():
         if (called.scope, called.name) == (namespace, name):
             yield f"the API server calls this Service ({called.used_by}) and would be slowed down too; {OTHER}"

@@ -40,7 +40,8 @@ class Isolation(Value):
             Refused: a parameter is invalid.
         """
         direction = fault.params.get("direction") or "both"
-        peers, cidrs = _peers(fault), _cidrs(fault)
+        peers = _peers(fault)
+        cidrs = _cidrs(fault)
         if peers and cidrs:
             raise Refused(
                 f"{fault.kind}: set `peers` or `cidrs`, not both. NetworkPolicy rules are additive, "

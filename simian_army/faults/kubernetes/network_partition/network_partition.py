@@ -86,7 +86,8 @@ class NetworkPartition(KubernetesFault):
 
     def prepare(self, fault: Fault) -> Json | None:
         read_params(fault, self.params)
-        isolation, pod = self.check_params(fault), self._read_networked(fault)
+        isolation = self.check_params(fault)
+        pod = self._read_networked(fault)
         expect_unmarked(str(fault.target), pod)
         self._expect_no_policy(fault, isolation, pod)
         policy = CreatedObject(self.port, POLICY, fault)
@@ -96,7 +97,8 @@ class NetworkPartition(KubernetesFault):
 
     def inject(self, fault: Fault, mark: Mark) -> None:
         policy = CreatedObject(self.port, POLICY, fault)
-        isolation, pod = Isolation.from_params(fault), self._read_networked(fault)
+        isolation = Isolation.from_params(fault)
+        pod = self._read_networked(fault)
         mark_pod = self.port.mark(pod, mark)  # may refuse, so it comes before anything is created
         policy.create({**_manifest(isolation, policy), "metadata": policy.metadata(mark)})
         try:
@@ -105,7 +107,8 @@ class NetworkPartition(KubernetesFault):
             raise policy.delete_unused(mark, error) from error
 
     def observe(self, fault: Fault) -> Evidence:
-        pod, policy = self.port.get(fault.target), CreatedObject(self.port, POLICY, fault)
+        pod = self.port.get(fault.target)
+        policy = CreatedObject(self.port, POLICY, fault)
         if pod is None or _label(pod) != policy.name:
             return Evidence(holds=False, detail="the pod no longer exists, or does not have the fault's label")
         if policy.read() is None:

@@ -127,7 +127,8 @@ class RouteFault(KubernetesFault):
         return read_services(self.port, fault, routes.service_names(self.port, fault))
 
     def inject(self, fault: Fault, mark: Mark) -> None:
-        obj, wanted = read_unmarked(self.port, fault), mark.undo["fault"]
+        obj = read_unmarked(self.port, fault)
+        wanted = mark.undo["fault"]
         routes = ROUTES[fault.target.kind](obj)
         fields = routes.fault_fields()
         if not fields or any(field.value is not None for field in fields):
@@ -145,7 +146,8 @@ class RouteFault(KubernetesFault):
         obj = self.port.get(fault.target)
         if obj is None:
             return Evidence(holds=False, detail=f"the {fault.target.kind} is gone")
-        routes, wanted = ROUTES[fault.target.kind](obj), (fault.undo or {}).get("fault")
+        routes = ROUTES[fault.target.kind](obj)
+        wanted = (fault.undo or {}).get("fault")
         faults = [field.value for field in routes.fault_fields()]
         count = sum(value == wanted for value in faults)
         in_place = f"the fault is configured in {count} of {len(faults)} fields"

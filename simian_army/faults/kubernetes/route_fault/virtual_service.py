@@ -20,8 +20,9 @@ from simian_army.faults.kubernetes.route_fault.routes import (
     references,
 )
 
-MODE, WAYPOINT = "istio.io/dataplane-mode", "istio.io/use-waypoint"
-"""The labels that configure Istio's ambient mode on namespaces, Services and pods."""
+# The labels that configure Istio's ambient mode on namespaces, Services and pods.
+MODE = "istio.io/dataplane-mode"
+WAYPOINT = "istio.io/use-waypoint"
 
 ARGO_ROLLOUTS = "rollouts-controller"
 """The field manager name that Argo Rollouts uses.

@@ -95,7 +95,8 @@ class SecretFault(KeyFault):
     revert_permissions = allow("get,patch,delete", "secrets")
 
     def prepare(self, fault: Fault) -> Json | None:
-        key, secret = self.read_key(fault), read_unmarked(self.port, fault)
+        key = self.read_key(fault)
+        secret = read_unmarked(self.port, fault)
         kind = secret.get("type", "Opaque")
         if kind not in TYPES:
             raise Refused(f"{fault.target} has an unsupported type ({kind}); supported types are {', '.join(TYPES)}")
@@ -111,8 +112,10 @@ class SecretFault(KeyFault):
         return self.try_change(fault, secret, undo)
 
     def inject(self, fault: Fault, mark: Mark) -> None:
-        change, secret = self.change(mark.undo), read_unmarked(self.port, fault)
-        key, before = str(mark.undo.get("key")), value_at(secret, change.path)
+        change = self.change(mark.undo)
+        secret = read_unmarked(self.port, fault)
+        key = str(mark.undo.get("key"))
+        before = value_at(secret, change.path)
         if not isinstance(before, str) or digest(fault.target, key, before) != mark.undo.get("digest"):
             raise Conflict(f"{fault.target}: {change} has changed since the safety checks ran")
         create_backup(self.port.secrets(), fault.target, mark, key, before)
@@ -123,14 +126,16 @@ class SecretFault(KeyFault):
             raise
 
     def observe(self, fault: Fault) -> Evidence:
-        change, secret = self.change(fault.undo or {}), self.port.get(fault.target)
+        change = self.change(fault.undo or {})
+        secret = self.port.get(fault.target)
         mark = marks.from_text(marks.mark_text(secret or {}) or "")
         if secret and mark and not change.is_on(secret):  # only the original value shows whether our part is left
             change = replace(change, before=self._read_original(fault, mark) or change.before)
         return observe_field(self.port, fault, change)[0]
 
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
-        change, secret = self.change(fault.undo or mark.undo), self.port.get(fault.target)
+        change = self.change(fault.undo or mark.undo)
+        secret = self.port.get(fault.target)
         before = None if secret is None else self._read_original(fault, mark)
         if secret is None or before is None:
             return self._revert_without_backup(fault, mark, secret)
@@ -220,7 +225,8 @@ def _fit_to_type(fault: Fault, secret: Json, after: str | None) -> str | None:
     Raises:
         Refused: this type of Secret does not allow the change.
     """
-    kind, key = secret.get("type", "Opaque"), fault.params["key"]
+    kind = secret.get("type", "Opaque")
+    key = fault.params["key"]
     if kind == "kubernetes.io/ssh-auth" and key == "ssh-privatekey" and not after:
         raise Refused(
             f"{fault.target}: a Secret of type {kind} requires a non-empty {key}; set `value` to a different SSH key"

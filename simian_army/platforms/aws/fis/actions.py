@@ -15,10 +15,13 @@ from msgspec import field
 
 from simian_army.core.values import Value
 
-STOP, TERMINATE = "aws:ec2:stop-instances", "aws:ec2:terminate-instances"
-INTERRUPT, COMMAND = "aws:ec2:send-spot-instance-interruptions", "aws:ssm:send-command"
+STOP = "aws:ec2:stop-instances"
+TERMINATE = "aws:ec2:terminate-instances"
+INTERRUPT = "aws:ec2:send-spot-instance-interruptions"
+COMMAND = "aws:ssm:send-command"
 DISRUPT = "aws:network:disrupt-connectivity"
-REBOOT, REBOOT_DB = "aws:ec2:reboot-instances", "aws:rds:reboot-db-instances"
+REBOOT = "aws:ec2:reboot-instances"
+REBOOT_DB = "aws:rds:reboot-db-instances"
 
 _PASSIVE = frozenset({"aws:cloudwatch:assert-alarm-state", "aws:fis:wait"})
 
@@ -103,7 +106,8 @@ class Action(Value, rename="camel"):
     @property
     def effect(self) -> Effect:
         """The action's effect. For an unknown action, the worst case is assumed."""
-        name, parameters = self.action_id, self.parameters
+        name = self.action_id
+        parameters = self.parameters
         if name in _DEGRADING or name in _STOPPING or self.is_passive or self.is_stress:
             return Effect(stops=name in _STOPPING)
         if name == DISRUPT:

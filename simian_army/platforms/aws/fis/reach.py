@@ -48,7 +48,8 @@ def find_reach(finder: Finder, storage: Storage, selector: Selector) -> list[Tar
     Raises:
         Forbidden, PlatformError: a resource cannot be read.
     """
-    (scope,), ((_, text),) = selector.scopes, selector.fields
+    (scope,) = selector.scopes
+    ((_, text),) = selector.fields
     account, _, region = scope.partition("/")
     try:
         template = Template.read(json.loads(text))
@@ -139,7 +140,8 @@ class _Reach(Value):
     def _roles(self, target: TemplateTarget) -> Iterator[Found]:
         caller = self.client.login.caller().arn
         for arn in target.resource_arns:
-            name, unfit = arn.rpartition("/")[2], ""
+            name = arn.rpartition("/")[2]
+            unfit = ""
             if f":assumed-role/{name}/".lower() in caller.lower():
                 unfit = "the agent's own role"
             elif ":role/aws-service-role/" in arn:
@@ -165,7 +167,8 @@ class _Reach(Value):
 
     def _tagged(self, target: TemplateTarget) -> Iterator[Found]:
         kind, resource_type = fis.TAGGED_TYPES[target.resource_type]
-        api, key = ("resourcegroupstaggingapi", "GetResources"), "ResourceTagMappingList"
+        api = ("resourcegroupstaggingapi", "GetResources")
+        key = "ResourceTagMappingList"
         if target.resource_arns:  # this form is not paginated, and omits resources without tags
             asked = parts(target.resource_arns, 100)
             listed = [each for arns in asked for each in self.client.read(*api, ResourceARNList=list(arns))[key]]
@@ -249,7 +252,8 @@ class _Reach(Value):
         return self.client.each("rds", f"Describe{kind}s", f"{kind}s", **wanted)
 
     def _database(self, kind: str, obj: Json) -> Target:
-        name, tags = obj[f"{kind}Identifier"], facts.tags_of(obj.get("TagList") or [])
+        name = obj[f"{kind}Identifier"]
+        tags = facts.tags_of(obj.get("TagList") or [])
         found = self._target("database", obj[f"{kind}Arn"], name, tags, {fis.IS_DATABASE: True, HOSTS: hosts_of(obj)})
         return replace(found, group=f"{found.scope}/{kind}/{name}")
 

@@ -26,22 +26,28 @@ DEFINITION = "definition"
 REACH = "experiment-reach"
 """A special ``Selector.kind``, used to search for all resources that an FIS experiment template can affect."""
 
-CHOSEN_BY, CARRIES, LOST_IN_STOP, UNFIT, IS_DATABASE = "chosenBy", "carries", "lostInStop", "unfit", "isDatabase"
-"""The keys in ``Target.facts`` that describe how an FIS experiment template can affect a resource.
-
-- ``CHOSEN_BY``: the names of the entries in the template's ``targets`` section that may select the resource.
-- ``CARRIES``: the IDs of the resources that run on it, such as a subnet's instances.
-- ``LOST_IN_STOP``: what an instance would lose permanently if it were stopped.
-- ``UNFIT``: why the resource is unsafe for any experiment to affect.
-- ``IS_DATABASE``: whether the resource is a database or cache, or a network interface that belongs to one.
-"""
+# The keys in ``Target.facts`` that describe how an FIS experiment template can affect a resource.
+#
+# - ``CHOSEN_BY``: the names of the entries in the template's ``targets`` section that may select the resource.
+# - ``CARRIES``: the IDs of the resources that run on it, such as a subnet's instances.
+# - ``LOST_IN_STOP``: what an instance would lose permanently if it were stopped.
+# - ``UNFIT``: why the resource is unsafe for any experiment to affect.
+# - ``IS_DATABASE``: whether the resource is a database or cache, or a network interface that belongs to one.
+CHOSEN_BY = "chosenBy"
+CARRIES = "carries"
+LOST_IN_STOP = "lostInStop"
+UNFIT = "unfit"
+IS_DATABASE = "isDatabase"
 
 IS_TERMINATED = "isTerminated"
 """The key in ``Target.facts`` that flags a terminated or terminating instance. FIS may still select such instances."""
 
 INSTANCE, SPOT, VOLUME, SUBNET = (f"aws:ec2:{name}" for name in ("instance", "spot-instance", "ebs-volume", "subnet"))
-GROUP, ROLE = "aws:ec2:autoscaling-group", "aws:iam:role"
-DB_CLUSTER, DB, CACHE = "aws:rds:cluster", "aws:rds:db", "aws:elasticache:replicationgroup"
+GROUP = "aws:ec2:autoscaling-group"
+ROLE = "aws:iam:role"
+DB_CLUSTER = "aws:rds:cluster"
+DB = "aws:rds:db"
+CACHE = "aws:elasticache:replicationgroup"
 FUNCTION = "aws:lambda:function"
 
 TAGGED_TYPES = {

@@ -20,11 +20,11 @@ if TYPE_CHECKING:
 
 GROUP = "ReplicationGroup"
 
-SHARDS, AUTOMATIC_FAILOVER = "shards", "automaticFailover"
-"""The keys in ``Target.facts`` for a cache's shard IDs, and for whether automatic failover is enabled.
-
-A cache also has a ``standbys`` entry: the number of replicas in the shard that has the fewest.
-"""
+# The keys in ``Target.facts`` for a cache's shard IDs, and for whether automatic failover is enabled.
+#
+# A cache also has a ``standbys`` entry: the number of replicas in the shard that has the fewest.
+SHARDS = "shards"
+AUTOMATIC_FAILOVER = "automaticFailover"
 
 _SMALL_PAGE = {"MaxRecords": 20}
 _ARN = "arn:{partition}:elasticache:{region}:{account}"
@@ -64,7 +64,9 @@ class Caches(Resources):
         return obj and _tagged(region_client, obj)
 
     def target(self, region_client: RegionClient, obj: Obj) -> Target:
-        name, scope, shards = str(obj["ReplicationGroupId"]), region_client.scope, obj.get("NodeGroups") or ()
+        name = str(obj["ReplicationGroupId"])
+        scope = region_client.scope
+        shards = obj.get("NodeGroups") or ()
         nodes = [node for shard in shards for node in shard.get("NodeGroupMembers") or ()]
         zones = {node.get("PreferredAvailabilityZone") for node in nodes if node.get("CurrentRole") != "replica"}
         about = {
@@ -76,9 +78,11 @@ class Caches(Resources):
         }
         levels: tuple[Level, ...] = ()
         if obj.get(LABELS_LATER):
-            about[LABELS_LATER], levels = obj[LABELS_LATER], (Level(self.kind, name, None),)
+            about[LABELS_LATER] = obj[LABELS_LATER]
+            levels = (Level(self.kind, name, None),)
         created = obj.get("ReplicationGroupCreateTime")
-        born, group = facts.born(created) if created else None, f"{scope}/{GROUP}/{name}"
+        born = facts.born(created) if created else None
+        group = f"{scope}/{GROUP}/{name}"
         return Target("aws", self.kind, str(obj["ARN"]), name, scope, group, born, obj["Tags"], levels, about)
 
     def health(self, region_client: RegionClient, group: Group) -> Health:

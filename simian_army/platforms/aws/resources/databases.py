@@ -19,11 +19,13 @@ from simian_army.platforms.aws.resources.base import Resources
 if TYPE_CHECKING:
     from simian_army.platforms.aws.client import RegionClient
 
-STANDBYS, IS_CLUSTER, ENGINE, PENDING = "standbys", "isCluster", "engine", "pending"
-"""The keys in a database's ``Target.facts``.
-
-They hold its number of standbys, whether it is a cluster, its engine, and its pending changes.
-"""
+# The keys in a database's ``Target.facts``.
+#
+# They hold its number of standbys, whether it is a cluster, its engine, and its pending changes.
+STANDBYS = "standbys"
+IS_CLUSTER = "isCluster"
+ENGINE = "engine"
+PENDING = "pending"
 
 MEMBERS = "members"
 """The key in ``Target.facts`` for the list of a database's instances.
@@ -32,7 +34,8 @@ Each instance has ``name``, ``writer``, ``zone``, ``class``, ``tier`` (lower tie
 ``pendingReboot`` (true if parameter changes apply at its next reboot).
 """
 
-CLUSTER, INSTANCE = "DBCluster", "DBInstance"
+CLUSTER = "DBCluster"
+INSTANCE = "DBInstance"
 
 _SERVING = frozenset({"available", "backing-up", "snapshotting", "storage-optimization"})
 """The states in which a database or cache is fully operational."""
@@ -83,7 +86,9 @@ class Databases(Resources):
         return _read(region_client, CLUSTER if word == "cluster" else INSTANCE, name)
 
     def target(self, region_client: RegionClient, obj: Obj) -> Target:
-        kind, scope, members = INSTANCE if "DBInstanceArn" in obj else CLUSTER, region_client.scope, obj["Members"]
+        kind = INSTANCE if "DBInstanceArn" in obj else CLUSTER
+        scope = region_client.scope
+        members = obj["Members"]
         zones = [member["zone"] for member in members if member["writer"] and member["zone"]]
         about: dict[str, object] = {
             IS_CLUSTER: kind == CLUSTER,
@@ -99,7 +104,8 @@ class Databases(Resources):
                 STANDBYS: int(obj.get("MultiAZ") is True),
                 PENDING: sorted(obj.get("PendingModifiedValues") or ()),
             }
-        name, created = str(obj[f"{kind}Identifier"]), obj.get("ClusterCreateTime") or obj.get("InstanceCreateTime")
+        name = str(obj[f"{kind}Identifier"])
+        created = obj.get("ClusterCreateTime") or obj.get("InstanceCreateTime")
         born = facts.born(created) if created else None
         group = f"{scope}/{kind}/{name}"
         return Target("aws", self.kind, str(obj[f"{kind}Arn"]), name, scope, group, born, obj["Tags"], facts=about)

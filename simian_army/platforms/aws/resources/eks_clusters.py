@@ -46,9 +46,11 @@ class EksClusters(Resources):
         return _describe(region_client, arn.rpartition("/")[2])
 
     def target(self, region_client: RegionClient, obj: Obj) -> Target:
-        name, scope = str(obj["name"]), region_client.scope
+        name = str(obj["name"])
+        scope = region_client.scope
         about = {"status": obj.get("status"), PLACES: facts.places({}, region_client.region)}
-        group, born = str(Group(scope, CLUSTER, name)), datetime.fromtimestamp(float(obj["createdAt"]), UTC)
+        group = str(Group(scope, CLUSTER, name))
+        born = datetime.fromtimestamp(float(obj["createdAt"]), UTC)
         return Target("aws", self.kind, str(obj["arn"]), name, scope, group, born, obj["Tags"], facts=about)
 
     def health(self, region_client: RegionClient, group: Group) -> Health:

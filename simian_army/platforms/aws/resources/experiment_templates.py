@@ -21,7 +21,8 @@ if TYPE_CHECKING:
     from simian_army.platforms.aws.client import RegionClient
 
 _ARN = "arn:{partition}:fis:{region}:{account}:"
-_TEMPLATES, _EXPERIMENTS = f"{_ARN}experiment-template/*", f"{_ARN}experiment/*"
+_TEMPLATES = f"{_ARN}experiment-template/*"
+_EXPERIMENTS = f"{_ARN}experiment/*"
 _NO_EXPERIMENT = "EXP0000000000000"
 
 
@@ -73,12 +74,16 @@ class ExperimentTemplates(Resources):
         return _with_tags(answer["experimentTemplate"])
 
     def target(self, region_client: RegionClient, obj: Obj) -> Target:
-        name, scope, tags, login = str(obj["id"]), region_client.scope, obj["Tags"], region_client.login
+        name = str(obj["id"])
+        scope = region_client.scope
+        tags = obj["Tags"]
+        login = region_client.login
         place = {"partition": login.caller().partition, "region": region_client.region, "account": login.account}
         arn = _TEMPLATES.format(**place).replace("*", name)
         about = {"Name": tags.get("Name", ""), PLACES: {"node": [], "region": [region_client.region]}}
         about |= {DEFINITION: obj, **_flaws(obj)} if "actions" in obj else {}
-        group, created = str(Group(scope, KIND, name)), moment(obj.get("creationTime"))
+        group = str(Group(scope, KIND, name))
+        created = moment(obj.get("creationTime"))
         return Target("aws", KIND, arn, name, scope, group, created, tags, facts=about)
 
     def health(self, region_client: RegionClient, group: Group) -> Health:

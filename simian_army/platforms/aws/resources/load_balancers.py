@@ -74,10 +74,12 @@ class LoadBalancers(Resources):
         return next(iter(_with_tags(region_client, found, "LoadBalancerArn")), None)
 
     def target(self, region_client: RegionClient, obj: Obj) -> Target:
-        name, scope = str(obj["LoadBalancerName"]), region_client.scope
+        name = str(obj["LoadBalancerName"])
+        scope = region_client.scope
         zones = sorted(str(zone.get("ZoneName")) for zone in obj.get("AvailabilityZones") or ())
         about = {"type": obj.get("Type"), PLACES: facts.places({"AvailabilityZones": zones}, region_client.region)}
-        group, born = str(Group(scope, BALANCER, name)), facts.born(obj["CreatedTime"])
+        group = str(Group(scope, BALANCER, name))
+        born = facts.born(obj["CreatedTime"])
         return Target("aws", self.kind, obj["LoadBalancerArn"], name, scope, group, born, obj["Tags"], facts=about)
 
     def health(self, region_client: RegionClient, group: Group) -> Health:
@@ -111,7 +113,8 @@ class TargetGroups(Resources):
         return next(iter(_with_tags(region_client, found, "TargetGroupArn")), None)
 
     def target(self, region_client: RegionClient, obj: Obj) -> Target:
-        arn, name = obj["TargetGroupArn"], obj["TargetGroupName"]
+        arn = obj["TargetGroupArn"]
+        name = obj["TargetGroupName"]
         return Target("aws", self.kind, arn, name, region_client.scope, "", None, obj["Tags"])
 
 
@@ -169,7 +172,8 @@ def _with_tags(region: AwsRegion, objs: Sequence[Obj], key: str) -> list[Obj]:
     Resources that have been deleted in the meantime are omitted. ``key`` is the name of the field that contains the
     ARN.
     """
-    arns, tags = [obj[key] for obj in objs], dict[str, Mapping[str, str]]()
+    arns = [obj[key] for obj in objs]
+    tags = dict[str, Mapping[str, str]]()
     for start in range(0, len(arns), _ARNS_PER_REQUEST):
         tags |= _tags(region, arns[start : start + _ARNS_PER_REQUEST])
     return [{**obj, "Tags": tags[obj[key]]} for obj in objs if obj[key] in tags]

@@ -86,7 +86,8 @@ class Tasks(Resources):
             raise PlatformError(f"aws: cannot read the health of {group}: {error!r}") from error
 
     def _targets(self, cluster: ecs.Cluster, top: Level, tasks: Sequence[Obj]) -> Iterator[Target]:
-        names, region_client = {ecs.service_of(task) for task in tasks} - {""}, cluster.region_client
+        names = {ecs.service_of(task) for task in tasks} - {""}
+        region_client = cluster.region_client
         services = _readable_services(cluster, names)
         levels = {name: (_level(cluster, name, services.get(name)), top) for name in names}
         known = {name: ecs.service_facts(service) for name, service in services.items()}
