@@ -19,7 +19,7 @@ from time import perf_counter
 import msgspec
 
 from benchmarks.parts.process import megabytes
-from simian_army.sidecar.messages import SPEC_VARIABLE, ProxiedPort, SidecarSpec, forwarded_ports
+from simian_army.proxy_pod.messages import SPEC_VARIABLE, ProxiedPort, ProxySpec, forwarded_ports
 from tools.cluster.links import Links
 from tools.cluster.process import free_port
 from tools.cluster.toxi import Toxi
@@ -134,7 +134,7 @@ def accepts(port: int) -> bool:
 def main() -> int:
     direct = free_port()
     proxied = free_port()
-    spec = SidecarSpec((ProxiedPort("echo", proxied, f"127.0.0.1:{direct}"),), (), CLOCK.now(), 0)
+    spec = ProxySpec((ProxiedPort("echo", proxied, f"127.0.0.1:{direct}"),), (), CLOCK.now(), 0)
     variables = {SPEC_VARIABLE: msgspec.json.encode(spec).decode()}
     (port,) = forwarded_ports(spec.ports)
     with (

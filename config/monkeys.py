@@ -11,7 +11,7 @@ from simian_army.config.model import AfterValidator, BeforeValidator, Field, Sec
 from simian_army.core.amounts import Amount
 from simian_army.core.approvals import LONGEST_WAIT
 from simian_army.core.errors import PlatformError
-from simian_army.core.label_selectors import compile_query
+from simian_army.core.kubernetes.label_selectors import compile_query
 from simian_army.core.params import ParamProblem
 from simian_army.core.plugins import installed
 from simian_army.core.proxy_faults import PROXY_POD_FAULTS

@@ -18,7 +18,7 @@ from simian_army.config.model import (
     field_validator,
     model_validator,
 )
-from simian_army.core.label_selectors import KEY, VALUE
+from simian_army.core.kubernetes.label_selectors import KEY, VALUE
 from simian_army.core.ports.kubernetes import TOXIPROXY
 from simian_army.core.text import normalize_server_url, quoted, split_url, suggest_or_list
 

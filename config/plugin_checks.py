@@ -17,7 +17,7 @@ from simian_army.core.optional_methods import HasDefaultFaults, default_fault_of
 from simian_army.core.plugins import Plugin, installed, pick
 from simian_army.core.protocols import Monkey, missing_members
 from simian_army.core.proxy_faults import RESTART_FAULT
-from simian_army.core.resilience import TEST_POD
+from simian_army.core.resilience.model import TEST_POD
 from simian_army.core.text import suggest
 
 Problem: TypeAlias = tuple[str, str, str]

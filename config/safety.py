@@ -20,10 +20,10 @@ from simian_army.config.model import (
 )
 from simian_army.config.probes import ProbeSection
 from simian_army.core.amounts import Amount
-from simian_army.core.label_selectors import KEY, compile_query
+from simian_army.core.kubernetes.label_selectors import KEY, compile_query
+from simian_army.core.kubernetes.workload_facts import HISTORY
 from simian_army.core.plugins import CONFORMITY, pick
 from simian_army.core.text import suggest_or_list
-from simian_army.core.workload_facts import HISTORY
 
 # The prefixes of Simian Army's own label keys, and of the keys that Kubernetes sets.
 OURS = "simian-army/"

@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Annotated, Any, Literal
 from zoneinfo import ZoneInfo
 
+from simian_army.agent.announcements import LONGEST_AHEAD
 from simian_army.config.blackouts import BlackoutSection, unknown_names
 from simian_army.config.budget import MonkeyBudget
 from simian_army.config.comparisons import ComparisonSection, Serve, wrong_names
@@ -39,14 +40,13 @@ from simian_army.config.monkeys import (
     restart_mistakes,
 )
 from simian_army.config.observe import NoticeSection, Observe
-from simian_army.config.personal import PersonalSection
 from simian_army.config.platforms import Platforms
 from simian_army.config.probes import ProbeSection, keyed, misplaced
-from simian_army.config.resilience import ResilienceSection
+from simian_army.config.resilience.personal import PersonalSection
+from simian_army.config.resilience.section import ResilienceSection
 from simian_army.config.safety import Safety
 from simian_army.config.steady_state import SteadyStateSection
 from simian_army.config.timezones import Zone
-from simian_army.core.announcements import LONGEST_AHEAD
 from simian_army.core.events import Phase
 from simian_army.core.plugins import runs_tests
 from simian_army.scheduler.cron import Cron

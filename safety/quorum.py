@@ -11,7 +11,8 @@ from simian_army.core.amounts import Amount
 from simian_army.core.events import Phase
 from simian_army.core.fault_options import BLAST_RADIUS, NOBODY, TARGET
 from simian_army.core.fixes import join_fixes, more_members
-from simian_army.core.label_selectors import LabelMatcher, compile_query
+from simian_army.core.kubernetes.label_selectors import LabelMatcher, compile_query
+from simian_army.core.kubernetes.workload_facts import MemberCount
 from simian_army.core.model import Fault, Fix, Floor, Health, Target, Verdict
 from simian_army.core.printed_commands import simian
 from simian_army.core.protocols import Scene
@@ -19,7 +20,6 @@ from simian_army.core.reasons import Code
 from simian_army.core.targets import STAYS_UP, is_harmed, is_whole_group
 from simian_army.core.text import join_first
 from simian_army.core.values import Value, replace
-from simian_army.core.workload_facts import MemberCount
 
 INDEX = "apps.kubernetes.io/pod-index"
 """The label that holds a StatefulSet pod's ordinal."""

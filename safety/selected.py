@@ -9,7 +9,7 @@ from typing import ClassVar
 
 from msgspec import field
 
-from simian_army.core.label_selectors import LabelMatcher, compile_query, query_keys
+from simian_army.core.kubernetes.label_selectors import LabelMatcher, compile_query, query_keys
 from simian_army.core.model import Fix, Target, Verdict
 from simian_army.core.patterns import matches_patterns
 from simian_army.core.protocols import Scene

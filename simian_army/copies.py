@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from simian_army.core import marks
 from simian_army.core.errors import Conflict, Gone
-from simian_army.core.label_selectors import selector_to_query
+from simian_army.core.kubernetes.label_selectors import selector_to_query
 from simian_army.core.model import Evidence, Fault, Json, Mark, Target
 from simian_army.core.ports.kubernetes import KubernetesNearPort
 from simian_army.core.values import replace

@@ -5,8 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from simian_army import Target
+from simian_army.core.kubernetes.workload_facts import (
+    BUDGET_STATUS,
+    BUDGETS,
+    BudgetStatus,
+    autoscalers_of,
+    budget_status_of,
+)
 from simian_army.core.printed_commands import kubectl
-from simian_army.core.workload_facts import BUDGET_STATUS, BUDGETS, BudgetStatus, autoscalers_of, budget_status_of
 from simian_army.monkeys.conformity.remedies import SCALING, least_pods, patch
 from simian_army.monkeys.conformity.rule import Problem, Rule
 

@@ -15,10 +15,10 @@ from typing import Any
 
 from simian_army import Finding, Target
 from simian_army.core.errors import ParameterError
+from simian_army.core.kubernetes.workload_facts import OWN_NAMESPACE, TODAY
 from simian_army.core.patterns import matches_patterns
 from simian_army.core.text import check_length, maybe_quoted, quoted, suggest_or_list
 from simian_army.core.values import Value, replace
-from simian_army.core.workload_facts import OWN_NAMESPACE, TODAY
 from simian_army.monkeys.conformity.rule import MONKEY, Problem
 
 MARK = "simian-army/exempt"

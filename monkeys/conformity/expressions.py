@@ -15,8 +15,8 @@ from cel_expr_python.ext import ext_lists, ext_optional, ext_strings
 
 from simian_army import Json
 from simian_army.core.errors import ParameterError
+from simian_army.core.kubernetes.workload_facts import OBJECT
 from simian_army.core.text import suggest
-from simian_army.core.workload_facts import OBJECT
 from simian_army.monkeys.conformity.expression_functions import FUNCTIONS
 
 NAMES = (

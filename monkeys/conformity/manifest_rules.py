@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from simian_army import Json, Target
+from simian_army.core.kubernetes.workload_facts import SERVICES, ServedBy, autoscalers_of, services_of
 from simian_army.core.printed_commands import kubectl
-from simian_army.core.workload_facts import SERVICES, ServedBy, autoscalers_of, services_of
 from simian_army.monkeys.conformity.exemptions import PREFIX
 from simian_army.monkeys.conformity.remedies import ROLLOUT, SCALING, change_pods, least_pods, more_pods
 from simian_army.monkeys.conformity.rule import ALL_WORKLOADS, POD, Problem, Rule

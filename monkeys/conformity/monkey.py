@@ -7,8 +7,8 @@ from random import Random
 from typing import Any, ClassVar
 
 from simian_army import Finding, Needs, Target
+from simian_army.core.kubernetes.workload_facts import HISTORY, OWN_NAMESPACE, TODAY
 from simian_army.core.targets import OPT_OUT
-from simian_army.core.workload_facts import HISTORY, OWN_NAMESPACE, TODAY
 from simian_army.monkeys.conformity import (
     aws_rules,
     aws_zone_rules,

@@ -6,9 +6,16 @@ from collections.abc import Mapping, Sequence
 from itertools import chain, zip_longest
 
 from simian_army import Target
+from simian_army.core.kubernetes.workload_facts import (
+    LIMITS,
+    PLACEMENT,
+    MemberCount,
+    autoscalers_of,
+    limits_of,
+    placement_of,
+)
 from simian_army.core.model import Health
 from simian_army.core.values import Value
-from simian_army.core.workload_facts import LIMITS, PLACEMENT, MemberCount, autoscalers_of, limits_of, placement_of
 from simian_army.monkeys.conformity.remedies import ROLLOUT, SCALING, change_pods, least_pods, more_pods
 from simian_army.monkeys.conformity.rule import NODE, ZONE, Problem, Rule
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from itertools import takewhile
 
 from simian_army import Finding, Target
+from simian_army.core.kubernetes.workload_facts import HELPFUL, History, PastFault, history_of, placement_of
 from simian_army.core.printed_commands import simian
-from simian_army.core.workload_facts import HELPFUL, History, PastFault, history_of, placement_of
 from simian_army.monkeys.conformity.remedies import least_pods
 from simian_army.monkeys.conformity.rule import MONKEY, NODE, POD, WORKLOADS, ZONE, Rule
 

@@ -98,7 +98,7 @@ def html_page(report: Report, links: Mapping[str, str]) -> str:
 
 
 def _write_tests(report: Report, form: Format, links: Mapping[str, str] = {}) -> str:
-    from simian_army.actions.resilience import patch_yaml
+    from simian_army.actions.resilience.workload import patch_yaml
     from simian_army.report.resilience import junit as test_junit
     from simian_army.report.resilience import markdown as test_markdown
     from simian_army.report.resilience import page

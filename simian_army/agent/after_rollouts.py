@@ -14,8 +14,8 @@ from zoneinfo import ZoneInfo
 
 from msgspec import Struct, field
 
+from simian_army.agent.awaited_runs import AwaitedRun, key_for, read_awaited_runs
 from simian_army.agent.revisions import ALWAYS, Revision, RevisionReader, name_revision
-from simian_army.core.awaited_runs import AwaitedRun, key_for, read_awaited_runs
 from simian_army.core.errors import AlreadyThere, PlatformError
 from simian_army.core.log import warn
 from simian_army.core.payloads import AnyData

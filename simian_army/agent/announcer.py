@@ -1,7 +1,7 @@
 """Notify the targets' owners before each scheduled run of a monkey that has the ``announce`` setting.
 
 The announcement lists the faults that `simian plan` shows for the run, and the run may inject only those. See
-`core/announcements.py`.
+`agent/announcements.py`.
 """
 
 from __future__ import annotations
@@ -17,8 +17,7 @@ from zoneinfo import ZoneInfo
 from msgspec import Struct, field
 
 from simian_army.agent.agent import Agent
-from simian_army.agent.audience import Audience
-from simian_army.core.announcements import (
+from simian_army.agent.announcements import (
     GUARD,
     AnnouncedFault,
     AnnouncedWorkload,
@@ -27,9 +26,9 @@ from simian_army.core.announcements import (
     group_or_id,
     to_event_data,
 )
+from simian_army.agent.audience import Audience
 from simian_army.core.errors import PlatformError
 from simian_army.core.events import AuditEvent, Phase, Run
-from simian_army.core.guards import Guards
 from simian_army.core.model import Fault, Fix, Target, Verdict
 from simian_army.core.payloads import AnnouncementData
 from simian_army.core.protocols import Scene
@@ -40,6 +39,7 @@ from simian_army.core.values import Value, replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.forecast.one_run import Forecast
 from simian_army.engine.forecast.simulation import FireList, Simulation
+from simian_army.engine.guards import Guards
 from simian_army.engine.outcome import Outcome
 from simian_army.results.denials import denials_text, nothing_selected_text
 from simian_army.results.record import RunRecord

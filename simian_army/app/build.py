@@ -32,7 +32,7 @@ from simian_army.recovery.watchdog.record import SignedRecords
 
 if TYPE_CHECKING:
     from simian_army.core.events import Run
-    from simian_army.core.pods import PodSource
+    from simian_army.core.kubernetes.pods import PodSource
     from simian_army.core.reasons import Reason
     from simian_army.platforms.kubernetes.platform import Kubernetes
     from simian_army.recovery.watchdog.store import RecordStore

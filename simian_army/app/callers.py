@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from simian_army.app.fleet import Fleet
 from simian_army.app.workloads import caller_search
 from simian_army.core.events import Run
+from simian_army.core.kubernetes.pods import PodSource
 from simian_army.core.model import Fault, Target
-from simian_army.core.pods import PodSource
 from simian_army.core.reasons import Code, Reason
 from simian_army.core.values import replace
 from simian_army.engine.early_end import allows_fault

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, cast
 
 from simian_army.config.plugin_checks import configured_faults, fault_names, markable_kinds
 from simian_army.core.errors import UsageError
-from simian_army.core.label_selectors import query_keys
+from simian_army.core.kubernetes.label_selectors import query_keys
 from simian_army.core.ports.kubernetes import ProxyPodSettings
 from simian_army.core.proxy_faults import RESTART_FAULT, RESTART_USE
 from simian_army.core.targets import CALENDAR, HALT

@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING
 from zoneinfo import ZoneInfo
 
 from simian_army.agent.config_in_force import FleetAccess
+from simian_army.app.actors import kubectl_actor
 from simian_army.app.lease import LeasePlace, day_locks_of, lease_of
 from simian_army.config.compared_settings import compared_settings
 from simian_army.config.plugin_checks import check_use
-from simian_army.core.actors import kubectl_actor
 from simian_army.core.backends import Lease
 from simian_army.core.clock import Clock, SystemClock
 from simian_army.core.errors import LedgerError, Mistake, NoLedger

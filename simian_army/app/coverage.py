@@ -8,23 +8,23 @@ from datetime import datetime
 
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.fleet import Fleet
-from simian_army.app.self_reports import self_report_of
+from simian_army.app.resilience.self_reports import self_report_of
 from simian_army.app.workloads import dependencies_in_annotations, read_cluster_uid, search_cluster
 from simian_army.core.denial_keys import explain
 from simian_army.core.errors import PlatformError
-from simian_army.core.guards import ask_guard
 from simian_army.core.model import Fault, Json, Selector, Target, Verdict
 from simian_army.core.protocols import ConfiguredMonkey, Scene
-from simian_army.core.resilience import DEPENDENCY, RESILIENCE, TEST_POD
+from simian_army.core.resilience.model import DEPENDENCY, RESILIENCE, TEST_POD
 from simian_army.core.subjects import IMAGES, REVISION
 from simian_army.core.targets import WORKLOAD_KINDS, group_label, owners_of
 from simian_army.core.threads import in_background
 from simian_army.core.values import Value, constructor, replace
 from simian_army.engine.conformity import KUBERNETES
 from simian_army.engine.context import CheckContext
+from simian_army.engine.guards import ask_guard
 from simian_army.engine.pod_monkeys import DEFAULT_FAULT, DEFAULT_USE, ReplicaBudget, matcher_of, pod_of
+from simian_army.engine.resilience.weaknesses import reassess
 from simian_army.engine.screen import OPT_IN
-from simian_army.engine.weaknesses import reassess
 from simian_army.results.coverage import (
     MAX_AGE,
     TESTS,
@@ -36,7 +36,7 @@ from simian_army.results.coverage import (
     unresolved_weaknesses,
 )
 from simian_army.results.latest_results import Denial, PastResult, read_denials, read_fault_results, read_test_results
-from simian_army.results.resilience_history import WorkloadTests
+from simian_army.results.resilience.history import WorkloadTests
 from simian_army.safety.protected import protection
 
 TESTABLE_KINDS = ("deployment", "rollout")

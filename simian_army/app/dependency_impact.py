@@ -9,7 +9,7 @@ from datetime import datetime
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.coverage import cluster_uid, short_name
 from simian_army.app.fleet import Fleet
-from simian_army.app.self_reports import is_in_ledger, self_report_of, why_expired
+from simian_army.app.resilience.self_reports import is_in_ledger, self_report_of, why_expired
 from simian_army.app.workloads import dependencies_in_annotations, search_cluster
 from simian_army.core.errors import Forbidden, UsageError
 from simian_army.core.model import Json, Target
@@ -17,17 +17,17 @@ from simian_army.core.targets import owners_of
 from simian_army.core.text import quoted, suggest
 from simian_army.core.values import Value, replace
 from simian_army.engine.pod_monkeys import POD_LABELS, pod_of
-from simian_army.engine.weaknesses import reassess
+from simian_army.engine.resilience.weaknesses import reassess
 from simian_army.platforms.kubernetes.callers import CallerSearch
 from simian_army.platforms.kubernetes.kinds import PLATFORM
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.service_names import selecting_services
 from simian_army.results.coverage import why_outdated
-from simian_army.results.dependency_effects import effects_of
 from simian_army.results.dependency_impact import Dependent, Impact, host_of, is_host, parse_dependency
 from simian_army.results.latest_results import read_test_results
-from simian_army.results.published import PublishedTest
-from simian_army.results.resilience_history import PastTest, WorkloadTests
+from simian_army.results.resilience.dependency_effects import effects_of
+from simian_army.results.resilience.history import PastTest, WorkloadTests
+from simian_army.results.resilience.published import PublishedTest
 
 DECLARED = "an annotation lists it as a dependency"
 MENTIONED = "its manifest mentions the Service"

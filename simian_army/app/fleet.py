@@ -25,12 +25,12 @@ from simian_army.app.monkeys import load_monkeys, pacing_of
 from simian_army.app.platforms import ConnectedPlatforms, connect, load_faults
 from simian_army.core import marks
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.guards import Guards
-from simian_army.core.pods import Callers
+from simian_army.core.kubernetes.pods import Callers
 from simian_army.core.protocols import ConfiguredMonkey, Platform
 from simian_army.core.spare import stop_command
 from simian_army.core.values import Value, replace
 from simian_army.engine.context import EngineContext
+from simian_army.engine.guards import Guards
 from simian_army.safety.halts.reader import Interruption
 from simian_army.scheduler.monkeys import Monkeys
 

@@ -12,12 +12,12 @@ from simian_army.app.cluster import KUBERNETES, kubernetes_of
 from simian_army.app.limits import budget_guard, segments
 from simian_army.core.clock import SystemClock
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.guards import MissingGuard, ThirdPartyGuard
 from simian_army.core.model import Target
 from simian_army.core.plugins import CONFORMITY, installed, pick
 from simian_army.core.protocols import ConfiguredMonkey, Guard, Monkey, Platform
-from simian_army.core.resilience import TEST_POD
+from simian_army.core.resilience.model import TEST_POD
 from simian_army.core.values import LazyMapping, Value, replace
+from simian_army.engine.guards import MissingGuard, ThirdPartyGuard
 from simian_army.engine.pod_monkeys import matcher_of
 from simian_army.platforms.kubernetes.settings import own_namespace
 from simian_army.safety.blackout import BlackoutGuard
@@ -32,12 +32,12 @@ from simian_army.safety.irreversible import IrreversibleGuard, Reversibility
 from simian_army.safety.min_age import MinAgeGuard
 from simian_army.safety.myself import MyselfGuard, OwnTask
 from simian_army.safety.opt_in import ForeignLabel, OptInGuard
-from simian_army.safety.overlap import OverlapGuard
 from simian_army.safety.policies import PoliciesGuard
 from simian_army.safety.probes_guard import ProbesGuard
 from simian_army.safety.protected import ProtectedGuard
 from simian_army.safety.quorum import QuorumGuard, SparedMembers
 from simian_army.safety.recovery import RecoveryGuard
+from simian_army.safety.resilience import OverlapGuard
 from simian_army.safety.segment import SegmentGuard, ZoneGuard
 from simian_army.safety.selected import SelectGuard, SelectQueries, lasting_exclusion
 from simian_army.safety.skew import SkewGuard
@@ -229,7 +229,8 @@ def _overlap_guard(given: GuardInputs) -> OverlapGuard | None:
     runs_tests = any(TEST_POD in entry.monkey.needs.faults for entry in given.monkeys.values())
     if not (runs_tests and given.context and (kubernetes := kubernetes_of(given.platforms))):
         return None
-    from simian_army.app.footprints import Footprints  # imports the test planner, which other fleets never need
+    # Imported here, because it loads the test planner, which other fleets never need.
+    from simian_army.app.resilience.footprints import Footprints
 
     return OverlapGuard(Footprints(kubernetes, given.context).read)
 

@@ -16,8 +16,8 @@ from simian_army.core.model import Fault
 from simian_army.core.payloads import EndData
 from simian_army.core.protocols import Platform
 from simian_army.core.reasons import Reason
-from simian_army.core.revert_failures import RevertFailure
 from simian_army.monitoring.kubernetes_events.writer import EventWriter
+from simian_army.results.revert_failures import RevertFailure
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig

@@ -13,10 +13,10 @@ from importlib.metadata import version
 from typing import TYPE_CHECKING, Any
 
 from simian_army.agent.agent import Agent, Trigger
+from simian_army.app.cached_read import CachedRead
 from simian_army.app.coverage import read_coverage
 from simian_army.app.fleet import Fleet
 from simian_army.app.notices import check_notifiers, subscriptions_of
-from simian_army.core.cached_read import CachedRead
 from simian_army.core.clock import Clock, SystemClock
 from simian_army.core.errors import ConfigError, LedgerError, SimianError
 from simian_army.core.events import AuditEvent, Listener, Phase, notify_all

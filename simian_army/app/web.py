@@ -12,7 +12,7 @@ from simian_army.app.fleet import Fleet
 from simian_army.app.judges import comparison_settings
 from simian_army.app.platforms import ConnectedPlatforms
 from simian_army.app.probes import ProbeFactory
-from simian_army.app.readiness import with_weaknesses
+from simian_army.app.resilience.readiness import with_weaknesses
 from simian_army.app.watchdog import read_records
 from simian_army.config.changes import SecretReader
 from simian_army.config.comparisons import ComparisonSection

@@ -16,11 +16,11 @@ from simian_army.core.subjects import REVISION
 from simian_army.core.targets import WORKLOAD_KINDS
 from simian_army.engine.conformity import KUBERNETES
 from simian_army.engine.pod_monkeys import POD_LABELS
-from simian_army.engine.weaknesses import reassess
+from simian_army.engine.resilience.weaknesses import reassess
 from simian_army.monkeys.conformity.exemptions import ANNOTATIONS, TEMPLATE_ANNOTATIONS
 from simian_army.platforms.kubernetes.callers import CallerSearch, Dependents
 from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT
-from simian_army.resilience.kubernetes.declarations import declared_dependencies
+from simian_army.resilience.replicas.kubernetes.declarations import declared_dependencies
 from simian_army.results.dependency_impact import host_of
 from simian_army.results.latest_results import read_test_results
 

@@ -15,12 +15,12 @@ from typing import Annotated
 import typer
 
 from simian_army.agent.client import ONCE_WITH_HOLD
+from simian_army.app.actors import audit_name
 from simian_army.app.context import open_context, read_config_for_reading
 from simian_army.cli.audit_copy import copy
 from simian_army.cli.common import output
 from simian_army.cli.common.completion import monkey_names
 from simian_army.cli.common.options import DEFAULT_CONFIG, AsJson, ConfigFile, Namespace, in_namespace, moment_of
-from simian_army.core.actors import audit_name
 from simian_army.core.errors import UsageError
 from simian_army.core.events import AuditEvent, Phase, fault_of
 from simian_army.core.older_names import EVENTS
@@ -46,12 +46,12 @@ from simian_army.core.values import replace
 from simian_army.gameday.progress import event_text
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.affected_callers import affected_callers
-from simian_army.results.closing import tested_successors
 from simian_army.results.denials import STATES
 from simian_army.results.faults import outcome_word
 from simian_army.results.measurements import measurement_of, values_in
 from simian_army.results.record import detail_of
-from simian_army.results.resilience import report_result
+from simian_army.results.resilience.closing import tested_successors
+from simian_army.results.resilience.result import report_result
 
 HASH = re.compile("[0-9a-f]{64}")
 """Matches the hash of a ledger event: 64 hexadecimal digits."""

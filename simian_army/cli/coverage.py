@@ -18,16 +18,16 @@ from simian_army.cli.common import output
 from simian_army.cli.common.fleets import FleetResult, config_files, for_each_fleet, is_several
 from simian_army.cli.common.impact_output import print_impact
 from simian_army.cli.common.options import DEFAULT_CONFIGS, AsJson, ConfigFiles, Namespace, as_paths
-from simian_army.cli.common.personal import KubeContext, config_paths
+from simian_army.cli.resilience.personal import KubeContext, config_paths
 from simian_army.core.clock import SystemClock
 from simian_army.core.errors import Forbidden, LedgerError, NoLedger, UsageError
 from simian_army.core.text import quoted, suggest_or_list
 from simian_army.report import coverage as text
 from simian_army.report.dependency_impact import summary
-from simian_army.results import self_reports
 from simian_army.results.coverage import Coverage
 from simian_army.results.dependency_impact import parse_dependency
 from simian_army.results.model import EXIT_CODES
+from simian_army.results.resilience import self_reports
 
 HTML = (".html", ".htm")
 MARKDOWN = (".md",)

@@ -8,9 +8,9 @@ import typer
 
 from simian_army.app.context import Context, open_context, read_config_for_revert
 from simian_army.cli.common import output
-from simian_army.cli.common.game_day_screen import Screen
-from simian_army.cli.common.game_day_seat import watch_day
 from simian_army.cli.common.options import DEFAULT_CONFIG, AsJson, ConfigFile, Reason, note_mistakes
+from simian_army.cli.runs.game_day_screen import Screen
+from simian_army.cli.runs.game_day_seat import watch_day
 from simian_army.core.errors import Refused, UsageError
 from simian_army.core.events import Phase
 from simian_army.core.printed_commands import simian

@@ -16,18 +16,18 @@ from typing import Annotated
 import typer
 
 from simian_army.actions.lead_fleet import wait_until_settled
-from simian_army.agent.requested_tests import entry_for_test
+from simian_army.agent.resilience import entry_for_test
 from simian_army.app.build import App, build_app
 from simian_army.app.context import open_context, read_config
 from simian_army.cli.common import output
 from simian_army.core.errors import UsageError
 from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.guards import denials
 from simian_army.core.payloads import EndData, EventData
 from simian_army.core.printed_commands import installation
-from simian_army.core.resilience import SHUTDOWN
+from simian_army.core.resilience.model import SHUTDOWN
 from simian_army.embedded.aws import EMULATOR
 from simian_army.embedded.demo_proxies import DemoProxies, request_seconds
+from simian_army.engine.guards import denials
 from simian_army.engine.outcome import Outcome
 from simian_army.results.record import RunRecord, read_record
 

@@ -15,8 +15,6 @@ from simian_army.app.context import open_context, read_config
 from simian_army.app.gameday import known_names
 from simian_army.cli.common import output
 from simian_army.cli.common.fail_on import FailOnOption, run_test
-from simian_army.cli.common.game_day_screen import Screen
-from simian_army.cli.common.game_day_seat import Seat, watch_day
 from simian_army.cli.common.keyboard import has_keyboard
 from simian_army.cli.common.options import (
     DEFAULT_CONFIG,
@@ -27,6 +25,8 @@ from simian_army.cli.common.options import (
     as_paths,
     check_writable,
 )
+from simian_army.cli.runs.game_day_screen import Screen
+from simian_army.cli.runs.game_day_seat import Seat, watch_day
 from simian_army.config.gameday import load_gameday
 from simian_army.config.schema import LONGEST_HOLD
 from simian_army.core.errors import LedgerError, UsageError

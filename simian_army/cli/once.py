@@ -29,7 +29,7 @@ from simian_army.cli.common.options import (
     check_writable,
     in_namespace,
 )
-from simian_army.cli.common.run_options import RunOptions
+from simian_army.cli.runs.run_options import RunOptions
 from simian_army.core.errors import LeaseTaken, UsageError
 from simian_army.core.threads import in_background
 from simian_army.core.values import replace
@@ -113,7 +113,8 @@ def _run(context: Context, options: RunOptions, *, dry_run: bool) -> Result:
         except LeaseTaken:  # an agent has started, or regained its lease, since we looked
             if not (agent := agent_for_run(context.fleet_access)):
                 raise
-    from simian_army.cli.common.requested_run import RequestedRun, save_reports
+    from simian_army.cli.common.report_files import save_reports
+    from simian_army.cli.runs.requested_run import RequestedRun
 
     run = RequestedRun(context, agent, options)
     result = run.follow()
@@ -129,7 +130,7 @@ def _run_without_agent(context: Context, options: RunOptions, *, dry_run: bool) 
         search = in_background(monkey.search)  # list the targets in parallel with the remaining setup
         wait([search], 0.02)  # let the search send its request first, so that the server works meanwhile
         check_identities(fleet)
-        from simian_army.cli.common.local_run import run_here
+        from simian_army.cli.runs.local_run import run_here
 
         return run_here(fleet, replace(monkey, begun=search), options)
 

@@ -23,7 +23,6 @@ from simian_army.cli.common.stops import halt_text
 from simian_army.cli.why import note_other_configuration
 from simian_army.core.denial_keys import key_of, with_key
 from simian_army.core.errors import UsageError
-from simian_army.core.guards import denials
 from simian_army.core.model import Fault, Halt
 from simian_army.core.older_names import with_older_fields
 from simian_army.core.payloads import SEE_REASON
@@ -35,6 +34,7 @@ from simian_army.engine.advice import CommandBuilder, changes, with_schedule_fix
 from simian_army.engine.forecast.frequency import Frequency, FrequencyEstimate
 from simian_army.engine.forecast.one_run import Forecast
 from simian_army.engine.forecast.simulation import FIRES, FireList, HeldTargetGuard, Simulation
+from simian_army.engine.guards import denials
 from simian_army.engine.outcome import Candidates
 
 SHOWN = 10

@@ -9,11 +9,11 @@ from typing import Annotated
 
 import typer
 
+from simian_army.agent.announcements import AnnouncementGuard
 from simian_army.app.guards import BUILT_IN
 from simian_army.cli.common import output
 from simian_army.cli.common.completion import plugin_names
 from simian_army.cli.common.options import AsJson
-from simian_army.core.announcements import AnnouncementGuard
 from simian_army.core.errors import UsageError
 from simian_army.core.older_names import GUARDS
 from simian_army.core.plugins import KINDS, OURS, Plugin, installed

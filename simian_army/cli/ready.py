@@ -15,7 +15,7 @@ import typer
 
 from simian_army.app.context import open_to_read
 from simian_army.app.platforms import connect
-from simian_army.app.readiness import with_weaknesses
+from simian_army.app.resilience.readiness import with_weaknesses
 from simian_army.app.watchdog import read_records
 from simian_army.cli.common import output
 from simian_army.cli.common.options import (

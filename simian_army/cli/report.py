@@ -14,7 +14,7 @@ from simian_army.app.coverage import read_coverage
 from simian_army.app.fleet import build_fleet
 from simian_army.cli.common import output
 from simian_army.cli.common.options import DEFAULT_CONFIG, ConfigFile, moment_of
-from simian_army.cli.common.personal import KubeContext, config_paths
+from simian_army.cli.resilience.personal import KubeContext, config_paths
 from simian_army.core.errors import SimianError, UsageError
 from simian_army.core.printed_commands import simian
 from simian_army.report.model import PeriodReport

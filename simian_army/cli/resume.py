@@ -12,8 +12,8 @@ from simian_army.app.halt_sources import open_halts
 from simian_army.cli.common import output
 from simian_army.cli.common.fleets import FleetResult, for_all, for_each_fleet, is_several
 from simian_army.cli.common.options import DEFAULT_CONFIGS, AsJson, ConfigFiles, Reason, as_paths
-from simian_army.cli.common.personal import NoContext, expect_fleet
 from simian_army.cli.common.stops import describe_halt, halts_json
+from simian_army.cli.resilience.personal import NoContext, expect_fleet
 from simian_army.core.errors import UsageError
 
 if TYPE_CHECKING:

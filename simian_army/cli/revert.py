@@ -25,7 +25,7 @@ from simian_army.app.context import Context, actor, open_context
 from simian_army.cli.common import output
 from simian_army.cli.common.fleets import FleetResult, config_files, for_all, for_each_fleet, is_several
 from simian_army.cli.common.options import DEFAULT_CONFIGS, AsJson, ConfigFiles, Reason, as_paths, read_config_leniently
-from simian_army.cli.common.personal import KubeContext, config_paths
+from simian_army.cli.resilience.personal import KubeContext, config_paths
 from simian_army.core.errors import LedgerError, UsageError
 from simian_army.core.events import AuditEvent, Phase, target_name
 from simian_army.core.payloads import EndData, RequestData, SkipData

@@ -21,11 +21,11 @@ from simian_army.app.context import open_context, read_config
 from simian_army.app.monitoring import start_monitoring
 from simian_army.app.monkeys import next_runs
 from simian_army.app.schedule_warnings import schedule_warnings
+from simian_army.cli.common.allocator import COLLECTION_INTERVAL, GarbageCollector, tune_malloc
 from simian_army.cli.common.coming import next_run_text
 from simian_army.cli.common.options import DEFAULT_CONFIG, ConfigFile, DryRun
 from simian_army.cli.common.output import count, note
 from simian_army.config.changes import EVERY, ConfigWatcher
-from simian_army.core.allocator import COLLECTION_INTERVAL, GarbageCollector, tune_malloc
 from simian_army.core.errors import ConfigError, PluginError, SimianError
 from simian_army.core.log import warn
 from simian_army.core.printed_commands import simian

@@ -22,7 +22,6 @@ from simian_army.cli.common.events import pending_text
 from simian_army.cli.common.fleets import FleetResult, for_each_fleet, is_several
 from simian_army.cli.common.options import DEFAULT_CONFIGS, AsJson, ConfigFiles, as_paths
 from simian_army.cli.common.output import TITLE_WIDTH, section
-from simian_army.cli.common.personal import NoContext
 from simian_army.cli.common.result import read_last_rollout, read_last_run
 from simian_army.cli.common.stops import (
     describe_halt,
@@ -32,16 +31,17 @@ from simian_army.cli.common.stops import (
     stopped_group_text,
     stopped_groups_json,
 )
+from simian_army.cli.resilience.personal import NoContext
 from simian_army.core.approvals import PendingApproval, pending_approvals
 from simian_army.core.errors import SimianError
 from simian_army.core.events import Attempt, AuditEvent, Phase, target_name
 from simian_army.core.older_names import with_older_fields
 from simian_army.core.payloads import EndData, IntentData, RunData
 from simian_army.core.printed_commands import simian
-from simian_army.core.revert_failures import RevertFailure
 from simian_army.core.text import one_line
 from simian_army.recovery.watchdog.state import BY_RECORD, KnownFault, WatchdogState, known_faults
 from simian_army.report.advice import to_unblock
+from simian_army.results.revert_failures import RevertFailure
 from simian_army.results.stages import Exposure
 from simian_army.safety.halts.file import FileSource
 from simian_army.safety.halts.reader import SourceAnswer, unreadable

@@ -11,8 +11,8 @@ from typing import Annotated, Any
 
 import typer
 
-from simian_army.actions.tests.options import parse_headers, parse_outage
-from simian_army.actions.tests.spellings import normalise
+from simian_army.actions.resilience.options import parse_headers, parse_outage
+from simian_army.actions.resilience.spellings import normalise
 from simian_army.cli.common import output
 from simian_army.cli.common.fail_on import Strictness
 from simian_army.cli.common.option_groups import with_option_groups
@@ -21,11 +21,11 @@ from simian_army.cli.common.options import (
     check_writable,
     in_namespace,
 )
-from simian_army.cli.common.resilience_options import GROUPS, Place
-from simian_army.cli.common.resilience_runs import show_cluster_run, show_local_run
+from simian_army.cli.resilience.options import GROUPS, Place
+from simian_army.cli.resilience.runs import show_cluster_run, show_local_run
 from simian_army.core.errors import Refused, UsageError
 from simian_army.core.values import replace
-from simian_army.resilience.options import TestOptions
+from simian_army.resilience.planning.options import TestOptions
 from simian_army.results.model import result
 
 Subject = Annotated[

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from simian_army.agent.announcements import Announcement, announced_runs, group_or_id
 from simian_army.agent.config_in_force import other_configuration
 from simian_army.app.context import open_context, read_config_for_reading
 from simian_army.app.fleet import Fleet, build_fleet
@@ -18,24 +19,23 @@ from simian_army.app.schedule_warnings import schedule_fixes
 from simian_army.cli.common import output
 from simian_army.cli.common.events import print_finding
 from simian_army.cli.common.options import DEFAULT_CONFIG, AsJson, ConfigFile, Namespace, in_namespace
-from simian_army.cli.common.self_reports import SelfReports, find_by_self_report
-from simian_army.core.announcements import Announcement, announced_runs, group_or_id
+from simian_army.cli.resilience.self_reports import SelfReports, find_by_self_report
 from simian_army.core.denial_keys import explain
 from simian_army.core.errors import UsageError
 from simian_army.core.events import AuditEvent, Phase, finding_data
-from simian_army.core.guards import denials
 from simian_army.core.model import Finding, Json, Target, Verdict
 from simian_army.core.older_names import with_older_fields
 from simian_army.core.patterns import is_any_of
 from simian_army.core.payloads import IntentData
 from simian_army.core.printed_commands import simian
-from simian_army.core.resilience import LOST_JOBS, TEST_POD
+from simian_army.core.resilience.model import LOST_JOBS, TEST_POD
 from simian_army.core.targets import NamedScope, describe_selectors, is_called, owners_of
 from simian_army.core.values import Value
 from simian_army.engine.advice import Change, CommandBuilder, has_opted_out, never, nowhere, owned
 from simian_army.engine.forecast.why import WhyReport, advice, why_report
+from simian_army.engine.guards import denials
+from simian_army.engine.resilience.weaknesses import find_weaknesses
 from simian_army.engine.screen import OPT_IN
-from simian_army.engine.weaknesses import find_weaknesses
 
 if TYPE_CHECKING:
     from simian_army.app.context import Context

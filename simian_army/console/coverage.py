@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from simian_army.app.cached_read import CachedRead
 from simian_army.app.coverage import read_coverage
 from simian_army.console.model import Console
-from simian_army.core.cached_read import CachedRead
 from simian_army.core.events import Phase
 from simian_army.core.text import MAX_NAME, one_line
 from simian_army.core.values import Value, replace

@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import cache
 
 from simian_army.core.events import AuditEvent, fault_of
+from simian_army.core.kubernetes.pods import Callers
 from simian_army.core.model import Target
 from simian_army.core.payloads import IntentData
-from simian_army.core.pods import Callers
 
 
 def has_callers(intent: AuditEvent) -> bool:

@@ -10,7 +10,7 @@ from simian_army.console.model import Console, View
 from simian_army.core.errors import UsageError
 from simian_army.core.text import MAX_NAME, one_line
 from simian_army.report import dependency_impact as text
-from simian_army.results.self_reports import CAVEAT
+from simian_army.results.resilience.self_reports import CAVEAT
 
 MAX_ROWS = 200
 

@@ -12,19 +12,19 @@ from functools import lru_cache, partial
 from itertools import islice
 from typing import TypeAlias
 
+from simian_army.app.actors import ANONYMOUS
 from simian_army.app.context import Context
 from simian_army.console.attribution import groups_around, has_lasting_harm, namespaces_of, who_is_behind
 from simian_army.console.coverage import CoverageSource, table_values
 from simian_army.console.fleet_state import FleetState
 from simian_army.console.model import Answer, Console, View
+from simian_army.console.resilience.workload_tests import headlines
 from simian_army.console.stopping import ACTIONS, EndedFault, ending_of
-from simian_army.console.workload_tests import headlines
-from simian_army.core.actors import ANONYMOUS
 from simian_army.core.approvals import pending_approvals
 from simian_army.core.events import AuditEvent, Phase, target_name
 from simian_army.core.payloads import EndData
 from simian_army.core.printed_commands import simian
-from simian_army.core.resilience import TEST_POD
+from simian_army.core.resilience.model import TEST_POD
 from simian_army.core.text import counted, join_first, one_line
 from simian_army.core.values import Value, replace
 from simian_army.gameday.control import state_text

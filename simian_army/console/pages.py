@@ -9,9 +9,9 @@ from pathlib import Path
 from jinja2 import Environment
 from markupsafe import Markup
 
+from simian_army.app.actors import LONGEST_NAME
 from simian_army.console.access import LONGEST_REASON
 from simian_army.console.model import MAY_NOT_START, Answer, Console, View
-from simian_army.core.actors import LONGEST_NAME
 from simian_army.core.errors import SimianError
 from simian_army.core.printed_commands import SHELL_COMMANDS, simian
 from simian_army.core.text import join_first, span

@@ -25,11 +25,11 @@ from starlette.routing import Route
 from starlette.types import ASGIApp
 
 from simian_army.actions.report import events_of, html_page, read_report
+from simian_army.app.actors import console_actor
 from simian_army.app.context import Context
 from simian_army.console.access import only_from_here, read_form
 from simian_army.console.model import Action, Answer, Console, View, Visit
 from simian_army.console.pages import STATIC, Pages, policy
-from simian_army.core.actors import console_actor
 from simian_army.core.errors import Refused, SimianError, UsageError
 from simian_army.core.text import MAX_NAME
 from simian_army.core.threads import in_background

@@ -39,14 +39,14 @@ from simian_army.console.fleet_state import FleetState
 from simian_army.console.model import Answer, Console, View
 from simian_army.core.errors import LedgerError, PlatformError, SimianError, UsageError
 from simian_army.core.events import AuditEvent
-from simian_army.core.guards import denials
+from simian_army.core.kubernetes.pods import Callers
 from simian_army.core.model import Selector, Target
 from simian_army.core.payloads import FindingData
-from simian_army.core.pods import Callers
 from simian_army.core.targets import LONGEST_NAME, NamedScope, describe_selectors
 from simian_army.core.text import quoted, span, typed
 from simian_army.core.values import Value
 from simian_army.engine.forecast import why
+from simian_army.engine.guards import denials
 from simian_army.recovery.watchdog.state import BY_RECORD, known_faults
 from simian_army.results.model import sentence
 from simian_army.scheduler.windows import parse_duration

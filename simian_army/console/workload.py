@@ -18,8 +18,8 @@ from simian_army.config.five_whys import LEVELS
 from simian_army.console.coverage import CoverageSource
 from simian_army.console.fleet_state import FleetState
 from simian_army.console.model import Action, Answer, Console, View, Visit
-from simian_army.console.resilience_button import ResilienceButton
-from simian_army.console.workload_tests import Plots, is_from_test, latest_tests, read_plots, retests_of
+from simian_army.console.resilience.button import ResilienceButton
+from simian_army.console.resilience.workload_tests import Plots, is_from_test, latest_tests, read_plots, retests_of
 from simian_army.core.errors import Refused, UsageError
 from simian_army.core.events import Phase, run_of
 from simian_army.core.payloads import CauseRow, IntentData
@@ -29,8 +29,8 @@ from simian_army.report import coverage as text
 from simian_army.report.resilience.page import HELPERS
 from simian_army.report.runs import read_run
 from simian_army.report.web_page import Figure, time_line_of
-from simian_army.results import self_reports
 from simian_army.results.coverage import TESTED, TESTS, Cell, WorkloadCoverage
+from simian_army.results.resilience import self_reports
 from simian_army.results.runs import result_of
 
 LONGEST_ANSWER = 300

@@ -14,10 +14,10 @@ from msgspec import field
 from simian_army.core.errors import Refused
 from simian_army.core.model import Evidence, Fault, Json, Mark, Target
 from simian_army.core.older_names import FAULT_KIND
-from simian_army.core.overlaps import FleetProgress
 from simian_army.core.params import ParamProblem, Params, find_problems
 from simian_army.core.protocols import FaultKind, Platform
-from simian_army.core.resilience import ResilienceReport
+from simian_army.core.resilience.model import ResilienceReport
+from simian_army.core.resilience.overlaps import FleetProgress
 from simian_army.core.targets import SWEPT
 from simian_army.core.text import span
 from simian_army.core.values import LazyMapping, Value, replace
@@ -108,7 +108,7 @@ class FaultOptions(Value):
     - ``revert_all``: a method that reverts many faults in one scope with fewer requests than reverting each. It returns
       one ``Evidence`` per fault, in order, within 30 s, and sets ``under_way`` for any that it has not attempted yet.
 
-    Resilience tests, which only the built-in ``test-pod`` kind runs (see ``engine/resilience_runs.py``):
+    Resilience tests, which only the built-in ``test-pod`` kind runs (see ``engine/resilience/runs.py``):
 
     - ``is_test``: True if the fault runs tests on an extra pod and harms no existing one. A test needs the workload's
       own ``simian-army/resilience`` label, counts only towards ``resilience.concurrent``, skips the ``faults_only``

@@ -16,6 +16,7 @@ from types import NoneType
 from typing import Any, TypedDict
 
 from simian_army.core.callers import Caller
+from simian_army.core.kubernetes.pods import PodReport
 from simian_army.core.model import Json
 from simian_army.core.older_names import GUARDS, Names
 from simian_army.core.payload_fields import (
@@ -39,11 +40,10 @@ from simian_army.core.payload_fields import (
     time,
     values,
 )
-from simian_army.core.pods import PodReport
 from simian_army.core.proxy_faults import CallerExposure
 from simian_army.core.reasons import Reason
-from simian_army.core.request_plots import Plot
-from simian_army.core.resilience import TEST_POD, ResilienceReport
+from simian_army.core.resilience.model import TEST_POD, ResilienceReport
+from simian_army.core.resilience.request_plots import Plot
 from simian_army.core.subjects import Location, Subject
 from simian_army.core.targets import PLACES, WORKLOADS, ObjectReference, Places, places_of, workloads_in
 

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from simian_army.embedded.demo_kubelet import DemoKubelet
 from simian_army.embedded.kube.server import KubeServer
+from simian_army.embedded.resilience.demo_kubelet import DemoKubelet
 
 Json = dict[str, Any]
 OPT_IN = {"simian-army/chaos": "enabled"}

@@ -11,7 +11,6 @@ from datetime import datetime, timedelta
 
 from simian_army.core.errors import PlatformError, Refused
 from simian_army.core.fault_options import BLAST_RADIUS, TARGET
-from simian_army.core.guards import ask_guards, denials
 from simian_army.core.model import Fault, Floor, Health, Selector, Target, Verdict
 from simian_army.core.optional_methods import ReadsForCheck
 from simian_army.core.origin import cluster_of, seen_from
@@ -20,6 +19,7 @@ from simian_army.core.text import plural
 from simian_army.core.values import replace
 from simian_army.engine.callers import read_callers
 from simian_army.engine.context import CheckContext
+from simian_army.engine.guards import ask_guards, denials
 from simian_army.engine.outcome import CheckedFault, Neighbours, denial
 from simian_army.engine.screen import combined_denial, early_guards, inapplicable
 

@@ -15,11 +15,11 @@ from simian_army.core.backends import HaltSwitch, Lease, Ledger, Spool
 from simian_army.core.clock import Clock
 from simian_army.core.events import EventFactory
 from simian_army.core.fault_options import FaultKinds
-from simian_army.core.guards import Guards
+from simian_army.core.kubernetes.pods import Callers
 from simian_army.core.model import Mark, Target
-from simian_army.core.pods import Callers
 from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.engine.due_after import DueAfter
+from simian_army.engine.guards import Guards
 from simian_army.engine.outcome import Outcome
 from simian_army.results.run_measurements import MeasureContext
 from simian_army.results.stages import StageTracker

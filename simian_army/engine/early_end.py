@@ -16,7 +16,6 @@ from simian_army.core.clock import Clock
 from simian_army.core.denial_keys import explain
 from simian_army.core.errors import SimianError
 from simian_army.core.events import HeldFault
-from simian_army.core.guards import ask_guards, denials
 from simian_army.core.log import warn
 from simian_army.core.model import Fault, Target
 from simian_army.core.protocols import ConfiguredMonkey, Scene
@@ -25,6 +24,7 @@ from simian_army.core.values import replace
 from simian_army.engine.callers import reread_callers
 from simian_army.engine.check import check_namespace, find_reach, scopes_of
 from simian_army.engine.context import CheckContext
+from simian_army.engine.guards import ask_guards, denials
 from simian_army.engine.revert import MAX_UNCHECKED, OpenFault
 
 MAX_HALT_UNKNOWN = 30.0

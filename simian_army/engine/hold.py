@@ -22,9 +22,9 @@ from typing import Literal, TypeAlias, cast
 from simian_army.core.backends import Watchdog
 from simian_army.core.errors import NOTHING_CHANGED, SimianError
 from simian_army.core.events import ENDS, WITHOUT_EFFECT, AuditEvent, HeldFault, Phase
+from simian_army.core.kubernetes.pods import PodSource
 from simian_army.core.model import Evidence, Health, Target
 from simian_army.core.payloads import EndData
-from simian_army.core.pods import PodSource
 from simian_army.core.proxy_faults import PROXY_POD_FAULTS, ProxyPodFault
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.threads import ThreadPools
@@ -36,7 +36,7 @@ from simian_army.engine.observe import EffectCheck, is_followed
 from simian_army.engine.outbox import LedgerRetries, Outbox
 from simian_army.engine.pod_watch import PodWatch
 from simian_army.engine.proxy_clients import ProxyClients
-from simian_army.engine.resilience_runs import ResilienceRuns
+from simian_army.engine.resilience.runs import ResilienceRuns
 from simian_army.engine.revert import FaultUpdate, OpenFault, batches, revert_batch, update_of
 from simian_army.results.record import TIME_IS_OVER
 from simian_army.results.run_measurements import FindCallerTraffic, RunMeasurements

@@ -9,15 +9,15 @@ from operator import attrgetter
 
 from simian_army.core.approvals import PendingApproval
 from simian_army.core.events import Run, finding_data, verdict_rows
-from simian_army.core.guards import denials
 from simian_army.core.model import Fault, Finding, Identity, Target, Verdict
 from simian_army.core.payloads import DeniedRow, IneligibleRow, SelectedRow, SummaryData, WarningRow
 from simian_army.core.protocols import ConfiguredMonkey, Scene
-from simian_army.core.resilience import ResilienceReport
+from simian_army.core.resilience.model import ResilienceReport
 from simian_army.core.subjects import Subject
 from simian_army.core.text import counted, join_first, span
 from simian_army.core.values import Value, replace
 from simian_army.engine.advice import CommandBuilder, changes
+from simian_army.engine.guards import denials
 
 DRY_RUN = "dry-run"
 """The name of the check that denies faults in a dry run. It is reported like a guard, and runs after all guards."""

@@ -9,7 +9,16 @@ from datetime import datetime, timedelta
 from msgspec import Struct, field
 
 from simian_army.core.clock import Clock
-from simian_army.core.pods import KILLED, ContainerState, Excuse, PodChange, PodEvent, PodState, Termination, pod_group
+from simian_army.core.kubernetes.pods import (
+    KILLED,
+    ContainerState,
+    Excuse,
+    PodChange,
+    PodEvent,
+    PodState,
+    Termination,
+    pod_group,
+)
 from simian_army.core.values import Value, replace
 
 STABLE_AFTER = timedelta(minutes=10)

@@ -6,14 +6,14 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from msgspec import Struct, field
 
-from simian_army.core.guards import ask_guard
-from simian_army.core.label_selectors import compile_query
+from simian_army.core.kubernetes.label_selectors import compile_query
 from simian_army.core.model import Fault, Level, Selector, Target, Verdict
 from simian_army.core.patterns import Scopes
 from simian_army.core.printed_commands import simian
 from simian_army.core.protocols import ConfiguredMonkey, Scene
 from simian_army.core.values import Value, replace
 from simian_army.engine.context import CheckContext
+from simian_army.engine.guards import ask_guard
 from simian_army.engine.screen import OPT_IN, early_guards
 
 POD_LABELS = "spec.template.metadata.labels"

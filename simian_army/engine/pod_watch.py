@@ -13,9 +13,18 @@ from msgspec import Struct, field
 
 from simian_army.core.events import BAD, CLEAN, AuditEvent, HeldFault, Phase, Run
 from simian_army.core.fault_options import BLAST_RADIUS, NOBODY, FaultOptions
+from simian_army.core.kubernetes.pods import (
+    Callers,
+    Excuse,
+    PodChange,
+    PodEvent,
+    PodReport,
+    PodSource,
+    PodState,
+    pod_group,
+)
 from simian_army.core.model import Fault, Target
 from simian_army.core.payloads import OutcomeData
-from simian_army.core.pods import Callers, Excuse, PodChange, PodEvent, PodReport, PodSource, PodState, pod_group
 from simian_army.core.reasons import Code, Reason
 from simian_army.core.values import replace
 from simian_army.engine.observe import seconds_to_recover

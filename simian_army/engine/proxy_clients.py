@@ -12,9 +12,9 @@ from msgspec import Struct, field
 
 from simian_army.core.errors import SimianError
 from simian_army.core.events import CLEAN, INCONCLUSIVE, AuditEvent, HeldFault, Phase
+from simian_army.core.kubernetes.pods import PodReport, pod_group
 from simian_army.core.model import Selector, Target
 from simian_army.core.payloads import OutcomeData
-from simian_army.core.pods import PodReport, pod_group
 from simian_army.core.proxy_faults import CallerExposure, ProxyPodFault
 from simian_army.core.values import replace
 from simian_army.engine.pod_watch import MAX_NAMES

@@ -22,7 +22,6 @@ from simian_army.core.events import (
     subjects_data,
     verdict_rows,
 )
-from simian_army.core.guards import ask_guards
 from simian_army.core.model import Fault, Finding, Halt, Mark, Verdict
 from simian_army.core.origin import cluster_of, seen_from
 from simian_army.core.payloads import CheckedData, FailureData, IntentData, ResilienceData, RunData
@@ -33,6 +32,7 @@ from simian_army.core.targets import is_harmed
 from simian_army.core.values import replace
 from simian_army.engine.check import history_start, scopes_of
 from simian_army.engine.context import EngineContext
+from simian_army.engine.guards import ask_guards
 from simian_army.engine.observe import seconds_to_recover
 from simian_army.engine.outcome import Candidates, CheckedFault, Outcome, denial
 from simian_army.engine.select import Selection

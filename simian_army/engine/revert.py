@@ -17,10 +17,10 @@ from simian_army.core.origin import confirm_reverts, failed_revert
 from simian_army.core.payloads import EndData
 from simian_army.core.protocols import FaultKind
 from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.revert_failures import RevertFailure
 from simian_army.core.values import replace
 from simian_army.results.exposure import no_traffic
 from simian_army.results.record import AS_PLANNED, RAN_ITS_COURSE, UNDONE, broken_steady_state, doubt
+from simian_army.results.revert_failures import RevertFailure
 
 BACKOFF = (0.5, 30.0)
 """The initial and the maximum delay after a failed revert, in seconds."""

@@ -11,12 +11,12 @@ from functools import lru_cache
 
 from simian_army.core.denial_keys import explain
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.guards import ask_guard
 from simian_army.core.model import Fault, Target, Verdict
 from simian_army.core.protocols import ConfiguredMonkey, Scene
 from simian_army.core.text import plural
 from simian_army.core.values import constructor
 from simian_army.engine.context import CheckContext
+from simian_army.engine.guards import ask_guard
 from simian_army.engine.outcome import Candidates
 
 OPT_IN = "opt-in"

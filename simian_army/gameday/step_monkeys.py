@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from simian_army.agent.requested_tests import BY_COMMAND, entry_for_test
+from simian_army.agent.resilience import BY_COMMAND, entry_for_test
 from simian_army.core.errors import UsageError
 from simian_army.core.model import Json, Selector
 from simian_army.core.plugins import pick, runs_tests

@@ -8,8 +8,8 @@ from datetime import timedelta
 from random import Random
 
 from simian_army.core.errors import Refused, UsageError
-from simian_army.core.guards import denials
-from simian_army.core.label_selectors import compile_query
+from simian_army.core.kubernetes.label_selectors import compile_query
+from simian_army.core.kubernetes.workload_facts import PLACEMENT, PastFault, history_of, placement_of
 from simian_army.core.model import Finding, Selector, Target, Verdict
 from simian_army.core.optional_methods import needs_of
 from simian_army.core.plugins import pick
@@ -18,12 +18,12 @@ from simian_army.core.protocols import ConfiguredMonkey, Platform
 from simian_army.core.targets import NamedScope, find_by_name, resolve
 from simian_army.core.text import counted
 from simian_army.core.values import Value, replace
-from simian_army.core.workload_facts import PLACEMENT, PastFault, history_of, placement_of
 from simian_army.engine.context import EngineContext
 from simian_army.engine.forecast.why import MonkeyAnswer, WhyReport
+from simian_army.engine.guards import denials
 from simian_army.engine.history import add_history, read_faults
 from simian_army.engine.outcome import DRY_RUN
-from simian_army.engine.weaknesses import find_weaknesses
+from simian_army.engine.resilience.weaknesses import find_weaknesses
 from simian_army.gameday import suggest_aws
 from simian_army.gameday.step_monkeys import entry_for_step
 from simian_army.gameday.steps import Step

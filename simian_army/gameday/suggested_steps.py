@@ -9,6 +9,7 @@ from datetime import timedelta
 from textwrap import wrap
 
 from simian_army.core.errors import PlatformError
+from simian_army.core.kubernetes.workload_facts import PastFault
 from simian_army.core.log import warn
 from simian_army.core.manual_pages import manual_page
 from simian_army.core.model import Selector, Target
@@ -16,7 +17,6 @@ from simian_army.core.older_names import EXPECTATIONS
 from simian_army.core.protocols import Platform
 from simian_army.core.targets import group_names
 from simian_army.core.values import Value
-from simian_army.core.workload_facts import PastFault
 from simian_army.gameday.steps import Step
 from simian_army.results.model import INJECTED
 

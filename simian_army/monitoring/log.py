@@ -12,9 +12,9 @@ from simian_army.core import log
 from simian_army.core.events import AuditEvent, Phase, severity_of, target_name
 from simian_army.core.older_names import with_older_fields
 from simian_army.core.payloads import AnyData, HaltData, IneligibleRow, ResilienceData, SummaryData
-from simian_army.core.resilience import ResilienceReport
+from simian_army.core.resilience.model import ResilienceReport
 from simian_army.results.model import Result, result
-from simian_army.results.resilience import report_result
+from simian_army.results.resilience.result import report_result
 
 # structlog imports rich if it can, for tracebacks on a terminal. That costs an agent 4 MB, and JSON logs never use it.
 _hide_rich = "rich" not in sys.modules and not (sys.stderr and sys.stderr.isatty())

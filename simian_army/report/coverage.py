@@ -7,7 +7,6 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from simian_army.core.text import counted, join_first
 from simian_army.report.model import Status
-from simian_army.results import self_reports
 from simian_army.results.coverage import (
     MAX_AGE,
     NOT_OPTED_IN,
@@ -20,6 +19,7 @@ from simian_army.results.coverage import (
     by_owner,
     distinct_workloads,
 )
+from simian_army.results.resilience import self_reports
 
 NAMED = 10
 """The maximum number of workloads to list by name in one table row or sentence. The rest appear as a count."""

@@ -6,12 +6,12 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 
-from simian_army.core.resilience import ORIGINAL_COLUMNS
+from simian_army.core.resilience.model import ORIGINAL_COLUMNS
 from simian_army.core.text import age, counted
 from simian_army.report.model import Status
-from simian_army.results.dependency_effects import MAX_OTHERS
 from simian_army.results.dependency_impact import Dependent, Impact
-from simian_army.results.dependency_table import NOT_MEASURED, merge_columns
+from simian_army.results.resilience.dependency_effects import MAX_OTHERS
+from simian_army.results.resilience.dependency_table import NOT_MEASURED, merge_columns
 
 MEASURED = "Measured"
 SELF_REPORTED = "Self-reported"

@@ -12,9 +12,9 @@ from typing import Literal, TypeAlias, TypeVar
 
 from msgspec import field
 
+from simian_army.core.kubernetes.pods import PodEvent
 from simian_army.core.model import Json
-from simian_army.core.pods import PodEvent
-from simian_army.core.resilience import ResilienceReport
+from simian_army.core.resilience.model import ResilienceReport
 from simian_army.core.subjects import Location, Subject
 from simian_army.core.values import Value
 from simian_army.judge.model import Judgement, MetricStatus, Verdict

@@ -17,7 +17,7 @@ from msgspec import Struct, field
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.payloads import ResilienceData, SummaryData
 from simian_army.core.printed_commands import simian
-from simian_army.core.resilience import ResilienceReport
+from simian_army.core.resilience.model import ResilienceReport
 from simian_army.core.subjects import Location, Subject, is_other_cluster, name_with_cluster
 from simian_army.core.text import join_first
 from simian_army.core.values import Value, replace
@@ -38,12 +38,12 @@ from simian_army.report.model import (
 )
 from simian_army.report.remedies import read_causes, same_causes, same_failures
 from simian_army.report.runs import location_in, subjects_of
-from simian_army.results.closing import Unsettled, experiments_of, settle
 from simian_army.results.coverage import Coverage, WorkloadCoverage, proves_resilience
 from simian_army.results.faults import fault_result
 from simian_army.results.model import Result, Word, result, sentence
 from simian_army.results.record import RunRecord, read_record
-from simian_army.results.resilience import report_result
+from simian_army.results.resilience.closing import Unsettled, experiments_of, settle
+from simian_army.results.resilience.result import report_result
 
 NOT_YET = "not yet"
 

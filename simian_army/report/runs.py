@@ -9,13 +9,13 @@ from math import inf
 
 import msgspec
 
-from simian_army.agent.requested_tests import BY_COMMAND
+from simian_army.agent.resilience import BY_COMMAND
 from simian_army.core.backends import Ledger
 from simian_army.core.conversion import convert
 from simian_army.core.events import AuditEvent, Phase, is_bad_outcome, target_name
 from simian_army.core.payloads import AnyData, EffectData, EventData, FindingData, RunData
 from simian_army.core.printed_commands import simian
-from simian_army.core.resilience import ResilienceTest
+from simian_army.core.resilience.model import ResilienceTest
 from simian_army.core.subjects import Location, Subject
 from simian_army.core.text import counted, join_first, span
 from simian_army.core.values import replace
@@ -55,7 +55,7 @@ from simian_army.results.measurements import (
 from simian_army.results.model import INJECTED, Result
 from simian_army.results.record import RunRecord, read_record
 from simian_army.results.requests import RequestTotals
-from simian_army.results.resilience import patch_command
+from simian_army.results.resilience.result import patch_command
 from simian_army.results.runs import run_result
 
 

@@ -1,8 +1,11 @@
 """Resilience tests: how a service starts, stops and handles failing dependencies, on a replica that gets no traffic.
 
-A test consists of *experiments*: a start, a stop, or one of the ``failures/`` of a dependency. ``scenarios/`` carries
-them out on a *replica* (``replica.py``), which records one ``timeline.py``. A *check* (``checks/``) turns the
-observations into a weakness, a pass or "not tested". ``runner.py`` decides the order. ``kubernetes/`` implements the
-replica as a test pod, in which ``harness/`` runs as a sidecar. ``local/`` implements it as a local process, and
-``compose/`` as a container.
+A test consists of *experiments*: a start, a stop, or one failure of a dependency. The folders answer four questions:
+
+- What to run? ``planning/`` lists the tests. ``procedures/`` and ``failures/`` have the steps of their experiments.
+- On which replica? ``replicas/`` implements ``replica.py`` as a process, a container and a test pod.
+- What happened? ``harness/`` measures the replica, and ``observations/`` holds its timeline.
+- What does it mean? Each file in ``checks/`` returns one of the ``verdicts/``: a weakness, a pass or "not tested".
+
+Start with ``runner.py``, which decides the order, and ``judging.py``, which applies the checks.
 """

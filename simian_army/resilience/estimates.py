@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
-from simian_army.core.experiments import START, STOP, STOP_BUSY
-from simian_army.core.resilience import OUTAGE, STARTUP, ResilienceTest
+from simian_army.core.resilience.experiments import START, STOP, STOP_BUSY
+from simian_army.core.resilience.model import OUTAGE, STARTUP, ResilienceTest
 from simian_army.core.values import Value
 from simian_army.resilience.harness.messages import HTTP
-from simian_army.resilience.outage import Trait
-from simian_army.resilience.plan import Plan
+from simian_army.resilience.observations.outage import Trait
+from simian_army.resilience.planning.plan import Plan
+from simian_army.resilience.procedures.failure import Failure
 from simian_army.resilience.registry import all_failures, per_route_failures
-from simian_army.resilience.scenarios.failure import Failure
 from simian_army.resilience.workers.planning import COMMAND_CHECK, JOB, worker_seconds
 
 SURVEY = "survey"

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, TypeAlias
 
-from simian_army.core.experiments import START, STOP, Experiment, ExperimentResult
-from simian_army.core.resilience import (
+from simian_army.core.resilience.experiments import START, STOP, Experiment, ExperimentResult
+from simian_army.core.resilience.model import (
     DEPENDENCY,
     SHUTDOWN,
     STARTUP,
@@ -18,14 +18,14 @@ from simian_army.core.resilience import (
     Weakness,
 )
 from simian_army.core.values import Value, replace
-from simian_army.resilience.check import Check, Verdict, not_applicable, not_tested
-from simian_army.resilience.observations import Shutdown, Startup
-from simian_army.resilience.outage import Outage
-from simian_army.resilience.plan import Plan
+from simian_army.resilience.observations.outage import Outage
+from simian_army.resilience.observations.start_and_stop import Shutdown, Startup
+from simian_army.resilience.planning.plan import Plan
+from simian_army.resilience.planning.software import Software
 from simian_army.resilience.registry import all_checks, all_failures, checks_of
 from simian_army.resilience.selection import omitted_failures
-from simian_army.resilience.software import Software
-from simian_army.resilience.warnings import find_warnings
+from simian_army.resilience.verdicts.check import Check, Verdict, not_applicable, not_tested
+from simian_army.resilience.verdicts.warnings import find_warnings
 from simian_army.resilience.workers.events import WORKER_EVENTS
 from simian_army.resilience.workers.observations import WorkerOutage, WorkerShutdown, worker_facts
 

@@ -9,13 +9,13 @@ from pkgutil import iter_modules
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
-from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, Weakness
+from simian_army.core.resilience.model import DEPENDENCY, SHUTDOWN, STARTUP, Weakness
 from simian_army.resilience import checks, failures
-from simian_army.resilience.advice import Advice
+from simian_army.resilience.verdicts.advice import Advice
 
 if TYPE_CHECKING:
-    from simian_army.resilience.check import Check
-    from simian_army.resilience.scenarios.failure import Failure
+    from simian_army.resilience.procedures.failure import Failure
+    from simian_army.resilience.verdicts.check import Check
 
 
 @cache

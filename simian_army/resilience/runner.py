@@ -15,29 +15,25 @@ from typing import TypeVar
 from msgspec import Struct, field
 
 from simian_army.core.clock import Clock
-from simian_army.core.experiments import Experiment
 from simian_army.core.printed_commands import setting
-from simian_army.core.resilience import (
-    Progress,
-    ResilienceReport,
-    ResilienceTest,
-)
+from simian_army.core.resilience.experiments import Experiment
+from simian_army.core.resilience.model import Progress, ResilienceReport, ResilienceTest
 from simian_army.core.values import replace
-from simian_army.resilience.agenda import Agenda
-from simian_army.resilience.brokers import broker_warnings
-from simian_army.resilience.discovery import Discovery
-from simian_army.resilience.experimenting import CANNOT_TEST, Scenario, confirm_stuck, run_experiment
-from simian_army.resilience.fail_fast import FailedFast, cut_short, ends_run
-from simian_army.resilience.fix_trials import try_fixes
 from simian_army.resilience.judging import result_of
-from simian_army.resilience.overlaps import Overlapped, Overlaps
-from simian_army.resilience.parallel import HeadStart
-from simian_army.resilience.plan import Plan
+from simian_army.resilience.planning.discovery import Discovery
+from simian_army.resilience.planning.plan import Plan
+from simian_army.resilience.procedures.context import ExperimentContext, first_routes
+from simian_army.resilience.procedures.writes import WriteBudget
 from simian_army.resilience.replica import Replicas, Stopped
-from simian_army.resilience.reporting import BenchReporter, with_notes, with_plots, with_test
-from simian_army.resilience.scenarios.bench import Bench, first_routes
-from simian_army.resilience.series import Series
-from simian_army.resilience.writes import WriteBudget
+from simian_army.resilience.running.active_test import ActiveTest
+from simian_army.resilience.running.brokers import broker_warnings
+from simian_army.resilience.running.experimenting import CANNOT_TEST, TestProcedure, confirm_stuck, run_experiment
+from simian_army.resilience.running.fail_fast import FailedFast, cut_short, ends_run
+from simian_army.resilience.running.fix_verification import try_fixes
+from simian_army.resilience.running.overlaps import Overlapped, Overlaps
+from simian_army.resilience.running.parallel import ParallelResults
+from simian_army.resilience.running.progress_tracker import ProgressTracker
+from simian_army.resilience.running.reporting import ContextReporter, with_notes, with_plots, with_test
 
 _WORTH_STARTING = 170
 """The seconds that must be left to begin a dependency's test. Its first experiments count even if time runs out."""
@@ -49,8 +45,8 @@ class Runner(Struct):
     """Runs the tests of a plan, and passes the growing ``report`` to ``progress``.
 
     ``cannot_start`` is set once a replica has failed in a way in which every other one would. The ``plan``
-    grows with each dependency that the ``discovery`` identifies. With a ``head_start``, only the experiments that are
-    still pending run.
+    grows with each dependency that the ``discovery`` identifies. With ``parallel_results``, only the experiments that
+    are still pending run.
     """
 
     plan: Plan
@@ -60,11 +56,11 @@ class Runner(Struct):
     report: ResilienceReport
     discovery: Discovery | None = None
     overlaps: Overlaps = Overlaps()
-    head_start: HeadStart | None = None
+    parallel_results: ParallelResults | None = None
     cannot_start: str = ""
-    _agenda: Agenda | None = None
-    _bench: Bench | None = None
-    _series: dict[str, Series] = field(default_factory=dict)
+    _tracker: ProgressTracker | None = None
+    _context: ExperimentContext | None = None
+    _active_tests: dict[str, ActiveTest] = field(default_factory=dict)
     _run_began: float = 0.0
     _began: float = 0.0
     _has_given_up: bool = False
@@ -72,9 +68,9 @@ class Runner(Struct):
     _experiment: Experiment | None = None
 
     @property
-    def bench(self) -> Bench:
-        """The state that the scenarios share."""
-        self._bench = self._bench or Bench(
+    def context(self) -> ExperimentContext:
+        """The state that the procedures share."""
+        self._context = self._context or ExperimentContext(
             self.plan,
             self.replicas,
             first_routes(self.plan),
@@ -82,32 +78,34 @@ class Runner(Struct):
             writes=WriteBudget(self.plan.max_writes),
             show_wait=self._show_wait,
         )
-        return self._bench
+        return self._context
 
     @property
-    def agenda(self) -> Agenda:
+    def tracker(self) -> ProgressTracker:
         """The numbers and expected durations of the experiments."""
-        self._agenda = self._agenda or (self.head_start.agenda if self.head_start else Agenda(self.clock))
-        return self._agenda
+        self._tracker = self._tracker or (
+            self.parallel_results.tracker if self.parallel_results else ProgressTracker(self.clock)
+        )
+        return self._tracker
 
     def run(self) -> None:
         """Run the tests until all have finished, or the run is stopped."""
         self._run_began = self.clock.monotonic()
         self._order_tests()
-        if self.head_start:
-            self.bench.restore(self.head_start.bench.snapshot())
-            self._series.update(self.head_start.series)
-        reporter = BenchReporter(self.bench, self.discovery)
+        if self.parallel_results:
+            self.context.restore(self.parallel_results.context.snapshot())
+            self._active_tests.update(self.parallel_results.active_tests)
+        reporter = ContextReporter(self.context, self.discovery)
         try:
             self._run_tests(reporter)
         except FailedFast:
             self._add_findings(reporter)
-            self.report = cut_short(self.report, self.plan, self._series)
+            self.report = cut_short(self.report, self.plan, self._active_tests)
             self._update()
         except Stopped:
             pass
         if self.plan.has_writes:
-            self.bench.writes.settle()
+            self.context.writes.settle()
             self._count_writes()
             self._update()
 
@@ -118,32 +116,32 @@ class Runner(Struct):
             Overlapped: a fault has not ended in time.
             FailedFast: a weakness has ended the run.
         """
-        needed = self.bench.needed
+        needed = self.context.needed
         try:
-            series = self._between_faults(
-                lambda: self._series_of(planned),
+            active_test = self._between_faults(
+                lambda: self._active_test_for(planned),
                 lambda overlap: self._publish(result_of(planned, self.plan, (), overlap)),
             )
         except CANNOT_TEST as error:
             self._publish(self._timed(result_of(planned, self.plan, (), str(error))))
             return
-        self._series[planned.title] = series
-        self._run_experiments(series)
-        if not self.bench.has_served:
+        self._active_tests[planned.title] = active_test
+        self._run_experiments(active_test)
+        if not self.context.has_served:
             self.cannot_start = (
                 f"the {self.plan.nouns.test_replica} failed to serve requests; see the result of the {planned.name} "
                 "test"
             )
-        if added := self.bench.needed[len(needed) :]:
+        if added := self.context.needed[len(needed) :]:
             note = (
                 f"The {self.plan.nouns.replica} starts slowly, so the remaining tests ran with {added[0].summary} "
                 "that allows more time."
             )
             self._note(note)
-        if self.plan.has_manifest and series.found and not self.bench.breakdown:
-            self._between_faults(partial(self._try_fixes, series))
+        if self.plan.has_manifest and active_test.found and not self.context.breakdown:
+            self._between_faults(partial(self._try_fixes, active_test))
 
-    def _run_tests(self, reporter: BenchReporter) -> None:
+    def _run_tests(self, reporter: ContextReporter) -> None:
         if self.plan.is_empty and self.plan.watches_connections:
             self._survey(reporter)
         while self.report.finished < len(self.report.tests):
@@ -171,50 +169,50 @@ class Runner(Struct):
             )
             self.report = replace(self.report, tests=tuple(tests))
 
-    def _series_of(self, planned: ResilienceTest) -> Series:
-        if self.head_start and (series := self.head_start.series.get(planned.title)):
-            series.scenario = series.scenario_on(self.bench)
-            return series
-        return Series.prepare(planned, self.bench)
+    def _active_test_for(self, planned: ResilienceTest) -> ActiveTest:
+        if self.parallel_results and (active_test := self.parallel_results.active_tests.get(planned.title)):
+            active_test.procedure = active_test.procedure_on(self.context)
+            return active_test
+        return ActiveTest.prepare(planned, self.context)
 
-    def _run_experiments(self, series: Series) -> None:
+    def _run_experiments(self, active_test: ActiveTest) -> None:
         def postpone(overlap: str) -> None:
-            series.reset(overlap)
-            self._publish(self._timed(series.result))
+            active_test.reset(overlap)
+            self._publish(self._timed(active_test.result))
 
-        while series.pending and not self.bench.breakdown:
-            experiment = series.pending[0]
-            series.scenario = self._between_faults(partial(self._carry_out, series, experiment), postpone)
-            series.pending.remove(experiment)
-            self.agenda.expect(series)
-        if unconfirmed := ", ".join(sorted(series.suspected - series.found)):
+        while active_test.pending and not self.context.breakdown:
+            experiment = active_test.pending[0]
+            active_test.procedure = self._between_faults(partial(self._carry_out, active_test, experiment), postpone)
+            active_test.pending.remove(experiment)
+            self.tracker.expect(active_test)
+        if unconfirmed := ", ".join(sorted(active_test.suspected - active_test.found)):
             self._note(
-                f"Seen with several replicas, but not confirmed alone: {unconfirmed} ({series.planned.heading})."
+                f"Seen with several replicas, but not confirmed alone: {unconfirmed} ({active_test.planned.heading})."
             )
 
-    def _carry_out(self, series: Series, experiment: Experiment) -> Scenario:
-        """Publish an experiment's outcome as it grows, and return the scenario with what it has learned."""
-        attempt = copy(series.scenario)  # what it learns during a fault must not reach later experiments
-        series.reset()
-        if first := series.stuck.pop(experiment, None):
-            outcomes = confirm_stuck(attempt, experiment, first, series.found)
+    def _carry_out(self, active_test: ActiveTest, experiment: Experiment) -> TestProcedure:
+        """Publish an experiment's outcome as it grows, and return the procedure with what it has learned."""
+        attempt = copy(active_test.procedure)  # what it learns during a fault must not reach later experiments
+        active_test.reset()
+        if first := active_test.stuck.pop(experiment, None):
+            outcomes = confirm_stuck(attempt, experiment, first, active_test.found)
         else:
-            outcomes = run_experiment(attempt, experiment, series.found)
-        self.agenda.begin(series, experiment, is_alone=bool(self.head_start))
+            outcomes = run_experiment(attempt, experiment, active_test.found)
+        self.tracker.begin(active_test, experiment, is_alone=bool(self.parallel_results))
         self._experiment = experiment
         try:
             if not experiment.dependency:  # a failure announces itself
                 self._update(self._activity)
             for outcome in outcomes:
                 self.overlaps.check()
-                series.record(experiment, outcome)
-                self.report = with_plots(self.report, series.planned.title, outcome)
-                self._publish(self._timed(series.result))
+                active_test.record(experiment, outcome)
+                self.report = with_plots(self.report, active_test.planned.title, outcome)
+                self._publish(self._timed(active_test.result))
                 if ends_run(outcome, self.plan):
                     raise FailedFast
         finally:
             self._experiment = None
-            self.agenda.end(series, experiment)
+            self.tracker.end(active_test, experiment)
         return attempt
 
     def _between_faults(self, work: Callable[[], _Result], postpone: Callable[[str], None] | None = None) -> _Result:
@@ -224,12 +222,12 @@ class Runner(Struct):
             Overlapped: a fault has not ended in time.
         """
         while True:
-            before = self.bench.snapshot()
+            before = self.context.snapshot()
             try:
                 with self.overlaps.checking():
                     return work()
             except Overlapped as overlap:
-                self.bench.restore(before)
+                self.context.restore(before)
                 self.report = replace(self.report, overlap=str(overlap))
                 self._note(f"Warning: {overlap}. The experiments that it overlaps count only if they are repeated.")
                 if postpone:
@@ -249,11 +247,11 @@ class Runner(Struct):
     def _current(self) -> ResilienceTest:
         return self.report.tests[self.report.finished]
 
-    def _survey(self, reporter: BenchReporter) -> None:
+    def _survey(self, reporter: ContextReporter) -> None:
         """Start a replica only to see what it connects to."""
         self._announce("looking for dependencies")
         try:
-            self._between_faults(self.bench.serve)
+            self._between_faults(self.context.serve)
             self.report = replace(self.report, overlap="")
         except (Overlapped, *CANNOT_TEST) as error:
             self.cannot_start = str(error)
@@ -262,24 +260,24 @@ class Runner(Struct):
             self._note(f"No dependency was found to test: {self.cannot_start or 'add --dependency HOST:PORT'}.")
         self._update()
 
-    def _add_findings(self, reporter: BenchReporter) -> None:
+    def _add_findings(self, reporter: ContextReporter) -> None:
         self.report = reporter.add_findings(self.report)
-        self.plan = self.bench.plan
+        self.plan = self.context.plan
 
     def _count_writes(self) -> None:
-        self.report = replace(self.report, writes=self.bench.writes.count)
+        self.report = replace(self.report, writes=self.context.writes.count)
 
     def _note(self, *notes: str) -> None:
         self.report = with_notes(self.report, *notes)
 
     def _why_skipped(self, planned: ResilienceTest) -> str:
-        if planned.experiments:  # the results of a head start must not be replaced
+        if planned.experiments:  # the results of the parallel run must not be replaced
             return ""
         if self._has_given_up:
             return self.report.overlap
-        if self.bench.breakdown:
+        if self.context.breakdown:
             return "the service had stopped working"
-        if problem := self.bench.writes.problem:
+        if problem := self.context.writes.problem:
             return problem
         if not planned.dependency:
             return self.cannot_start
@@ -290,15 +288,15 @@ class Runner(Struct):
 
     def _announce(self, activity: str) -> None:
         self._count_writes()
-        self._note(*broker_warnings(self.bench))  # before a dependency fails, which is when jobs are lost
-        trial = f"trying {self.bench.trial[-1].summary}: " if self.bench.trial else ""
+        self._note(*broker_warnings(self.context))  # before a dependency fails, which is when jobs are lost
+        trial = f"trying {self.context.fixes_under_test[-1].summary}: " if self.context.fixes_under_test else ""
         self._activity = f"{trial}{activity}".removesuffix(": ")
         self._update(self._activity)
 
     def _show_wait(self, subject: str, seconds: float) -> None:
         if self.plan.has_manifest and not self.plan.options.attended:
             return  # no user watches a scheduled test, and each update is a row in the ledger
-        self.agenda.set_wait(self._experiment, subject, seconds)
+        self.tracker.set_wait(self._experiment, subject, seconds)
         self._update(self._activity)
 
     def _publish(self, test: ResilienceTest) -> None:
@@ -311,15 +309,15 @@ class Runner(Struct):
             self._update(self._activity)
 
     def _update(self, activity: str = "") -> None:
-        self.progress.update(self.agenda.with_position(self.report, self.plan), activity)
+        self.progress.update(self.tracker.with_position(self.report, self.plan), activity)
 
     def _timed(self, test: ResilienceTest) -> ResilienceTest:
         return replace(test, seconds=round(self.clock.monotonic() - self._began, 1))
 
-    def _try_fixes(self, series: Series) -> None:
+    def _try_fixes(self, active_test: ActiveTest) -> None:
         found = {weakness.id for test in self.report.tests for weakness in test.weaknesses}
-        test = series.result
-        for trial in try_fixes(series.scenario, series.outcomes, found):
+        test = active_test.result
+        for trial in try_fixes(active_test.procedure, active_test.outcomes, found):
             self.overlaps.check()
             for each in trial.retests:
                 self.report = with_plots(self.report, test.title, each, trial.patch.fixed if trial.patch else ())

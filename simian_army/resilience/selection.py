@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from simian_army.core.errors import Refused
-from simian_army.core.experiments import START, STOP, STOP_BUSY
-from simian_army.core.resilience import ResilienceReport
+from simian_army.core.resilience.experiments import START, STOP, STOP_BUSY
+from simian_army.core.resilience.model import ResilienceReport
 from simian_army.core.text import quoted, suggest_or_list
 from simian_army.core.values import replace
 from simian_army.resilience.estimates import expected_seconds, failure_seconds, failures_for
-from simian_army.resilience.plan import Plan
+from simian_army.resilience.planning.plan import Plan
 from simian_army.resilience.registry import all_failures
 from simian_army.resilience.workers.events import DISRUPTIONS
 

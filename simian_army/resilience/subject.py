@@ -10,14 +10,14 @@ from pathlib import Path
 from msgspec import Struct, field
 
 from simian_army.core.clock import Clock
-from simian_army.core.resilience import Progress, ResilienceReport
+from simian_army.core.resilience.model import Progress, ResilienceReport
 from simian_army.core.values import Value
-from simian_army.resilience.discovery import Discovery
-from simian_army.resilience.lanes import Lanes
-from simian_army.resilience.parallel import ParallelRun
-from simian_army.resilience.plan import Plan
+from simian_army.resilience.planning.discovery import Discovery
+from simian_army.resilience.planning.plan import Plan
 from simian_army.resilience.replica import Replicas, Stopped
 from simian_army.resilience.runner import Runner
+from simian_army.resilience.running.parallel import ParallelRun
+from simian_army.resilience.running.parallel_replicas import ParallelReplicas
 
 
 class Subject(Value):
@@ -49,16 +49,20 @@ def run_tests(
     """
     progress = _Progress(clock, show, stop, clock.monotonic(), subject.plan.time_limit)
     report = subject.report
-    head_start = None
+    parallel_results = None
     if subject.replicas > 1 and report.tests:
-        parallel = ParallelRun(subject.plan, report, Lanes(subject.open_replicas, progress), clock, subject.replicas)
+        parallel = ParallelRun(
+            subject.plan, report, ParallelReplicas(subject.open_replicas, progress), clock, subject.replicas
+        )
         try:
-            head_start = parallel.run()
+            parallel_results = parallel.run()
         except Stopped:
             return parallel.report
         report = parallel.report
     with subject.open_replicas(progress) as replicas:
-        runner = Runner(subject.plan, replicas, progress, clock, report, subject.discovery, head_start=head_start)
+        runner = Runner(
+            subject.plan, replicas, progress, clock, report, subject.discovery, parallel_results=parallel_results
+        )
         runner.run()
     return runner.report
 

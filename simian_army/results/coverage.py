@@ -12,17 +12,17 @@ from typing import Any, Literal, TypeAlias
 
 from msgspec import to_builtins
 
-from simian_army.core.experiments import Experiment
 from simian_army.core.model import Target
-from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, VerifiedPatch
+from simian_army.core.resilience.experiments import Experiment
+from simian_army.core.resilience.model import DEPENDENCY, SHUTDOWN, STARTUP, VerifiedPatch
 from simian_army.core.subjects import IMAGES, REVISION, Subject
 from simian_army.core.text import counted
 from simian_army.core.values import Value, replace
-from simian_army.results.closing import UNRECORDED
 from simian_army.results.latest_results import PastResult
 from simian_army.results.model import Word
-from simian_army.results.resilience_history import OpenWeakness, PastTest, WorkloadTests
-from simian_army.results.self_reports import SelfReport
+from simian_army.results.resilience.closing import UNRECORDED
+from simian_army.results.resilience.history import OpenWeakness, PastTest, WorkloadTests
+from simian_army.results.resilience.self_reports import SelfReport
 
 State: TypeAlias = Literal["failed", "passed", "outdated", "inconclusive", "denied", "never run"]
 

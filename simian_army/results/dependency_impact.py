@@ -13,11 +13,11 @@ from typing import Any
 from msgspec import to_builtins
 
 from simian_army.core.errors import UsageError
-from simian_army.core.resilience import DependencyFacts
+from simian_army.core.resilience.model import DependencyFacts
 from simian_army.core.text import quoted
 from simian_army.core.values import Value, replace
-from simian_army.results.dependency_effects import Effects
-from simian_army.results.dependency_table import facts_json
+from simian_army.results.resilience.dependency_effects import Effects
+from simian_army.results.resilience.dependency_table import facts_json
 
 _SERVICE = re.compile(r"([a-z0-9-]{1,63})/([a-z0-9-]{1,63})")
 _HOST = re.compile(r"[a-z0-9-]{1,63}(?:\.[a-z0-9-]{1,63}){1,20}")

@@ -18,12 +18,12 @@ from simian_army.core.events import (
 from simian_army.core.payloads import EndData, OutcomeData
 from simian_army.core.printed_commands import setting
 from simian_army.core.reasons import Code
-from simian_army.core.resilience import ResilienceReport
+from simian_army.core.resilience.model import ResilienceReport
 from simian_army.core.text import join_first, span
 from simian_army.results.model import EXIT_CODES, STUCK, Result, Word, result
 from simian_army.results.record import HARM, UNDONE, FaultRecord, detail_of, held_text
-from simian_army.results.resilience import report_result
-from simian_army.results.writes import with_writes
+from simian_army.results.resilience.result import report_result
+from simian_army.results.resilience.writes import with_writes
 
 _WORDS: Mapping[str, Word] = {CLEAN: "passed", INCONCLUSIVE: "inconclusive", BAD: "failed"}
 

@@ -9,8 +9,8 @@ from functools import cache
 from itertools import islice
 
 from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.kubernetes.pods import PodReport
 from simian_army.core.payloads import EndData, OutcomeData, SteadyStateData, SummaryData
-from simian_army.core.pods import PodReport
 from simian_army.core.reasons import Code
 from simian_army.core.subjects import Subject, is_other_cluster
 from simian_army.core.values import Value
@@ -21,7 +21,7 @@ from simian_army.results.faults import outcome_word
 from simian_army.results.measurements import conclusion_of
 from simian_army.results.model import Word
 from simian_army.results.requests import NO_REQUESTS
-from simian_army.results.resilience_history import WorkloadTests, summarize_tests
+from simian_army.results.resilience.history import WorkloadTests, summarize_tests
 
 SEARCHED_DENIALS = 500
 """How many of the most recent DENIED events are searched to find out why a workload's faults were denied.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from simian_army.core.pods import KILLED, Excuse, PodChange, PodEvent, PodReport
+from simian_army.core.kubernetes.pods import KILLED, Excuse, PodChange, PodEvent, PodReport
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.text import join_first
 from simian_army.results.model import sentence

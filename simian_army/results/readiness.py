@@ -20,7 +20,7 @@ from simian_army.core.text import one_line, suggest
 from simian_army.core.values import Value, replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.model import sentence
-from simian_army.results.resilience_history import WorkloadTests, summarize_tests
+from simian_army.results.resilience.history import WorkloadTests, summarize_tests
 from simian_army.results.waits import ReleaseWait, groups_in, read_waits, target_in
 
 Answer: TypeAlias = Literal["ready", "not ready", "unknown"]

@@ -30,8 +30,8 @@ from simian_army.core.payloads import (
 )
 from simian_army.core.proxy_faults import PROXY_POD_FAULTS
 from simian_army.core.reasons import NO_REASON, Code, Reason
-from simian_army.core.request_plots import merge_plots
-from simian_army.core.resilience import ResilienceReport
+from simian_army.core.resilience.model import ResilienceReport
+from simian_army.core.resilience.request_plots import merge_plots
 from simian_army.core.text import span
 from simian_army.core.values import replace
 from simian_army.results.exposure import DelayWindow

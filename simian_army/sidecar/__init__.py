@@ -1,5 +1,4 @@
-"""The two programs that run alongside toxiproxy in a proxy pod.
+"""The commands that start the programs of ``proxy_pod/``.
 
-The sidecar applies the toxics, measures their effect and removes them when the fault ends. The forwarder relays
-toxiproxy's connections to the upstream servers.
+The agent and the image of its proxy pods may be different versions, so these module names must not change.
 """

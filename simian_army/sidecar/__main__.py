@@ -1,4 +1,4 @@
-"""Run the sidecar of a proxy pod: ``python -m simian_army.sidecar``."""
+"""Run the controller of a proxy pod: ``python -m simian_army.sidecar``."""
 
 from __future__ import annotations
 
@@ -8,19 +8,19 @@ import threading
 import msgspec
 
 from simian_army.core.clock import SystemClock
-from simian_army.sidecar.messages import SidecarStatus, read_spec
-from simian_army.sidecar.sidecar import Sidecar
+from simian_army.proxy_pod.controller import ProxyController
+from simian_army.proxy_pod.messages import ProxyStatus, read_spec
 
 
 def main() -> None:
-    """Read the sidecar's configuration from the environment, and run until the pod is deleted."""
+    """Read the controller's configuration from the environment, and run until the pod is deleted."""
     deleted = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: deleted.set())
-    Sidecar(read_spec(), SystemClock(), report).run(deleted)
+    ProxyController(read_spec(), SystemClock(), report).run(deleted)
 
 
-def report(status: SidecarStatus) -> None:
-    """Print the sidecar's status to the container log as one line of JSON."""
+def report(status: ProxyStatus) -> None:
+    """Print the controller's status to the container log as one line of JSON."""
     print(msgspec.json.encode(status).decode(), flush=True)
 
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from simian_army.cli.common.resilience_output import ProgressPrinter
-from simian_army.core.resilience import SHUTDOWN, ResilienceReport, ResilienceTest, Weakness
+from simian_army.cli.resilience.printer import ProgressPrinter
+from simian_army.core.resilience.model import SHUTDOWN, ResilienceReport, ResilienceTest, Weakness
 from simian_army.resilience.registry import all_checks
 
 

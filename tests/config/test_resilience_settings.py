@@ -2,9 +2,9 @@
 
 import pytest
 
-from simian_army.actions.tests.options import parse_outage
+from simian_army.actions.resilience.options import parse_outage
 from simian_army.config.reading import read_section
-from simian_army.config.resilience import ResilienceSection
+from simian_army.config.resilience.section import ResilienceSection
 from simian_army.core.errors import UsageError
 
 

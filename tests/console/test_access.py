@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from simian_army.app.actors import ANONYMOUS
 from simian_army.app.context import read_config
-from simian_army.core.actors import ANONYMOUS
 from simian_army.core.errors import ConfigError
 from tests.console.faults import halt_of
 from tests.console.visitor import Visitor, visiting

@@ -10,8 +10,8 @@ from urllib.parse import urlsplit
 import pytest
 from playwright.sync_api import Page, expect
 
+from simian_army.app.actors import ANONYMOUS
 from simian_army.console.pages import Pages
-from simian_army.core.actors import ANONYMOUS
 from tests.chromium import DESKTOP, OTHER_SITE, PHONE, Tabs, barriers
 from tests.console.faults import TWO_AT_ONCE, cordon, halt_of
 from tests.console.visitor import Visitor, visiting

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import Locator, Page, expect
 
-from simian_army.core.actors import ANONYMOUS
+from simian_army.app.actors import ANONYMOUS
 from simian_army.results import measuring
 from tests.chromium import DESKTOP, PHONE, Tabs, barriers
 from tests.console.game_days import CORDON, EVICT, EVICT_AND_ASK, MAY_START, PAGE, days, write_day

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from simian_army.core.experiments import STOP, Conditions, Experiment
+from simian_army.core.resilience.experiments import STOP, Conditions, Experiment
 from simian_army.core.values import replace
 from tests.console.visitor import visiting
 from tests.stories.plotted_tests import PLOTTED, TEST, interruptions, simian

@@ -14,7 +14,7 @@ from typing import Any
 from simian_army.app.build import App, build_app
 from simian_army.app.context import open_context, read_config
 from simian_army.app.watchdog_process import run_watchdog
-from simian_army.core.resilience import TEST_POD
+from simian_army.core.resilience.model import TEST_POD
 from tests.crash.points import Case
 from tests.crash.sites import Site
 

@@ -26,14 +26,14 @@ from simian_army.cli.commands import COMMANDS
 from simian_army.config.gameday import KnownNames, StepSection, load_gameday
 from simian_army.config.model import fields_of
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.guard_options import FLAGS
 from simian_army.core.manual_pages import manual_page
 from simian_army.core.plugins import KINDS, installed
 from simian_army.core.values import replace
+from simian_army.engine.guard_options import FLAGS
 from simian_army.gameday.step_monkeys import DEFAULT_HOLD
 from simian_army.resilience import failures
 from simian_army.resilience.harness import messages, proxy
-from simian_army.resilience.observations import Startup
+from simian_army.resilience.observations.start_and_stop import Startup
 from simian_army.resilience.registry import all_failures
 from simian_army.results.game_days import WORDS
 from simian_army.results.model import EXIT_CODES

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from simian_army.core.kubernetes.pods import Excuse, PodChange
 from simian_army.core.model import Target
-from simian_army.core.pods import Excuse, PodChange
 from simian_army.engine.pod_history import WorkloadHistory
 from simian_army.platforms.kubernetes.pod_states import STATE_FIELDS, pod_state
 

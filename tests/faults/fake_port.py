@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from simian_army.core.errors import Conflict, SimianError
-from simian_army.core.label_selectors import compile_query
+from simian_army.core.kubernetes.label_selectors import compile_query
 from simian_army.core.model import Fault, Json, Mark, Selector, Target
 from simian_army.core.plugins import installed
 from simian_army.core.ports.kubernetes import ExtensionService, ProxyPodSettings

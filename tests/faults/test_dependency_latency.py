@@ -16,7 +16,7 @@ from simian_army.faults.kubernetes.latency.probes import find_greeting
 from simian_army.faults.kubernetes.latency.proxy_manifests import spec_of
 from simian_army.faults.kubernetes.latency.proxy_pods import Reports
 from simian_army.faults.kubernetes.latency.proxy_report import describe_effect, describe_end
-from simian_army.sidecar.messages import Measurement, OutsideHost, ProxiedPort, SidecarSpec, SidecarStatus
+from simian_army.proxy_pod.messages import Measurement, OutsideHost, ProxiedPort, ProxySpec, ProxyStatus
 from simian_army.testing import FaultHarness, KubernetesWorld
 from simian_army.testing.fakes import NOW
 from tests.faults.fake_port import FakePort
@@ -94,14 +94,14 @@ def test_network_policies_must_let_clients_call_the_proxy_pods(policies: list[Js
 
 
 LATENCY = {"type": "latency", "stream": "downstream", "toxicity": 1, "attributes": {"latency": 300}}
-MEASURED = SidecarStatus("slow", total=3, before=Measurement(5, 0, 12, 14), during=Measurement(9, 0, 313, 320))
+MEASURED = ProxyStatus("slow", total=3, before=Measurement(5, 0, 12, 14), during=Measurement(9, 0, 313, 320))
 
 
-def reports(port: int, status: SidecarStatus, protocol: str = "") -> Reports:
+def reports(port: int, status: ProxyStatus, protocol: str = "") -> Reports:
     """Return what a proxy pod says that slows down a host with this port."""
     ports = (ProxiedPort("db", port, f"db.example:{port}"),)
     greeting = find_greeting("db.example", [port], protocol)
-    spec = SidecarSpec(ports, (LATENCY,), NOW + HOUR, 600, outside=OutsideHost("db.example", ()), greeting=greeting)
+    spec = ProxySpec(ports, (LATENCY,), NOW + HOUR, 600, outside=OutsideHost("db.example", ()), greeting=greeting)
     return Reports(2, spec, (status,))
 
 
@@ -132,7 +132,7 @@ def test_a_host_that_is_as_fast_as_before_is_no_effect() -> None:
     ],
 )
 def test_what_cannot_be_measured_says_so(port: int, why: str) -> None:
-    unmeasured = reports(port, SidecarStatus("slow", total=3))
+    unmeasured = reports(port, ProxyStatus("slow", total=3))
     evidence = describe_effect(unmeasured, NOW)
     assert evidence.holds
     assert f"; not measured: {why}" in evidence.detail

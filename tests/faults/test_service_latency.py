@@ -22,7 +22,7 @@ from simian_army.faults.kubernetes.latency.proxy_pods import LAST_MEASUREMENT, R
 from simian_army.faults.kubernetes.latency.proxy_report import describe_effect
 from simian_army.faults.kubernetes.latency.service_latency import ServiceLatency
 from simian_army.faults.kubernetes.latency.service_ports import named_ports, proxied_ports
-from simian_army.sidecar.messages import Measurement, ProxiedPort, ServiceRequest, SidecarSpec, SidecarStatus
+from simian_army.proxy_pod.messages import Measurement, ProxiedPort, ProxySpec, ProxyStatus, ServiceRequest
 from simian_army.testing import FakeClock, FaultHarness, KubernetesWorld
 from simian_army.testing.fakes import NOW
 from simian_army.testing.recording_server import SETTLE_TIME
@@ -30,7 +30,7 @@ from tests.faults.suites import world_with_service
 
 HOUR = timedelta(hours=1)
 BEFORE = Measurement(20, 0, 1, 2)
-SLOW = SidecarStatus("slow", total=40, before=BEFORE, during=Measurement(9, 0, 302, 340))
+SLOW = ProxyStatus("slow", total=40, before=BEFORE, during=Measurement(9, 0, 302, 340))
 
 
 class Cluster(FakeClock):
@@ -79,7 +79,7 @@ def cluster() -> Iterator[Cluster]:
 def test_a_service_stays_as_it_is_if_its_proxy_pods_do_not_start(cluster: Cluster, hold: int, waited: int) -> None:
     for node in cluster.find(Selector("node")):
         cluster.patch(node, [{"op": "add", "path": "/spec/unschedulable", "value": True}])
-    cluster.status = SidecarStatus("starting", "10.96.3.4:80 does not answer")
+    cluster.status = ProxyStatus("starting", "10.96.3.4:80 does not answer")
     fault = cluster.harness.prepared()
     mark = replace(cluster.harness.mark(fault), deadline=cluster.now() + timedelta(seconds=hold))
     before = cluster.world.look()
@@ -190,19 +190,19 @@ def test_a_last_measurement_that_never_comes_is_not_waited_for(cluster: Cluster)
 REQUEST = ServiceRequest("10.96.0.9", 80)
 
 
-def reports(params: Json, status: SidecarStatus, request: ServiceRequest | None = REQUEST, ready: int = 2) -> Reports:
+def reports(params: Json, status: ProxyStatus, request: ServiceRequest | None = REQUEST, ready: int = 2) -> Reports:
     """Return what proxy pods say that slow down connections for another hour."""
     toxics = toxics_from_params(Fault("service-latency", Target("", "", "", "", "", "", None, {}), params))
-    return Reports(ready, SidecarSpec((), toxics, NOW + HOUR, 3600, request=request), (status,))
+    return Reports(ready, ProxySpec((), toxics, NOW + HOUR, 3600, request=request), (status,))
 
 
-def seen(params: Json, status: SidecarStatus = SLOW, request: ServiceRequest | None = REQUEST) -> tuple[bool, str]:
+def seen(params: Json, status: ProxyStatus = SLOW, request: ServiceRequest | None = REQUEST) -> tuple[bool, str]:
     """Return whether there is an effect, and the sentence about it."""
     evidence = describe_effect(reports(params, status, request), NOW)
     return evidence.holds, evidence.detail
 
 
-def during(requests: int, failed: int, p50: float, p99: float) -> SidecarStatus:
+def during(requests: int, failed: int, p50: float, p99: float) -> ProxyStatus:
     return replace(SLOW, during=Measurement(requests, failed, p50, p99))
 
 
@@ -298,7 +298,7 @@ OTHER = "all 9 requests failed now, so the effect cannot be confirmed"
     ],
 )
 def test_only_what_the_toxics_do_to_requests_is_an_effect(
-    params: Json, status: SidecarStatus, holds: bool, detail: str
+    params: Json, status: ProxyStatus, holds: bool, detail: str
 ) -> None:
     found = seen(params, status)
     assert found[0] == holds
@@ -315,7 +315,7 @@ def test_fast_requests_end_no_fault_because_the_first_ones_may_be_fast_and_a_bus
 def test_the_fault_ends_early_if_no_proxy_pod_is_ready_or_slows_down() -> None:
     gone = describe_effect(reports({}, SLOW, ready=0), NOW)
     assert (gone.detail, gone.under_way) == ("none of the proxy pods is ready", False)
-    ended = reports({}, SidecarStatus("ended", "the agent is silent"))
+    ended = reports({}, ProxyStatus("ended", "the agent is silent"))
     early = describe_effect(ended, NOW)
     due = describe_effect(ended, NOW + HOUR)
     assert (early.detail, early.under_way) == (
@@ -395,5 +395,5 @@ def test_the_sidecar_is_told_everything_literally(cluster: Cluster) -> None:
 )
 def test_revert_reports_idle_proxy_pods(cluster, connections, has_clients, code):
     fault, mark = cluster.inject()
-    cluster.status = SidecarStatus("ended", total=connections, has_clients=has_clients)
+    cluster.status = ProxyStatus("ended", total=connections, has_clients=has_clients)
     assert cluster.kind.revert(fault, mark).code is code

@@ -10,7 +10,7 @@ from statistics import median
 from simian_army.core.events import ENDS, AuditEvent, Phase
 from simian_army.core.payloads import EndData, EventData, IntentData, ResilienceData
 from simian_army.core.reasons import Code
-from simian_army.core.resilience import ResilienceTest
+from simian_army.core.resilience.model import ResilienceTest
 from simian_army.results.runs import result_of
 from tests.fleet.scenario import OPTED_IN, SERVICES, SOUND, WEAK, WEAKNESS
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from simian_army.core.events import AuditEvent
-from simian_army.core.resilience import POD_PREFIX
+from simian_army.core.resilience.model import POD_PREFIX
 from simian_army.ledger.rows import from_row
 from tests.cluster import agent_image
 from tests.fleet.scenario import BYSTANDER, OPTED_IN, SERVICES

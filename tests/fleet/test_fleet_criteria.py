@@ -6,7 +6,7 @@ import pytest
 
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.payloads import ResilienceData
-from simian_army.core.resilience import ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness
 from tests.fleet.criteria import judge_ledger, judge_memory
 from tests.ledger.places import NOW
 

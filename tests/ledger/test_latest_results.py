@@ -12,13 +12,13 @@ import pytest
 from simian_army.core.events import BAD, CLEAN, INCONCLUSIVE, AuditEvent, Phase
 from simian_army.core.model import Target
 from simian_army.core.payloads import IntentData, OutcomeData, ResilienceData
-from simian_army.core.resilience import ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness
 from simian_army.core.subjects import Location, Subject
 from simian_army.ledger import latest_outcomes
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.coverage import cell_of
 from simian_army.results.latest_results import read_fault_results, read_test_results
-from simian_army.results.resilience_history import read_tests
+from simian_army.results.resilience.history import read_tests
 from tests.ledger.places import NOW, Place, note, opened
 from tests.results.experiments import fails, passes
 

@@ -14,7 +14,7 @@ import pytest
 
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.payloads import ResilienceData
-from simian_army.core.resilience import ResilienceReport, ResilienceTest
+from simian_army.core.resilience.model import ResilienceReport, ResilienceTest
 from simian_army.monitoring.log import _JsonHandler, configure, denials_text, log_event
 
 PDB = "PDB shop/till: 0 disruptions allowed"

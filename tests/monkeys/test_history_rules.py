@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from simian_army import Finding, Target
-from simian_army.core.workload_facts import HISTORY, LIMITS, PLACEMENT, History, Limits, PastFault, Placement
+from simian_army.core.kubernetes.workload_facts import HISTORY, LIMITS, PLACEMENT, History, Limits, PastFault, Placement
 from simian_army.monkeys.conformity import ConformityMonkey
 
 EVICT = "simian once pods --target shop/web"

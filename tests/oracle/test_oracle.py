@@ -18,8 +18,8 @@ import pytest
 import yaml
 
 from simian_army.app.guards import BUILT_IN
-from simian_army.core.guard_options import GuardOptions
 from simian_army.core.protocols import Scene
+from simian_army.engine.guard_options import GuardOptions
 from simian_army.safety.halt import NOT_HALTED
 from tests.oracle.case import Case
 from tests.oracle.random_config import random_config

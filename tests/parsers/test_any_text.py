@@ -15,7 +15,7 @@ from simian_army.core import marks
 from simian_army.core.amounts import Amount
 from simian_army.core.clock import server_date
 from simian_army.core.errors import PlatformError, UsageError
-from simian_army.core.label_selectors import compile_query
+from simian_army.core.kubernetes.label_selectors import compile_query
 from simian_army.core.model import Target
 from simian_army.core.targets import resolve
 from simian_army.core.text import MAX_LENGTH, normalize_server_url, whole_number

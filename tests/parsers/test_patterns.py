@@ -19,14 +19,14 @@ CPU_SECONDS = 0.2
 """For one text. A linear pattern takes about a millisecond, a quadratic one over half a second."""
 
 PUT_TOGETHER = {
-    "simian_army.cli.common.personal",  # the pattern of a field, which is found where it is declared
+    "simian_army.cli.resilience.personal",  # the pattern of a field, which is found where it is declared
     "simian_army.config.reading",  # the patterns of fields, which are found where they are declared
     "simian_army.embedded.aws_additions.base",  # the paths in the models of botocore
-    "simian_army.resilience.kubernetes.manifest",  # the escaped names of one dependency
+    "simian_army.resilience.replicas.kubernetes.manifest",  # the escaped names of one dependency
     "simian_army.platforms.promql",  # no pattern, but an argument of that name
     "simian_army.scheduler.windows",  # a separator
     "simian_army.core.log",  # secrets of the configuration, as they are
-    "simian_army.core.masking",  # the escaped values of a write
+    "simian_army.resilience.planning.masking",  # the escaped values of a write
     "simian_army.core.reasons",  # a table, see patterns_in_tables
     "simian_army.judge.metrics.exports",  # the same
 }

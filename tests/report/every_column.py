@@ -1,8 +1,8 @@
 """A report whose dependency table has a column for every kind of failure."""
 
-from simian_army.core.resilience import Cell, CheckResult, DependencyFacts, ResilienceReport, RouteFacts, Weakness
+from simian_army.core.resilience.model import Cell, CheckResult, DependencyFacts, ResilienceReport, RouteFacts, Weakness
 from simian_army.core.values import replace
-from simian_army.resilience.plan import Dependency
+from simian_army.resilience.planning.plan import Dependency
 from simian_army.resilience.registry import all_checks, all_failures
 
 NO_TIMEOUT = all_checks()["no-timeout"]

@@ -7,11 +7,11 @@ import pytest
 
 from simian_army.actions.report import Format, write
 from simian_army.cli.common.fail_on import FailTestOn, Strictness
-from simian_army.cli.common.resilience_output import ProgressPrinter, as_document
 from simian_army.cli.common.result import print_result
-from simian_army.core.discovery import Source
-from simian_army.core.experiments import Conditions, Experiment, ExperimentResult
-from simian_army.core.resilience import (
+from simian_army.cli.resilience.printer import ProgressPrinter, as_document
+from simian_army.core.resilience.discovery import Source
+from simian_army.core.resilience.experiments import Conditions, Experiment, ExperimentResult
+from simian_army.core.resilience.model import (
     ORIGINAL_COLUMNS,
     Cell,
     CheckResult,
@@ -26,12 +26,12 @@ from simian_army.core.resilience import (
 from simian_army.core.values import replace
 from simian_army.report import dependency_impact
 from simian_army.report.resilience.content import results_of
-from simian_army.results import dependency_table
-from simian_army.results.dependency_effects import effects_of
 from simian_army.results.dependency_impact import Dependent
-from simian_army.results.published import parse_summary, write_summary
 from simian_army.results.record import FaultRecord, RunRecord
-from simian_army.results.resilience import report_result
+from simian_army.results.resilience import dependency_table
+from simian_army.results.resilience.dependency_effects import effects_of
+from simian_army.results.resilience.published import parse_summary, write_summary
+from simian_army.results.resilience.result import report_result
 from simian_army.results.runs import run_result
 from tests.report.tested import report_of
 

@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import Browser, expect
 
 from simian_army.actions.report import Format, write
-from simian_army.core.resilience import ResilienceReport
+from simian_army.core.resilience.model import ResilienceReport
 from tests.chromium import DESKTOP, PHONE, Tabs, barriers, browser, tabs
 from tests.report.every_column import TESTS as EVERY_COLUMN
 from tests.report.tested import HOSTILE_TESTS, TESTS, report_of

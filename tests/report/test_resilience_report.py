@@ -11,8 +11,8 @@ import pytest
 
 from simian_army.actions.report import Format, write
 from simian_army.core.payloads import ResilienceData
-from simian_army.core.request_plots import Lane, Mark, Plot
-from simian_army.core.resilience import CheckResult, ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.resilience.model import CheckResult, ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.resilience.request_plots import Mark, Plot, RouteCounts
 from simian_army.core.values import replace
 from simian_army.report.resilience.figures import figure_of, plots_showing
 from simian_army.resilience.registry import all_checks
@@ -119,7 +119,7 @@ def test_tenants_text_stays_text():
 
 
 def plot(stage: str, *marks: Mark, failed: tuple[int, ...] = (0, 1, 1)) -> Plot:
-    return Plot(stage, 0, 1, (Lane("/", (1,) * len(failed), failed, (0,) * len(failed)),), marks)
+    return Plot(stage, 0, 1, (RouteCounts("/", (1,) * len(failed), failed, (0,) * len(failed)),), marks)
 
 
 def test_each_weakness_shows_the_stage_in_which_it_appeared():

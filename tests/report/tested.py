@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from simian_army.core.request_plots import Lane, Mark, Plot
-from simian_army.core.resilience import (
+from simian_army.core.resilience.model import (
     Cell,
     CheckResult,
     DependencyFacts,
@@ -14,10 +13,11 @@ from simian_army.core.resilience import (
     RouteFacts,
     Weakness,
 )
+from simian_army.core.resilience.request_plots import Mark, Plot, RouteCounts
 from simian_army.core.values import replace
 from simian_army.report import model
 from simian_army.resilience.registry import all_checks
-from simian_army.results.resilience import report_result
+from simian_army.results.resilience.result import report_result
 from tests.report.markup import HOSTILE
 from tests.stories.resilience_results import DROPS, PATCH
 
@@ -65,7 +65,7 @@ def results_with(path: str, dependency: str, exempt: str, container: str) -> Res
             "startup",
             0,
             1,
-            (Lane(path, (0, 3, 3, 3), (3, 0, 0, 0), ZEROS),),
+            (RouteCounts(path, (0, 3, 3, 3), (3, 0, 0, 0), ZEROS),),
             (Mark("start", 0), Mark("ready", 1)),
             "startup",
         ),
@@ -73,12 +73,12 @@ def results_with(path: str, dependency: str, exempt: str, container: str) -> Res
             "shutdown",
             -2,
             1,
-            (Lane(path, (5, 5, 0, 0), (0, 0, 5, 4), ZEROS, 0, "connection refused"),),
+            (RouteCounts(path, (5, 5, 0, 0), (0, 0, 5, 4), ZEROS, 0, "connection refused"),),
             stop,
             "shutdown",
         ),
-        Plot("shutdown", -2, 1, (Lane(path, (5, 5, 5, 5), ZEROS, ZEROS),), stop, "shutdown", (DROPS,)),
-        Plot("hangs", -60, 60, (Lane(path, (5, 0, 0, 0), ZEROS, (0, 1, 1, 0), 110),), outage, tests[2].title),
+        Plot("shutdown", -2, 1, (RouteCounts(path, (5, 5, 5, 5), ZEROS, ZEROS),), stop, "shutdown", (DROPS,)),
+        Plot("hangs", -60, 60, (RouteCounts(path, (5, 0, 0, 0), ZEROS, (0, 1, 1, 0), 110),), outage, tests[2].title),
     )
     return ResilienceReport("shop/Deployment/web", "7", tests, (f"Container {container} runs.",), 4, plots=plots)
 

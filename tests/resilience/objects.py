@@ -5,9 +5,9 @@ from __future__ import annotations
 from copy import deepcopy
 from datetime import UTC, datetime, timedelta
 
-from simian_army.core.label_selectors import compile_query
+from simian_army.core.kubernetes.label_selectors import compile_query
 from simian_army.core.model import Fault, Target
-from simian_army.core.resilience import TEST_POD, ResilienceSettings
+from simian_army.core.resilience.model import TEST_POD, ResilienceSettings
 from simian_army.embedded.kube.patches import merge
 from simian_army.faults.kubernetes.resilience_tests import ResilienceTests
 from simian_army.platforms.kubernetes.facts import at

@@ -1,15 +1,15 @@
 """Build the observations of a failure from handwritten periods."""
 
-from simian_army.core.experiments import Experiment
-from simian_army.core.resilience import ResilienceSettings
+from simian_army.core.resilience.experiments import Experiment
+from simian_army.core.resilience.model import ResilienceSettings
 from simian_army.resilience.failures import failover
-from simian_army.resilience.outage import Outage
-from simian_army.resilience.plan import Dependency
+from simian_army.resilience.observations.lifecycle import Lifecycle
+from simian_army.resilience.observations.outage import Outage
+from simian_army.resilience.observations.timeline import Period
+from simian_army.resilience.observations.traffic import Route
+from simian_army.resilience.observations.usage import Usage
+from simian_army.resilience.planning.plan import Dependency
 from simian_army.resilience.registry import all_failures
-from simian_army.resilience.replica import Lifecycle
-from simian_army.resilience.timeline import Period
-from simian_army.resilience.traffic import Route
-from simian_army.resilience.usage import Usage
 
 PRODUCTS = Route(0, "/products", frozenset({200}), 0.01, keeps_alive=True)
 

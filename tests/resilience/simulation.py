@@ -1,4 +1,4 @@
-"""Run the real runner, scenarios and sidecar against a scripted application, over real sockets in virtual time.
+"""Run the real runner, procedures and sidecar against a scripted application, over real sockets in virtual time.
 
 Only the kubelet is imitated. tests/e2e/test_weaknesses_node.py and `make weaknesses` use the real one.
 """
@@ -11,19 +11,20 @@ from dataclasses import dataclass, replace
 from unittest.mock import patch
 
 from simian_army.core import values
-from simian_army.core.resilience import ResilienceReport, ResilienceSettings, VerifiedPatch
-from simian_army.core.routes import HttpRequest
+from simian_army.core.resilience.model import ResilienceReport, ResilienceSettings, VerifiedPatch
 from simian_army.resilience import fixes
 from simian_army.resilience.harness import clock
+from simian_army.resilience.harness.harness import Harness
 from simian_army.resilience.harness.messages import Forward, encode
-from simian_army.resilience.harness.sidecar import Sidecar
-from simian_army.resilience.harness_spec import harness_spec
-from simian_army.resilience.options import TestOptions
-from simian_army.resilience.overlaps import Overlaps
-from simian_army.resilience.plan import Dependency, Endpoint, Plan
-from simian_army.resilience.replica import HookFailure, Lifecycle, Replica, Termination
+from simian_army.resilience.observations.lifecycle import HookFailure, Lifecycle, Termination
+from simian_army.resilience.observations.timeline import Restart
+from simian_army.resilience.planning.options import TestOptions
+from simian_army.resilience.planning.plan import Dependency, Endpoint, Plan
+from simian_army.resilience.planning.routes import HttpRequest
+from simian_army.resilience.replica import Replica
+from simian_army.resilience.replicas.harness_spec import harness_spec
 from simian_army.resilience.runner import Runner
-from simian_army.resilience.timeline import Restart
+from simian_army.resilience.running.overlaps import Overlaps
 from tests.resilience.scripted_app import HOST, Process
 from tests.resilience.virtual_time import VirtualLoop
 
@@ -81,10 +82,10 @@ class SimulatedReplica(Replica):
         plan = world.plan
         endpoint = values.replace(plan.endpoint, port=world.port)
         spec = harness_spec(endpoint, plan.settings, HOST, {}, forwards, secret_headers=world.secret_headers)
-        self.sidecar = Sidecar(HOST, spec, lambda: encode(self.step), self.log.append, self)
+        self.harness = Harness(HOST, spec, lambda: encode(self.step), self.log.append, self)
         if not world.can_fail_over:
-            self.sidecar.unsupported = ["fail over", "unreachable"]
-        self.measuring = world.loop.create_task(self.sidecar.run())
+            self.harness.unsupported = ["fail over", "unreachable"]
+        self.measuring = world.loop.create_task(self.harness.run())
         self.kubelet = world.loop.create_task(self._run())
 
     def lifecycle(self):
@@ -141,7 +142,7 @@ class SimulatedReplica(Replica):
         if not self.is_gone:
             self.kubelet.cancel()
             self.processes[-1].end(137)
-            self.sidecar.stop()
+            self.harness.stop()
             self.world.loop.run_until_complete(self.measuring)
             self._poll()
         self.is_gone = True
@@ -155,7 +156,7 @@ class SimulatedReplica(Replica):
         self.unready = [] if self.is_ready else ["app"]
 
     def refusals(self):
-        return sum(each.refusals for each in self.processes) + self.sidecar.client.refusals
+        return sum(each.refusals for each in self.processes) + self.harness.client.refusals
 
     @property
     def sees_closed(self):

@@ -5,7 +5,11 @@ from __future__ import annotations
 import pytest
 
 from simian_army.core.errors import Forbidden, Refused
-from simian_army.resilience.kubernetes.scheduling import PRIORITY_CLASSES, UNCHECKED_PRIORITY, expect_harmless_default
+from simian_army.resilience.replicas.kubernetes.scheduling import (
+    PRIORITY_CLASSES,
+    UNCHECKED_PRIORITY,
+    expect_harmless_default,
+)
 from tests.resilience.objects import web
 
 

@@ -4,11 +4,11 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.resilience import DEPENDENCY, SHUTDOWN
+from simian_army.core.resilience.model import DEPENDENCY, SHUTDOWN
 from simian_army.core.values import replace
-from simian_army.resilience.options import TestOptions
-from simian_army.results.closing import apply_report
-from simian_army.results.resilience import report_result
+from simian_army.resilience.planning.options import TestOptions
+from simian_army.results.resilience.closing import apply_report
+from simian_army.results.resilience.result import report_result
 from tests.resilience.scripted_app import NEVER, App
 from tests.resilience.simulation import Pod, World
 

@@ -4,11 +4,11 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.experiments import Conditions, Experiment
-from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, Pool
+from simian_army.core.resilience.experiments import Conditions, Experiment
+from simian_army.core.resilience.model import DEPENDENCY, SHUTDOWN, STARTUP, Pool
 from simian_army.core.values import replace
 from simian_army.resilience.registry import all_failures
-from simian_army.results.untested import not_covered
+from simian_army.results.resilience.untested import not_covered
 from tests.resilience.scripted_app import NEVER, App
 from tests.resilience.simulation import Pod, World
 

@@ -36,7 +36,7 @@ from simian_army.resilience.harness.messages import (
     encode,
 )
 from simian_army.resilience.harness.proxy import Proxy, unsupported_modes
-from simian_army.resilience.harness_command import harness_command
+from simian_army.resilience.replicas.harness_command import harness_command
 from tests.cluster.policy import needs
 from tools.cluster.trust import Authority
 

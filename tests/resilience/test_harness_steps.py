@@ -9,6 +9,7 @@ import msgspec
 import pytest
 
 from simian_army.resilience.harness import clock, proxy
+from simian_army.resilience.harness.harness import Harness
 from simian_army.resilience.harness.messages import (
     FAIL_OVER,
     HANG,
@@ -21,7 +22,6 @@ from simian_army.resilience.harness.messages import (
     Tick,
     encode,
 )
-from simian_army.resilience.harness.sidecar import Sidecar
 from tests.cluster.policy import needs
 from tests.resilience.virtual_time import VirtualLoop
 
@@ -46,8 +46,8 @@ class Rig:
         self.ticks = []
         forward = Forward(*self.address, host, self._serve(self._echo))
         spec = Spec(self._serve(self._respond), ["GET / HTTP/1.1\r\n\r\n"] * 3, forwards=[forward])
-        self.sidecar = Sidecar(host, spec, lambda: encode(self.step), self._add_tick)
-        self.running = loop.create_task(self.sidecar.run())
+        self.harness = Harness(host, spec, lambda: encode(self.step), self._add_tick)
+        self.running = loop.create_task(self.harness.run())
         self.after(TICK)
 
     @property
@@ -56,9 +56,9 @@ class Rig:
 
     def begin(self, **step):
         self.step = Step(self.step.number + 1, **step)
-        if self.step.mode in self.sidecar.unsupported:
+        if self.step.mode in self.harness.unsupported:
             needs("this kernel cannot imitate a dead host")
-        self.loop.run_until_complete(self.sidecar.follow_step())
+        self.loop.run_until_complete(self.harness.follow_step())
         self.after(0.001)
 
     def after(self, seconds):
@@ -137,7 +137,7 @@ def test_unreachable_host_is_silent_until_it_returns(rig):
 
 def test_proxy_knows_the_ports_of_its_own_connections(rig):
     rig.connect()
-    assert rig.sidecar.proxy.own_ports == {rig.last_caller}
+    assert rig.harness.proxy.own_ports == {rig.last_caller}
 
 
 def test_reset_spares_connections_opened_after_a_failover(rig):
@@ -179,7 +179,7 @@ def test_frozen_server_releases_abandoned_connections(rig):
         with rig.connect() as client:
             client.send(b"ping")
     assert rig.received(patient, 1) is None
-    assert len(rig.sidecar.proxy.broken) == proxy.MAX_HALF_CLOSED + 1
+    assert len(rig.harness.proxy.broken) == proxy.MAX_HALF_CLOSED + 1
 
 
 def test_pipelined_replies_are_each_delayed_once(rig):
@@ -196,7 +196,7 @@ def test_large_reply_is_delayed_once_without_being_stored(rig):
     client = rig.connect()
     client.send(b"large")
     assert rig.received(client, 9.9) is None
-    (connection,) = rig.sidecar.proxy.working
+    (connection,) = rig.harness.proxy.working
     assert connection.replies.size < 200_000
     rig.after(0.1)
     size = 0

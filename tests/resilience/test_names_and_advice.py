@@ -4,12 +4,12 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.nouns import CONTAINER, POD, PROCESS
+from simian_army.core.resilience.nouns import CONTAINER, POD, PROCESS
 from simian_army.core.values import replace
-from simian_army.resilience.languages import infer_language
-from simian_army.resilience.plan import Dependency
+from simian_army.resilience.planning.languages import infer_language
+from simian_army.resilience.planning.plan import Dependency
+from simian_army.resilience.planning.software import MYSQL, REDIS
 from simian_army.resilience.registry import advice_of, all_checks
-from simian_army.resilience.software import MYSQL, REDIS
 from tests.resilience.objects import service, web
 from tests.resilience.scripted_app import App
 from tests.resilience.simulation import World

@@ -7,11 +7,11 @@ from unittest.mock import patch
 
 import pytest
 
-from simian_army.core.resilience import ResilienceReport
+from simian_army.core.resilience.model import ResilienceReport
 from simian_army.core.values import replace
 from simian_army.resilience.harness import clock
-from simian_army.resilience.options import TestOptions
-from simian_army.resilience.plan import Dependency, Endpoint, candidate_paths
+from simian_army.resilience.planning.options import TestOptions
+from simian_army.resilience.planning.plan import Dependency, Endpoint, candidate_paths
 from simian_army.resilience.subject import Subject, run_tests
 from tests.resilience.scripted_app import NEVER, App
 from tests.resilience.simulation import Pod, World

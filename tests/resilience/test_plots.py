@@ -1,14 +1,14 @@
-"""The summaries of requests that the scenarios store for the report's plots."""
+"""The summaries of requests that the procedures store for the report's plots."""
 
 import pytest
 from msgspec.json import encode
 
-from simian_army.core.request_plots import MAX_BUCKETS, MAX_LANES, MAX_PLOTS, Plot, merge_plots
-from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.resilience.model import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.core.resilience.request_plots import MAX_BUCKETS, MAX_PLOTS, MAX_ROUTES, Plot, merge_plots
 from simian_army.resilience.harness.messages import WAITING, Request
-from simian_army.resilience.plots import plots_of
-from simian_army.resilience.timeline import Period
-from simian_army.resilience.traffic import Route
+from simian_army.resilience.observations.timeline import Period
+from simian_army.resilience.observations.traffic import Route
+from simian_army.resilience.running.plots import plots_of
 from tests.resilience.outages import outage
 from tests.resilience.scripted_app import App
 from tests.resilience.simulation import Pod, World
@@ -64,7 +64,7 @@ def test_plot_is_bounded_and_keeps_the_routes_that_fail():
     routes = [Route(index, f"/{index}") for index in range(20)]
     requests = [Request(100 + n / 10, 100.1 + n / 10, n % 20, 500 if n % 20 == 19 else 200) for n in range(20_000)]
     (plot,) = plots_of(outage("refusal", Period(100, 2100, requests), routes=routes))
-    assert len(plot.lanes) == MAX_LANES
+    assert len(plot.lanes) == MAX_ROUTES
     assert len(plot.lanes[0].ok) <= MAX_BUCKETS
     assert (plot.lanes[-1].path, sum(plot.lanes[-1].failed)) == ("/19", 1000)
     assert len(encode(plot)) < 4000

@@ -6,13 +6,13 @@ from types import SimpleNamespace
 import pytest
 
 from simian_army.cli.common import output
-from simian_army.cli.common.resilience_output import ProgressPrinter
-from simian_army.cli.common.resilience_progress import ProgressLine
-from simian_army.core.experiments import Experiment, ExperimentResult, Position, RunningExperiment, Wait
-from simian_army.core.nouns import CONTAINER
-from simian_army.core.resilience import ResilienceReport, ResilienceTest, Weakness, WriteCount
+from simian_army.cli.resilience.printer import ProgressPrinter
+from simian_army.cli.resilience.progress import ProgressLine
+from simian_army.core.resilience.experiments import Experiment, ExperimentResult, Position, RunningExperiment, Wait
+from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness, WriteCount
+from simian_army.core.resilience.nouns import CONTAINER
 from simian_army.core.values import replace
-from simian_army.resilience.options import TestOptions
+from simian_army.resilience.planning.options import TestOptions
 from tests.resilience.scripted_app import App
 from tests.resilience.simulation import Pod, World
 

@@ -12,7 +12,7 @@ from simian_army.agent.revisions import RevisionReader
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.pod_reads import PodReads
 from simian_army.platforms.kubernetes.settings import ClusterSettings
-from simian_army.results.published import ANNOTATION
+from simian_army.results.resilience.published import ANNOTATION
 from tests.resilience.real_workload import Web
 from tests.stories.resilience_results import DRAINS, DROPS, DROPS_REQUESTS, replace_measurement
 from tools.cluster import world

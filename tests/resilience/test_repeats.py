@@ -4,17 +4,17 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from simian_army.actions.tests.repeats import local_repeater
-from simian_army.core.discovery import Source
-from simian_army.core.experiments import Experiment
-from simian_army.core.resilience import ResilienceReport, ResilienceTest, Weakness
+from simian_army.actions.resilience.repeats import local_repeater
+from simian_army.core.resilience.discovery import Source
+from simian_army.core.resilience.experiments import Experiment
+from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness
 from simian_army.core.values import replace
-from simian_army.resilience.options import TestOptions
-from simian_army.resilience.plan import Dependency, Endpoint, Plan
+from simian_army.resilience.planning.options import TestOptions
+from simian_army.resilience.planning.plan import Dependency, Endpoint, Plan
 from simian_army.resilience.selection import select_experiments
-from simian_army.results.published import parse_summary, write_summary
-from simian_army.results.resilience import report_result
-from simian_army.results.resilience_history import WorkloadTests
+from simian_army.results.resilience.history import WorkloadTests
+from simian_army.results.resilience.published import parse_summary, write_summary
+from simian_army.results.resilience.result import report_result
 from tests.resilience.scripted_app import App
 from tests.resilience.simulation import World
 from tests.results.experiments import fails, passes

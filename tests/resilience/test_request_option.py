@@ -5,15 +5,15 @@ import shlex
 
 import pytest
 
-from simian_army.actions.retests import plan_retests
-from simian_army.actions.tests.resolution import resolve
-from simian_army.actions.tests.spellings import normalise
+from simian_army.actions.resilience.resolution import resolve
+from simian_army.actions.resilience.retests import plan_retests
+from simian_army.actions.resilience.spellings import normalise
 from simian_army.core.errors import UsageError
-from simian_army.core.experiments import Experiment
-from simian_army.core.resilience import ResilienceSettings, ResilienceTest
-from simian_army.core.routes import MAX_BODY_BYTES, names_of
-from simian_army.resilience.command_line import format_command
-from simian_army.resilience.options import TestOptions
+from simian_army.core.resilience.experiments import Experiment
+from simian_army.core.resilience.model import ResilienceSettings, ResilienceTest
+from simian_army.resilience.planning.command_line import format_command
+from simian_army.resilience.planning.options import TestOptions
+from simian_army.resilience.planning.routes import MAX_BODY_BYTES, names_of
 
 
 @pytest.fixture(autouse=True)

@@ -5,10 +5,10 @@ import json
 import pytest
 
 from simian_army.core.errors import Refused
-from simian_army.core.resilience import SIDECAR, STARTUP
+from simian_army.core.resilience.model import SIDECAR, STARTUP
 from simian_army.resilience.harness.main import add_secret_headers
 from simian_army.resilience.harness.messages import HEADER_FOLDER, decode_spec
-from simian_army.resilience.kubernetes.secret_headers import SECRET_HEADERS
+from simian_army.resilience.replicas.kubernetes.secret_headers import SECRET_HEADERS
 from tests.resilience.objects import web
 from tests.resilience.scripted_app import App
 from tests.resilience.simulation import World

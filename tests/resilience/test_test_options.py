@@ -5,15 +5,15 @@ import shlex
 import pytest
 from msgspec import structs
 
-from simian_army.actions.retests import plan_retests
-from simian_army.actions.tests.resolution import resolve
-from simian_army.cli.common.resilience_options import GROUPS
-from simian_army.core.experiments import Conditions, Experiment
-from simian_army.core.resilience import ResilienceSettings, ResilienceTest
+from simian_army.actions.resilience.resolution import resolve
+from simian_army.actions.resilience.retests import plan_retests
+from simian_army.cli.resilience.options import GROUPS
+from simian_army.core.resilience.experiments import Conditions, Experiment
+from simian_army.core.resilience.model import ResilienceSettings, ResilienceTest
 from simian_army.core.values import replace
-from simian_army.resilience.command_line import format_command
-from simian_army.resilience.options import TestOptions
-from simian_army.resilience.parameters import decode_options, encode_options
+from simian_army.resilience.planning.command_line import format_command
+from simian_army.resilience.planning.options import TestOptions
+from simian_army.resilience.planning.parameters import decode_options, encode_options
 
 TYPED = TestOptions(
     workload="shop/web",

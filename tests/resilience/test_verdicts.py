@@ -1,4 +1,4 @@
-"""Verdicts on observations that the scripted application of test_scenarios.py cannot produce."""
+"""Verdicts on observations that the scripted application of test_procedures.py cannot produce."""
 
 import pytest
 
@@ -16,10 +16,10 @@ from simian_army.resilience.harness.messages import (
     Request,
 )
 from simian_army.resilience.judging import judge
-from simian_army.resilience.observations import Shutdown
-from simian_army.resilience.replica import HookFailure, Termination
-from simian_army.resilience.timeline import Period
-from simian_army.resilience.traffic import Route
+from simian_army.resilience.observations.lifecycle import HookFailure, Termination
+from simian_army.resilience.observations.start_and_stop import Shutdown
+from simian_army.resilience.observations.timeline import Period
+from simian_army.resilience.observations.traffic import Route
 from tests.resilience.outages import PRODUCTS, outage
 
 DROPS = "drops-requests-on-shutdown"

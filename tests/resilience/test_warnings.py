@@ -5,9 +5,9 @@ from datetime import date, timedelta
 
 import pytest
 
-from simian_army.cli.common.resilience_output import ProgressPrinter, as_document
+from simian_army.cli.resilience.printer import ProgressPrinter, as_document
 from simian_army.results.record import RunRecord
-from simian_army.results.resilience import report_result
+from simian_army.results.resilience.result import report_result
 from tests.resilience.scripted_app import NEVER, App
 from tests.resilience.simulation import World
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from unittest.mock import patch
 
-from simian_army.resilience.kubernetes.lifecycle import probe_window
+from simian_army.resilience.replicas.kubernetes.lifecycle import probe_window
 from tests.cluster import machine, stock_programs
 from tests.resilience import simulation
 from tests.resilience.local import quick_loop
@@ -33,7 +33,7 @@ PROBES = {
 
 
 def required_waiting() -> float:
-    """Return the seconds that the scenarios take in virtual time."""
+    """Return the seconds that the procedures take in virtual time."""
     app = App(listens_after=0, listens_after_sigterm=0, timeout=1)
     with patch.multiple(simulation, PERIOD=DEFAULT_PERIOD, WINDOW=probe_window(PROBES["livenessProbe"])):
         tests = World(app, Pod(sleep=6, liveness="http")).run()

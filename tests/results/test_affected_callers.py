@@ -7,9 +7,9 @@ import pytest
 from simian_army.core.callers import Caller, with_callers
 from simian_army.core.clock import SystemClock
 from simian_army.core.events import BAD, CLEAN, EventFactory, Phase, intent_data
+from simian_army.core.kubernetes.pods import PodReport
 from simian_army.core.model import Fault, Target
 from simian_army.core.payloads import OutcomeData
-from simian_army.core.pods import PodReport
 from simian_army.core.reasons import Code, Reason
 from simian_army.core.targets import ObjectReference
 from simian_army.results.affected_callers import affected_callers

@@ -4,12 +4,19 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from simian_army.app.self_reports import is_in_ledger
-from simian_army.core.resilience import Cell, DependencyFacts, ResilienceReport, ResilienceTest, RouteFacts, Weakness
+from simian_army.app.resilience.self_reports import is_in_ledger
+from simian_army.core.resilience.model import (
+    Cell,
+    DependencyFacts,
+    ResilienceReport,
+    ResilienceTest,
+    RouteFacts,
+    Weakness,
+)
 from simian_army.core.values import replace
-from simian_army.results.closing import MAX_REMEMBERED, apply_report
-from simian_army.results.published import parse_summary, write_summary
-from simian_army.results.resilience_history import WorkloadTests
+from simian_army.results.resilience.closing import MAX_REMEMBERED, apply_report
+from simian_army.results.resilience.history import WorkloadTests
+from simian_army.results.resilience.published import parse_summary, write_summary
 from tests.results.experiments import ID, fails, passes
 
 NOW = datetime(2026, 11, 2, tzinfo=UTC)

@@ -7,9 +7,16 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from simian_army.core.resilience import Cell, DependencyFacts, ResilienceReport, ResilienceTest, RouteFacts, Weakness
-from simian_army.results.dependency_effects import Effects, effects_of
-from simian_army.results.published import MAX_SIZE, parse_summary, write_summary
+from simian_army.core.resilience.model import (
+    Cell,
+    DependencyFacts,
+    ResilienceReport,
+    ResilienceTest,
+    RouteFacts,
+    Weakness,
+)
+from simian_army.results.resilience.dependency_effects import Effects, effects_of
+from simian_army.results.resilience.published import MAX_SIZE, parse_summary, write_summary
 
 NOW = datetime(2026, 11, 2, 12, tzinfo=UTC)
 MAX_AGE = timedelta(days=30)

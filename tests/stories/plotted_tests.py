@@ -2,14 +2,14 @@
 
 import pytest
 
-from simian_army.core.request_plots import Lane, Mark, Plot
+from simian_army.core.resilience.request_plots import Mark, Plot, RouteCounts
 from simian_army.core.values import replace
 from simian_army.resilience.runner import Runner
 from tests.stories.resilience_results import DROPS_REQUESTS
 from tests.stories.shop import Shop
 from tools.command import run_simian
 
-PLOT = Plot("shutdown", -1, 1, (Lane("/", (9, 0), (0, 7), (0, 0)),), (Mark("deletion", 0),), "shutdown")
+PLOT = Plot("shutdown", -1, 1, (RouteCounts("/", (9, 0), (0, 7), (0, 0)),), (Mark("deletion", 0),), "shutdown")
 PLOTTED = "9 succeeded, 7 failed"
 TEST = ("test", "shop/web", "--only", "shutdown", "--report", "r.html", "--report", "r.xml")
 

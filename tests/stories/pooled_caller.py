@@ -16,11 +16,11 @@ from simian_army.engine.restarts import steps
 from simian_army.engine.restarts import workload as workload_restart
 from simian_army.faults.kubernetes.latency import service_latency
 from simian_army.platforms.kubernetes.platform import Kubernetes
+from simian_army.proxy_pod.messages import DELAY_UNTIL, ENDING, ProxyStatus
 from simian_army.results import measuring, run_measurements
 from simian_army.results.record import read_record
 from simian_army.results.runs import run_result
 from simian_army.safety.probes import traffic
-from simian_army.sidecar.messages import DELAY_UNTIL, ENDING, SidecarStatus
 from tests.stories.shop import OPT_IN, Shop, denials, events, monkey, result, run_monkey, skip_time, workload
 from tests.stub_server import Reply, serving
 from tools.cluster.waiting import until
@@ -102,7 +102,7 @@ class PooledCaller:
                 self.shop.change("Pod", pod, {"status": {"podIP": address}}, "/status")
                 self.addresses[pod] = address
         has_clients = self.has_other_clients or any(self.uses_proxy.values())
-        status = SidecarStatus(state, total=9, has_clients=has_clients, sources=tuple(self.addresses.values()))
+        status = ProxyStatus(state, total=9, has_clients=has_clients, sources=tuple(self.addresses.values()))
         return msgspec.json.encode(status).decode()
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from simian_army.app.context import open_context, read_config
 from simian_army.core.events import Phase, Run
 from simian_army.core.payloads import ResilienceData
-from simian_army.core.resilience import SHUTDOWN, ResilienceReport, ResilienceTest, VerifiedPatch, Weakness
+from simian_army.core.resilience.model import SHUTDOWN, ResilienceReport, ResilienceTest, VerifiedPatch, Weakness
 from simian_army.core.values import replace
 from simian_army.resilience.runner import Runner
 from tests.stories.shop import Shop

@@ -7,9 +7,16 @@ from datetime import timedelta
 from simian_army.app.context import open_context, read_config
 from simian_army.core.events import Phase, Run
 from simian_army.core.payloads import ResilienceData
-from simian_army.core.resilience import Cell, DependencyFacts, ResilienceReport, ResilienceTest, RouteFacts, Weakness
+from simian_army.core.resilience.model import (
+    Cell,
+    DependencyFacts,
+    ResilienceReport,
+    ResilienceTest,
+    RouteFacts,
+    Weakness,
+)
 from simian_army.results.coverage import MAX_AGE
-from simian_army.results.published import ANNOTATION, write_summary
+from simian_army.results.resilience.published import ANNOTATION, write_summary
 from tests.stories.shop import Shop, workload
 
 NO_TIMEOUT = Weakness("no-timeout", "GET /products waited 65 s", "Set a timeout.")

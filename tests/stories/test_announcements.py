@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
+from simian_army.agent.announcements import announced_runs
 from simian_army.cli.why import why
-from simian_army.core.announcements import announced_runs
 from simian_army.core.errors import LedgerError
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.spare import SPARE_ON

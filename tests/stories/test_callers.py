@@ -9,7 +9,7 @@ from simian_army.app.coverage import read_coverage
 from simian_army.core.events import Phase, Run
 from simian_army.core.payloads import ResilienceData
 from simian_army.core.reasons import Code
-from simian_army.core.resilience import ResilienceReport, ResilienceTest
+from simian_army.core.resilience.model import ResilienceReport, ResilienceTest
 from simian_army.report.advice import to_unblock
 from simian_army.report.coverage import cell_text, rows
 from simian_army.results import run_measurements

@@ -7,10 +7,10 @@ import shlex
 import pytest
 
 from simian_army.core.errors import Refused
-from simian_army.embedded.demo_kubelet import DemoKubelet
+from simian_army.embedded.resilience.demo_kubelet import DemoKubelet
 from simian_army.resilience.harness.messages import Step
-from simian_army.resilience.kubernetes.write_consent import WRITES
 from simian_army.resilience.replica import Setup
+from simian_army.resilience.replicas.kubernetes.write_consent import WRITES
 from simian_army.resilience.runner import Runner
 from tests.stories.shop import agent_if, denials, monkey, open_shop, run_monkey
 from tools.command import run_simian

@@ -12,8 +12,8 @@ from simian_army.app.coverage import read_coverage
 from simian_army.cli.gameday import gameday
 from simian_army.cli.once import once
 from simian_army.core.events import Phase, run_of
+from simian_army.core.kubernetes.pods import Excuse, PodChange
 from simian_army.core.payloads import EndData, OutcomeData
-from simian_army.core.pods import Excuse, PodChange
 from simian_army.core.reasons import Code
 from simian_army.core.values import replace
 from simian_army.embedded.kube.controllers import pods as kubelet

@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.resilience import ResilienceTest
+from simian_army.core.resilience.model import ResilienceTest
 from simian_army.core.values import replace
 from tests.stories.shop import Shop
 from tests.stories.summaries import HANGS, SLOWS_DOWN, add_users_of_redis, deployment, publish, record

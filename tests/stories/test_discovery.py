@@ -8,11 +8,11 @@ import shlex
 import pytest
 
 from simian_army.core.events import Phase
-from simian_army.core.resilience import ResilienceTest
-from simian_army.resilience.discovery import Peer
+from simian_army.core.resilience.model import ResilienceTest
+from simian_army.resilience.planning.discovery import Peer
+from simian_army.resilience.procedures.context import ExperimentContext
 from simian_army.resilience.replica import Stopped
 from simian_army.resilience.runner import Runner
-from simian_army.resilience.scenarios.bench import Bench
 from tests.stories.resilience_results import replace_measurement
 from tests.stories.restricted_user import restricted_to
 from tests.stories.shop import Shop, events
@@ -73,7 +73,7 @@ def test_dry_run_prints_the_annotation(shop):
 
 def test_connection_is_tested_and_reported(shop, monkeypatch):
     peers = {Peer("10.96.0.77", 5432), Peer("203.0.113.5", 443)}
-    monkeypatch.setattr(Bench, "peers", peers)
+    monkeypatch.setattr(ExperimentContext, "peers", peers)
     monkeypatch.setattr(Runner, "run_test", lambda _runner, _planned: None)
     document = json.loads(simian_test(shop, "--request", "/products", "--json").stdout)
     assert [test["dependency"] for test in document["tests"]] == ["", "", "db"]

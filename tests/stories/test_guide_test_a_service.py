@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from simian_army.embedded.demo_kubelet import DemoKubelet
 from simian_army.embedded.kube.patches import json_patch
+from simian_army.embedded.resilience.demo_kubelet import DemoKubelet
 from tests.docs import guides
 from tests.stories.restricted_user import DEVELOPER, restricted_to
 from tests.stories.shop import open_shop

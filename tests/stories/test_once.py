@@ -11,9 +11,9 @@ import pytest
 
 from simian_army.agent.client import AgentClient
 from simian_army.app.context import open_context, read_config
-from simian_army.cli.common import local_progress
 from simian_army.cli.once import once
 from simian_army.cli.revert import revert
+from simian_army.cli.runs import local_progress
 from simian_army.core.errors import LedgerError, UsageError
 from simian_army.core.events import Phase
 from simian_army.core.model import Evidence

@@ -6,7 +6,7 @@ import threading
 
 import pytest
 
-from simian_army.cli.common import monkey_tests
+from simian_army.cli.resilience import monkey_tests
 from simian_army.resilience.replica import Stopped
 from tests.stories.resilience_results import DROPS, DROPS_REQUESTS, replace_measurement
 from tests.stories.shop import agent_if

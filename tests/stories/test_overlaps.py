@@ -10,12 +10,12 @@ import pytest
 
 from simian_army.core.events import Phase
 from simian_army.core.payloads import ResilienceData
-from simian_army.core.resilience import ResilienceTest
+from simian_army.core.resilience.model import ResilienceTest
 from simian_army.embedded.aws import CloudServer
 from simian_army.resilience import runner
-from simian_army.resilience.check import failed, passed
 from simian_army.resilience.judging import Outcome
-from simian_army.resilience.overlaps import Overlaps
+from simian_army.resilience.running.overlaps import Overlaps
+from simian_army.resilience.verdicts.check import failed, passed
 from simian_army.testing import FakeClock, LinkWorld
 from tests.platforms.aws.databases import CLUSTER, make
 from tests.platforms.aws.world import HOME, NORTH, World, quick_botocore
@@ -39,7 +39,7 @@ def script(shop, monkeypatch):
     """Each experiment calls the next function in this queue for its verdict. Waiting for a fault takes no real time."""
     steps = queue.Queue()
 
-    def run_experiment(_scenario, experiment, _known):
+    def run_experiment(_procedure, experiment, _known):
         yield Outcome(experiment, {DROPS: steps.get(timeout=60)()})
 
     def wait_for_gap(overlaps, _progress, clock, deadline, wait=Overlaps.wait_for_gap):

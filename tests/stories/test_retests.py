@@ -5,12 +5,12 @@ import shlex
 
 import pytest
 
-from simian_army.actions.tests.requests import parse_successors
+from simian_army.actions.resilience.requests import parse_successors
 from simian_army.app.context import read_config
 from simian_army.core.errors import ConfigError, UsageError
-from simian_army.core.experiments import Experiment
 from simian_army.core.plugins import pick
-from simian_army.core.resilience import DependencyFacts, ResilienceTest, RouteFacts, Weakness
+from simian_army.core.resilience.experiments import Experiment
+from simian_army.core.resilience.model import DependencyFacts, ResilienceTest, RouteFacts, Weakness
 from simian_army.core.values import replace
 from simian_army.report.periods import NOT_YET
 from simian_army.resilience.runner import Runner

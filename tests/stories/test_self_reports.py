@@ -7,8 +7,8 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.core.resilience import ResilienceTest
-from simian_army.results.published import ANNOTATION
+from simian_army.core.resilience.model import ResilienceTest
+from simian_army.results.resilience.published import ANNOTATION
 from tests.stories.resilience_results import DRAINS, DROPS, DROPS_REQUESTS, record_test, replace_measurement
 from tests.stories.rollouts import ROLLOUT_CRD
 from tests.stories.shop import EVICT_PODS, Shop, workload

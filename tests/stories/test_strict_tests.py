@@ -20,8 +20,8 @@ def untested(shop: Shop, monkeypatch):
     titles = set()
 
     def run_test(runner, planned):
-        runner.bench.has_searched = "HTTP" in titles
-        runner.bench.routes = [replace(each, path="") if "HTTP" in titles else each for each in runner.bench.routes]
+        runner.context.has_searched = "HTTP" in titles
+        runner.context.routes = [replace(each, path="") if "HTTP" in titles else each for each in runner.context.routes]
         runner._publish(replace(planned, is_complete=planned.title not in titles))
 
     monkeypatch.setattr(Runner, "run_test", run_test)

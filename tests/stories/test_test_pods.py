@@ -11,7 +11,7 @@ from simian_army.agent.config_in_force import agent_for_run
 from simian_army.core.errors import Yielded
 from simian_army.core.events import Phase
 from simian_army.core.model import Selector
-from simian_army.core.resilience import ResilienceTest
+from simian_army.core.resilience.model import ResilienceTest
 from simian_army.engine import hold
 from simian_army.resilience.replica import Stopped
 from simian_army.results.record import read_record
@@ -178,7 +178,7 @@ def test_interrupted_test_is_inconclusive(shop, results, stop):
 
 @pytest.mark.parametrize("cleaner", ["revert", "watchdog", "next agent"])
 def test_pod_is_deleted_after_a_crash(shop, monkeypatch, cleaner):
-    monkeypatch.setattr("simian_army.engine.resilience_runs.ResilienceRuns.start", lambda *_: None)
+    monkeypatch.setattr("simian_army.engine.resilience.runs.ResilienceRuns.start", lambda *_: None)
     with shop.app(watchdog=cleaner == "watchdog") as app:
         run = run_monkey(app, "tests").run.id
         assert extra_pods(shop)

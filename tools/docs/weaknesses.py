@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from simian_army.resilience.check import Check
 from simian_army.resilience.registry import all_checks
+from simian_army.resilience.verdicts.check import Check
 from tools.docs.tables import DOCS, table
 
 PAGE = DOCS / "reference/weaknesses.md"

@@ -18,7 +18,7 @@ from simian_army.core.events import (
 )
 from simian_army.core.model import Fault, Target, Verdict
 from simian_army.core.payloads import IntentData, OutcomeData, ResilienceData
-from simian_army.core.resilience import (
+from simian_army.core.resilience.model import (
     DEPENDENCY,
     SHUTDOWN,
     STARTUP,

@@ -8,7 +8,7 @@ from msgspec import Struct, field
 
 from simian_army.agent.revisions import ABORTED, ARGO, DEPLOYMENT, Release, Revision
 from simian_army.core.errors import PlatformError
-from simian_army.core.label_selectors import selector_to_query
+from simian_army.core.kubernetes.label_selectors import selector_to_query
 from simian_army.core.model import Selector, Target
 from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.core.values import Value

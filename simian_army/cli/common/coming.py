@@ -6,12 +6,12 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime, tzinfo
 from typing import TYPE_CHECKING, Any
 
+from simian_army.agent.announcements import Announcement, announced_runs
+from simian_army.agent.awaited_runs import AwaitedRun, read_awaited_runs
 from simian_army.agent.config_in_force import Leader
 from simian_army.app.context import Context
 from simian_army.app.monkeys import next_runs
 from simian_army.cli.common import output
-from simian_army.core.announcements import Announcement, announced_runs
-from simian_army.core.awaited_runs import AwaitedRun, read_awaited_runs
 from simian_army.core.text import join_first
 from simian_army.core.values import Value
 from simian_army.gameday.open_days import OpenDay, how_to_go_on, open_days, resume_command

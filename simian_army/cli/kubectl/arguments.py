@@ -10,7 +10,7 @@ from typing import Any
 import typer
 
 from simian_army.cli.commands import app
-from simian_army.cli.common.personal import without_credentials
+from simian_army.cli.resilience.personal import without_credentials
 from simian_army.core.errors import UsageError
 from simian_army.core.printed_commands import CONTEXT, FLEET_NAMESPACE, LOCAL_COMMANDS, PLUGIN
 from simian_army.core.values import Value

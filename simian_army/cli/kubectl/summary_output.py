@@ -13,7 +13,7 @@ from simian_army.cli.kubectl.summaries import PublishedSummary
 from simian_army.core.text import age, counted
 from simian_army.core.values import Value
 from simian_army.results.namespace_summary import MAX_FAULTS, Denial, PastFault, Role, Screening, WorkloadSummary
-from simian_army.results.published import CLOCK_SKEW
+from simian_army.results.resilience.published import CLOCK_SKEW
 from simian_army.results.summary_codes import ELIGIBLE, NOT_OPTED_IN, READ_ONLY, code_text
 
 _ROLES: Mapping[Role, str] = {"target": "", "affected": ", which affected it", "caller": ", which it calls"}

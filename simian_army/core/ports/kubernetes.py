@@ -14,7 +14,7 @@ from simian_army.core.errors import Forbidden, PlatformError, SimianError
 from simian_army.core.fault_options import Permission
 from simian_army.core.model import Json, Mark, Selector, Target
 from simian_army.core.patterns import matches_patterns
-from simian_army.core.resilience import ResilienceSettings
+from simian_army.core.resilience.model import ResilienceSettings
 from simian_army.core.targets import ObjectReference
 from simian_army.core.values import Value
 

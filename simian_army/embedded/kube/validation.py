@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from simian_army.core.label_selectors import KEY, VALUE
+from simian_army.core.kubernetes.label_selectors import KEY, VALUE
 from simian_army.embedded.kube.errors import invalid
 from simian_army.embedded.kube.objects import copied, labels_of, meta, name_of, spec_of
 from simian_army.embedded.kube.resources import CRD, EVENT, POD, Resource

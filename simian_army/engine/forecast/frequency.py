@@ -12,10 +12,10 @@ from datetime import timedelta
 
 from msgspec import Struct, field
 
-from simian_army.core.guards import denials
 from simian_army.core.targets import group_label
 from simian_army.core.values import Value
 from simian_army.engine.forecast.one_run import Forecast
+from simian_army.engine.guards import denials
 from simian_army.engine.outcome import Candidates, CheckedFault
 
 WEEK = timedelta(days=7)

@@ -14,7 +14,7 @@ from simian_army.core.model import Fault, Halt
 from simian_army.core.payloads import EventData, IntentData, OutcomeData
 from simian_army.core.targets import places_of
 from simian_army.core.values import replace
-from simian_army.engine.forecast.durations import announced_duration, usual_durations
+from simian_army.engine.resilience.durations import announced_duration, usual_durations
 
 BEGUN = timedelta(seconds=1)
 """The simulated delay between a run's scheduled time and its faults. Real faults also take a moment to start."""

@@ -12,7 +12,7 @@ from msgspec import Struct, field
 from simian_army.core.errors import PlatformError, Refused
 from simian_army.core.model import Evidence, Fault, Health, Identity, Json, Mark, Selector, Target
 from simian_army.core.protocols import BlastRadius, FaultKind, Platform
-from simian_army.core.resilience import ResilienceReport
+from simian_army.core.resilience.model import ResilienceReport
 from simian_army.core.values import Value, replace
 
 READS = 2000

@@ -14,12 +14,10 @@ from msgspec import Struct, field
 from simian_army.core.backends import HaltState, HaltSwitch, Ledger
 from simian_army.core.events import AuditEvent, EventFactory, Phase, Run
 from simian_army.core.fault_options import BLAST_RADIUS, TARGET, FaultKinds, FaultOptions
-from simian_army.core.guard_options import GuardOptions, HistoryStart
-from simian_army.core.guards import Guards
+from simian_army.core.kubernetes.pods import Callers
 from simian_army.core.model import Fault, Target, Verdict
-from simian_army.core.pods import Callers
 from simian_army.core.protocols import ConfiguredMonkey, FaultKind, Guard, Scene
-from simian_army.core.resilience import LAST_TEST
+from simian_army.core.resilience.model import LAST_TEST
 from simian_army.core.subjects import REVISION
 from simian_army.core.targets import group_label
 from simian_army.core.values import LazyMapping, Value, replace
@@ -30,6 +28,8 @@ from simian_army.engine.find import find_and_warn
 from simian_army.engine.forecast.ledger import SimulatedLedger
 from simian_army.engine.forecast.one_run import Forecast, FrozenClock, ScreenedCandidates, Screening, forecast_screened
 from simian_army.engine.forecast.platform import CachedPlatform, PreparedFault
+from simian_army.engine.guard_options import GuardOptions, HistoryStart
+from simian_army.engine.guards import Guards
 from simian_army.engine.history import add_history
 from simian_army.engine.outcome import CheckedFault
 from simian_army.results.stages import StageTracker

@@ -12,7 +12,6 @@ from random import Random
 from typing import NamedTuple
 
 from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.guards import Guards, ask_guard, ask_guards, denials
 from simian_army.core.model import Fault, Finding, Selector, Target, Verdict
 from simian_army.core.origin import cluster_of, seen_from
 from simian_army.core.protocols import ConfiguredMonkey, Guard, Scene
@@ -25,6 +24,7 @@ from simian_army.engine.find import find_and_warn
 from simian_army.engine.forecast.ledger import WHOLE, SimulatedFault, SimulatedLedger
 from simian_army.engine.forecast.selection_checks import DryRunCheck, mode_checks, pace_checks
 from simian_army.engine.forecast.simulation import FireList, HeldTargetGuard, Simulation
+from simian_army.engine.guards import Guards, ask_guard, ask_guards, denials
 from simian_army.engine.history import add_history
 from simian_army.engine.outcome import Candidates, Neighbours, denial
 from simian_army.engine.restarts.plan import plan_restarts

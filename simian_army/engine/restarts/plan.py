@@ -7,13 +7,13 @@ from collections.abc import Collection, Iterable, Sequence
 from datetime import timedelta
 
 from simian_army.core.denial_keys import explain
-from simian_army.core.guards import Guards, ask_guards, denials
 from simian_army.core.model import Fault, Target, Verdict
 from simian_army.core.protocols import ConfiguredMonkey, Scene
 from simian_army.core.proxy_faults import PROXY_POD_FAULTS, RESTART_FAULT, RESTART_USE
 from simian_army.core.values import replace
 from simian_army.engine.check import check_fault
 from simian_army.engine.context import CheckContext
+from simian_army.engine.guards import Guards, ask_guards, denials
 from simian_army.engine.outcome import CheckedFault, Neighbours, RestartPlan
 
 BASE_LIMIT = timedelta(minutes=3)

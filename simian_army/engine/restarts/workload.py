@@ -14,13 +14,13 @@ from msgspec import Struct, field
 from simian_army.core.clock import wait_until
 from simian_army.core.errors import NOTHING_CHANGED, PlatformError
 from simian_army.core.events import HeldFault, Phase, Run
-from simian_army.core.guards import denials
 from simian_army.core.model import Fault, Selector, Target
 from simian_army.core.payloads import EffectData, EndData
 from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.core.proxy_faults import RESTART_FAULT
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.engine.context import CheckContext, EngineContext
+from simian_army.engine.guards import denials
 from simian_army.engine.hold import FaultHolder
 from simian_army.engine.in_flight import InFlight
 from simian_army.engine.inject import lease_problem

@@ -9,7 +9,7 @@ from typing import Any
 from simian_army.core import marks
 from simian_army.core.errors import Refused
 from simian_army.core.fault_options import BLAST_RADIUS, NOBODY
-from simian_army.core.kubernetes_rules import FOREVER, tolerated_seconds, tolerates
+from simian_army.core.kubernetes.rules import FOREVER, tolerated_seconds, tolerates
 from simian_army.core.model import Evidence, Fault, Json, Mark, Selector, Target
 from simian_army.core.params import Param, read_params
 from simian_army.core.ports.kubernetes import KubernetesEvictPort

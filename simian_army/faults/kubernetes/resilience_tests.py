@@ -9,14 +9,12 @@ from typing import Any
 from simian_army.core import marks
 from simian_army.core.errors import Conflict, Gone, Refused
 from simian_army.core.fault_options import NOBODY
-from simian_army.core.masking import masked_errors
 from simian_army.core.model import Evidence, Fault, Json, Mark, Target
-from simian_army.core.overlaps import FleetProgress
 from simian_army.core.params import read_params
 from simian_army.core.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.printed_commands import simian
-from simian_army.core.resilience import DEPENDENCY, POD_PREFIX, TEST_POD, ResilienceReport
-from simian_army.core.routes import is_route_name
+from simian_army.core.resilience.model import DEPENDENCY, POD_PREFIX, TEST_POD, ResilienceReport
+from simian_army.core.resilience.overlaps import FleetProgress
 from simian_army.core.text import quoted
 from simian_army.core.values import replace
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
@@ -25,32 +23,39 @@ from simian_army.faults.kubernetes.common.objects import is_terminating
 from simian_army.faults.kubernetes.common.pods import pod_user
 from simian_army.faults.kubernetes.latency.endpoint_users import is_balanced_directly
 from simian_army.faults.kubernetes.latency.service_refusals import MESHES
-from simian_army.monkeys.conformity.weaknesses import exempt_weaknesses
-from simian_army.resilience.kubernetes.admission import (
+from simian_army.monkeys.resilience.exemptions import exempt_weaknesses
+from simian_army.resilience.planning.masking import masked_errors
+from simian_army.resilience.planning.options import TestOptions
+from simian_army.resilience.planning.parameters import PARAMS, decode_options
+from simian_army.resilience.planning.routes import is_route_name
+from simian_army.resilience.procedures.context import first_setup
+from simian_army.resilience.replica import Setup
+from simian_army.resilience.replicas.kubernetes.admission import (
     WEBHOOKS,
     expect_admission,
     expect_memory,
     is_admitted,
     lowers_limits_to_requests,
 )
-from simian_army.resilience.kubernetes.dependencies import ENDPOINT_SLICES, HOST_AND_PORT
-from simian_army.resilience.kubernetes.discovery import PodDiscovery
-from simian_army.resilience.kubernetes.endpoint import HEADER, given_requests
-from simian_army.resilience.kubernetes.fault_watch import FaultWatch
-from simian_army.resilience.kubernetes.mesh import AUTHORIZATION, MESH_POLICIES, describe_interception, proxy_of
-from simian_army.resilience.kubernetes.planning import Lookups, PodPlan, plan_tests
-from simian_army.resilience.kubernetes.pods import CLEANUP_GRACE, Pods
-from simian_army.resilience.kubernetes.scheduling import PRIORITY_CLASSES, expect_harmless_default
-from simian_army.resilience.kubernetes.secret_headers import parse_headers
-from simian_army.resilience.kubernetes.surroundings import PRECAUTIONS
-from simian_army.resilience.kubernetes.write_consent import expect_permitted
-from simian_army.resilience.kubernetes.yielding import Lookout, YieldingPod
-from simian_army.resilience.options import TestOptions
-from simian_army.resilience.overlaps import ATTENDED_PATIENCE, SCHEDULED_PATIENCE, Overlaps
-from simian_army.resilience.parameters import PARAMS, decode_options
-from simian_army.resilience.replica import Setup
+from simian_army.resilience.replicas.kubernetes.dependencies import ENDPOINT_SLICES, HOST_AND_PORT
+from simian_army.resilience.replicas.kubernetes.discovery import PodDiscovery
+from simian_army.resilience.replicas.kubernetes.endpoint import HEADER, given_requests
+from simian_army.resilience.replicas.kubernetes.fault_watch import FaultWatch
+from simian_army.resilience.replicas.kubernetes.mesh import (
+    AUTHORIZATION,
+    MESH_POLICIES,
+    describe_interception,
+    proxy_of,
+)
+from simian_army.resilience.replicas.kubernetes.planning import Lookups, PodPlan, plan_tests
+from simian_army.resilience.replicas.kubernetes.pods import CLEANUP_GRACE, Pods
+from simian_army.resilience.replicas.kubernetes.scheduling import PRIORITY_CLASSES, expect_harmless_default
+from simian_army.resilience.replicas.kubernetes.secret_headers import parse_headers
+from simian_army.resilience.replicas.kubernetes.surroundings import PRECAUTIONS
+from simian_army.resilience.replicas.kubernetes.write_consent import expect_permitted
+from simian_army.resilience.replicas.kubernetes.yielding import Lookout, YieldingPod
 from simian_army.resilience.runner import Runner
-from simian_army.resilience.scenarios.bench import first_setup
+from simian_army.resilience.running.overlaps import ATTENDED_PATIENCE, SCHEDULED_PATIENCE, Overlaps
 from simian_army.resilience.selection import check_events
 
 

@@ -11,13 +11,13 @@ from simian_army.core.payloads import EndData, IntentData
 from simian_army.core.ports.kubernetes import ObjectEvent
 from simian_army.core.printed_commands import for_others, simian, without_context
 from simian_army.core.reasons import Code
-from simian_army.core.revert_failures import RevertFailure
 from simian_army.core.targets import ObjectReference
 from simian_army.core.text import join_first, one_line
 from simian_army.core.values import Value
 from simian_army.results.faults import fault_result
 from simian_army.results.model import Result
 from simian_army.results.record import FaultRecord, RunRecord, detail_of, read_record
+from simian_army.results.revert_failures import RevertFailure
 
 MOST_TARGETS = 10
 """If a run has more targets than this, its start and end Events are written per workload instead of per target."""

@@ -9,12 +9,12 @@ from typing import Any
 from simian_army.core import marks
 from simian_army.core.errors import Gone, SimianError
 from simian_army.core.fault_options import FaultOptions
+from simian_army.core.kubernetes.workload_facts import TODAY
 from simian_army.core.model import GRANTED, NOTE, Evidence, Selector, Target
 from simian_army.core.patterns import Scopes
 from simian_army.core.printed_commands import simian
 from simian_army.core.protocols import FaultKind
 from simian_army.core.values import Value, replace
-from simian_army.core.workload_facts import TODAY
 from simian_army.platforms.aws.client import RegionClient
 from simian_army.platforms.aws.finder import PLATFORM, Finder
 from simian_army.platforms.aws.fis import template as fis

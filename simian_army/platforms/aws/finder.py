@@ -7,11 +7,11 @@ from datetime import datetime
 from typing import Any
 
 from simian_army.core.errors import PlatformError
+from simian_army.core.kubernetes.workload_facts import TODAY
 from simian_army.core.model import Level, Selector, Target
 from simian_army.core.patterns import Scopes, matches_patterns
 from simian_army.core.targets import PLACES, places_of
 from simian_army.core.values import Value, replace
-from simian_army.core.workload_facts import TODAY
 from simian_army.platforms.aws import facts, tag_queries
 from simian_army.platforms.aws.client import RegionClient
 from simian_army.platforms.aws.facts import Obj

@@ -13,7 +13,7 @@ from typing import Any
 
 import kubernetes
 
-from simian_army.core.kubernetes_rules import is_quantity
+from simian_army.core.kubernetes.rules import is_quantity
 from simian_army.core.model import Json
 from simian_army.core.text import quoted, suggest
 from simian_army.core.values import Value

@@ -11,9 +11,9 @@ import msgspec
 from msgspec import Struct, field
 
 from simian_army.core.errors import PlatformError
+from simian_army.core.kubernetes.pods import Callers
 from simian_army.core.model import Json, Target
 from simian_army.core.patterns import Scopes
-from simian_army.core.pods import Callers
 from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.discovery import KEPT
 from simian_army.platforms.kubernetes.facts import at

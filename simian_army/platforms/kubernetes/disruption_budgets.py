@@ -9,13 +9,13 @@ from typing import TypeAlias
 from simian_army.core.amounts import Amount
 from simian_army.core.errors import Gone, PlatformError
 from simian_army.core.fixes import KEEP_MIN_REPLICAS, more_members
-from simian_army.core.label_selectors import LabelMatcher, compile_selector
+from simian_army.core.kubernetes.label_selectors import LabelMatcher, compile_selector
+from simian_army.core.kubernetes.workload_facts import SCALED_OBJECT, Autoscaler
 from simian_army.core.log import warn
 from simian_army.core.model import NOTHING, Fix, Floor, Json
 from simian_army.core.printed_commands import kubectl
 from simian_army.core.text import counted
 from simian_army.core.values import Value
-from simian_army.core.workload_facts import SCALED_OBJECT, Autoscaler
 from simian_army.platforms.kubernetes.facts import at
 from simian_army.platforms.kubernetes.kinds import AUTOSCALER, BUDGET, FLOORS, PDB
 from simian_army.platforms.kubernetes.listing import ObjectLists, run_in_parallel

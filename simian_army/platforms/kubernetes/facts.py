@@ -9,10 +9,10 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-from simian_army.core.label_selectors import selector_to_query
+from simian_army.core.kubernetes.label_selectors import selector_to_query
+from simian_army.core.kubernetes.workload_facts import OBJECT
 from simian_army.core.model import Json
 from simian_army.core.text import limited_texts, whole_number
-from simian_army.core.workload_facts import OBJECT
 
 ANNOTATIONS = "metadata.annotations"
 

@@ -7,11 +7,11 @@ from functools import partial
 
 from simian_army.core.amounts import Amount
 from simian_army.core.errors import Forbidden, PlatformError
+from simian_army.core.kubernetes.workload_facts import OBJECT, OWN_NAMESPACE, TODAY, WORKLOAD_FACTS
 from simian_army.core.model import NOTHING, Json, Selector, Target
 from simian_army.core.patterns import Scopes
 from simian_army.core.subjects import REVISION
 from simian_army.core.values import Value, constructor, replace
-from simian_army.core.workload_facts import OBJECT, OWN_NAMESPACE, TODAY, WORKLOAD_FACTS
 from simian_army.platforms.kubernetes.discovery import Catalog
 from simian_army.platforms.kubernetes.facts import USES, at, facts_of, select_facts, uses
 from simian_army.platforms.kubernetes.kinds import (

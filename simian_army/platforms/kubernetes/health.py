@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 from simian_army.core.errors import PlatformError
-from simian_army.core.label_selectors import selector_to_query
+from simian_army.core.kubernetes.label_selectors import selector_to_query
 from simian_army.core.model import NOTHING, Health, Json, Target
 from simian_army.core.values import Value, replace
 from simian_army.platforms.kubernetes.disruption_budgets import Limit, LimitedWorkload, floors, list_limits

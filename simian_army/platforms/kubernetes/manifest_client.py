@@ -12,8 +12,8 @@ import msgspec
 
 from simian_army.core.clock import SystemClock
 from simian_army.core.errors import Gone
+from simian_army.core.kubernetes.workload_facts import SCALED_OBJECT
 from simian_army.core.model import Json
-from simian_army.core.workload_facts import SCALED_OBJECT
 from simian_army.platforms.kubernetes.client import KubernetesClient, Started
 from simian_army.platforms.kubernetes.disruption_budgets import (
     healthy_status,

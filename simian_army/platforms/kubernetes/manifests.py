@@ -8,10 +8,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Protocol
 
+from simian_army.core.kubernetes.workload_facts import SCALED_OBJECT, SERVICES
 from simian_army.core.model import Json, Selector, Target
 from simian_army.core.targets import FILE, LINE
 from simian_army.core.values import Value
-from simian_army.core.workload_facts import SCALED_OBJECT, SERVICES
 from simian_army.platforms.kubernetes.discovery import Catalog
 from simian_army.platforms.kubernetes.finder import Finder
 from simian_army.platforms.kubernetes.kinds import CREATED, KINDS, SERVICE, group_of

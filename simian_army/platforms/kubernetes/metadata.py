@@ -9,7 +9,7 @@ import msgspec
 from msgspec import Struct, field
 
 from simian_army.core.marks import ANNOTATION, CREATED_FOR, LABEL
-from simian_army.core.resilience import POD_PREFIX
+from simian_army.core.resilience.model import POD_PREFIX
 from simian_army.core.spare import SPARE_ON
 from simian_army.core.targets import OPT_OUT, annotation_key
 from simian_army.core.text import MAX_NAME, limited, limited_texts

@@ -9,8 +9,8 @@ from msgspec import Struct, field
 
 from simian_army.core.clock import Clock
 from simian_army.core.errors import PlatformError
-from simian_army.core.kubernetes_rules import tolerates
-from simian_army.core.label_selectors import compile_query, compile_selector
+from simian_army.core.kubernetes.label_selectors import compile_query, compile_selector
+from simian_army.core.kubernetes.rules import tolerates
 from simian_army.core.log import warn
 from simian_army.core.model import NOTHING, Json
 from simian_army.core.values import Value

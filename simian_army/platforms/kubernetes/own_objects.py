@@ -7,7 +7,7 @@ from typing import Any
 
 from simian_army.core.clock import Clock
 from simian_army.core.errors import Forbidden, Gone, PlatformError, Refused
-from simian_army.core.label_selectors import selector_to_query
+from simian_army.core.kubernetes.label_selectors import selector_to_query
 from simian_army.core.model import Json
 from simian_army.core.older_names import OBJECTS
 from simian_army.core.values import Value

@@ -24,10 +24,10 @@ from typing import Literal, NamedTuple, TypeAlias
 from msgspec import field
 
 from simian_army.core.fault_options import BLAST_RADIUS, TARGET, FaultOptions, Permission
+from simian_army.core.kubernetes.workload_facts import AUTOSCALERS, FROM_BUDGETS, LIMITS, SERVICES
 from simian_army.core.model import Selector
 from simian_army.core.patterns import Scopes
 from simian_army.core.values import Value
-from simian_army.core.workload_facts import AUTOSCALERS, FROM_BUDGETS, LIMITS, SERVICES
 from simian_army.platforms.kubernetes.kinds import (
     ARGO_ROLLOUT,
     GAME_DAY,

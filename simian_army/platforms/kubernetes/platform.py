@@ -21,7 +21,7 @@ from simian_army.core.older_names import with_older_names
 from simian_army.core.patterns import Scopes
 from simian_army.core.ports.kubernetes import CommandResult, ExtensionService, ObjectEvent, ProxyPodSettings
 from simian_army.core.protocols import FaultKind
-from simian_army.core.resilience import ResilienceSettings
+from simian_army.core.resilience.model import ResilienceSettings
 from simian_army.core.targets import PLACES
 from simian_army.core.values import Value, replace
 from simian_army.platforms.kubernetes import batch

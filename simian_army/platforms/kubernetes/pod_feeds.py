@@ -15,10 +15,10 @@ from functools import partial
 from msgspec import Struct, field
 
 from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.label_selectors import selector_to_query
+from simian_army.core.kubernetes.label_selectors import selector_to_query
+from simian_army.core.kubernetes.pods import Callers, PodListener, PodState, pod_group
 from simian_army.core.model import Target
 from simian_army.core.patterns import Scopes
-from simian_army.core.pods import Callers, PodListener, PodState, pod_group
 from simian_army.core.text import whole_number
 from simian_army.core.threads import start_thread
 from simian_army.core.values import replace

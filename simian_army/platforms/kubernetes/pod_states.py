@@ -8,8 +8,8 @@ from typing import Any, TypedDict
 
 import msgspec
 
+from simian_army.core.kubernetes.pods import ContainerState, PodState, Termination
 from simian_army.core.model import Json, Target
-from simian_army.core.pods import ContainerState, PodState, Termination
 from simian_army.core.targets import FINISHED
 from simian_army.core.text import MAX_NAME, limited
 from simian_army.platforms.kubernetes.facts import at, items_at, ready

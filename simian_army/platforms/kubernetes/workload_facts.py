@@ -1,7 +1,7 @@
 """Look up the objects related to workloads, such as their disruption budgets, autoscalers and Services.
 
 A few list requests cover many workloads. The results go in ``Target.facts``, under the keys defined in
-``core/workload_facts.py``.
+``core/kubernetes/workload_facts.py``.
 """
 
 from __future__ import annotations
@@ -13,10 +13,7 @@ import msgspec
 
 from simian_army.core.amounts import Amount
 from simian_army.core.errors import PlatformError
-from simian_army.core.log import warn
-from simian_army.core.model import Json
-from simian_army.core.values import Value, replace
-from simian_army.core.workload_facts import (
+from simian_army.core.kubernetes.workload_facts import (
     AUTOSCALERS,
     BUDGET_STATUS,
     BUDGETS,
@@ -32,6 +29,9 @@ from simian_army.core.workload_facts import (
     ServedBy,
     minimum_pods,
 )
+from simian_army.core.log import warn
+from simian_army.core.model import Json
+from simian_army.core.values import Value, replace
 from simian_army.platforms.kubernetes.disruption_budgets import (
     Budget,
     Budgets,

@@ -13,10 +13,10 @@ from simian_army.core.clock import Clock
 from simian_army.core.events import HeldFault, Run, fault_json, fault_of_json
 from simian_army.core.model import Fault, Json, Mark
 from simian_army.core.payloads import EndData
-from simian_army.core.revert_failures import RevertFailure
 from simian_army.core.values import Value
 from simian_army.recovery.watchdog.heartbeat import latest_heartbeat
 from simian_army.recovery.watchdog.store import RecordStore, StoredRecord
+from simian_army.results.revert_failures import RevertFailure
 
 
 class Record(Value):

@@ -10,11 +10,11 @@ from simian_army.core.backends import Ledger
 from simian_army.core.clock import Clock
 from simian_army.core.events import ENDS, AuditEvent, HeldFault, Phase
 from simian_army.core.payloads import IntentData
-from simian_army.core.revert_failures import RevertFailure
 from simian_army.core.values import Value
 from simian_army.recovery.watchdog.client import HEARTBEAT_TIMEOUT
 from simian_army.recovery.watchdog.heartbeat import time_of
 from simian_army.recovery.watchdog.record import CheckedRecord, SignedRecords
+from simian_army.results.revert_failures import RevertFailure
 
 
 class WatchdogState(Value):

@@ -8,8 +8,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import date
 from typing import TypeAlias
 
-from simian_army.core.request_plots import Plot
-from simian_army.core.resilience import (
+from simian_army.core.resilience.model import (
     CheckResult,
     DependencyFacts,
     ResilienceReport,
@@ -17,16 +16,17 @@ from simian_army.core.resilience import (
     VerifiedPatch,
     Weakness,
 )
+from simian_army.core.resilience.request_plots import Plot
 from simian_army.core.values import Value, replace
 from simian_army.report.model import Status
 from simian_army.report.resilience.figures import Figure, figure_of, plots_showing
-from simian_army.resilience.local.service import is_local
 from simian_army.resilience.registry import advice_of, all_checks, all_failures
-from simian_army.results.dependency_table import measured_dependencies
-from simian_army.results.exemptions import accept_command
-from simian_army.results.resilience import patch_command
-from simian_army.results.skipped_checks import skipped_checks
-from simian_army.results.untested import DOES_NOT_APPLY, shown_result
+from simian_army.resilience.replicas.local.service import is_local
+from simian_army.results.resilience.dependency_table import measured_dependencies
+from simian_army.results.resilience.exemptions import accept_command
+from simian_army.results.resilience.result import patch_command
+from simian_army.results.resilience.skipped_checks import skipped_checks
+from simian_army.results.resilience.untested import DOES_NOT_APPLY, shown_result
 
 ToYaml: TypeAlias = Callable[[VerifiedPatch], str]
 """Returns a patch as YAML. It is an argument because reports sit below the package that knows YAML."""

@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import count
 
-from simian_army.core.request_plots import Lane, Plot
+from simian_army.core.resilience.request_plots import Plot, RouteCounts
 from simian_army.core.values import Value
 from simian_army.resilience.registry import all_failures
 
@@ -59,7 +59,7 @@ class Label(Value):
 
 
 class Strip(Value):
-    """One lane of a chart. ``bars`` maps each CSS class to an SVG path in a box of 100 by 10."""
+    """One route's row in a chart. ``bars`` maps each CSS class to an SVG path in a box of 100 by 10."""
 
     name: str
     summary: str
@@ -110,23 +110,23 @@ def plots_showing(plots: Sequence[Plot], shown_by: Sequence[str]) -> list[Plot]:
         stage = [plot for plot in plots if plot.stage == key]
         stage = [plot for plot in stage if plot.time_of("probe") is None] or stage
         if troubled := [plot for plot in stage if any(map(_is_troubled, plot.lanes))]:
-            return sorted(troubled, key=lambda plot: -max(lane.longest for lane in plot.lanes))[:MOST_PLOTS]
+            return sorted(troubled, key=lambda plot: -max(route.longest for route in plot.lanes))[:MOST_PLOTS]
     return [plot for plot in plots if plot.stage in shown_by][:1]
 
 
 def figure_of(plot: Plot, retest: Plot | None, dependency: str, *, is_local: bool) -> Figure:
     """Lay out a plot, alongside the same stage of the retest with the fix, if there was one."""
     plots = {"Before the fix": plot, "After the fix": retest} if retest else {"": plot}
-    lanes = [lane for each in plots.values() for lane in each.lanes]
+    lanes = [route for each in plots.values() for route in each.lanes]
     begin = min(each.begin for each in plots.values())
-    end = max(each.begin + each.step * len(lane.ok) for each in plots.values() for lane in each.lanes)
+    end = max(each.begin + each.step * len(route.ok) for each in plots.values() for route in each.lanes)
     axis = _Axis(begin, max(end, 1))
     names = _informative(lanes)
     charts = [
         Chart(
             heading,
             _note(each),
-            [_strip(each, lane, axis) for lane in each.lanes if _name(lane) in names],
+            [_strip(each, route, axis) for route in each.lanes if _name(route) in names],
             list(_marks(each, axis, _LOCAL_MARKS if is_local else _MARKS)),
             _outage(each, axis),
         )
@@ -150,12 +150,12 @@ class _Axis(Value):
         return [Label(f"{time} s", self.x(time)) for time in times]
 
 
-def _informative(lanes: Sequence[Lane]) -> set[str]:
-    """Return the names of the lanes to draw. Connections usually just repeat what the routes show."""
-    routes = [lane for lane in lanes if lane.path and not lane.is_persistent]
+def _informative(lanes: Sequence[RouteCounts]) -> set[str]:
+    """Return the names of the rows to draw. Connections usually just repeat what the routes show."""
+    routes = [route for route in lanes if route.path and not route.is_persistent]
     shows_trouble = any(map(_is_troubled, routes))
-    others = (lane for lane in lanes if not routes or (_is_troubled(lane) and (lane.path or not shows_trouble)))
-    return {_name(lane) for lane in (*routes, *others)}
+    others = (route for route in lanes if not routes or (_is_troubled(route) and (route.path or not shows_trouble)))
+    return {_name(route) for route in (*routes, *others)}
 
 
 def _note(plot: Plot) -> str:
@@ -168,29 +168,29 @@ def _note(plot: Plot) -> str:
     return f"The pod {survives}. Requests that need the dependency still cannot succeed without it."
 
 
-def _is_troubled(lane: Lane) -> bool:
-    return any(lane.failed) or any(lane.waiting)
+def _is_troubled(route: RouteCounts) -> bool:
+    return any(route.failed) or any(route.waiting)
 
 
-def _name(lane: Lane) -> str:
-    return f"{lane.path} (keep-alive)" if lane.is_persistent else lane.path or "new connections"
+def _name(route: RouteCounts) -> str:
+    return f"{route.path} (keep-alive)" if route.is_persistent else route.path or "new connections"
 
 
-def _strip(plot: Plot, lane: Lane, axis: _Axis) -> Strip:
+def _strip(plot: Plot, route: RouteCounts, axis: _Axis) -> Strip:
     # No real client reaches a replica that is not ready yet, so those failures are not held against it.
     ready = plot.time_of("ready") if plot.time_of("start") is not None else -math.inf
     buckets = list[dict[str, int]]()
     bars = dict[str, str]()
-    for number, (ok, failed, waiting) in enumerate(zip(lane.ok, lane.failed, lane.waiting, strict=False)):
+    for number, (ok, failed, waiting) in enumerate(zip(route.ok, route.failed, route.waiting, strict=False)):
         # The bucket in which it became ready has both kinds of failure only if the failures continue.
-        continues = any(lane.failed[number + 1 : number + 2])
+        continues = any(route.failed[number + 1 : number + 2])
         is_early = ready is None or plot.begin + plot.step * (number + continues) < ready
         buckets.append({"ok": ok, "slow": waiting, "early" if is_early else "lost": failed})
     for number, counts in enumerate(buckets):
         left, right = (axis.x(plot.begin + plot.step * each) for each in (number, number + 0.85))
         for name, top, bottom in _stack(counts):
             bars[name] = f"{bars.get(name, '')}M{left:g} {top:g}H{right:g}V{bottom:g}H{left:g}z"
-    return Strip(_name(lane), _summary(lane, sum(counts.get("lost", 0) for counts in buckets)), bars)
+    return Strip(_name(route), _summary(route, sum(counts.get("lost", 0) for counts in buckets)), bars)
 
 
 def _stack(counts: Mapping[str, int]) -> Iterator[tuple[str, float, float]]:
@@ -203,15 +203,15 @@ def _stack(counts: Mapping[str, int]) -> Iterator[tuple[str, float, float]]:
         bottom = top
 
 
-def _summary(lane: Lane, lost: int) -> str:
-    ok = sum(lane.ok)
-    most_waiting = max(lane.waiting, default=0)
+def _summary(route: RouteCounts, lost: int) -> str:
+    ok = sum(route.ok)
+    most_waiting = max(route.waiting, default=0)
     parts = [f"{ok} succeeded" if ok else "none succeeded"]
     if lost:
-        parts.append(f"{lost} failed ({lane.error})")
+        parts.append(f"{lost} failed ({route.error})")
     if most_waiting:
-        is_stuck = lane.waiting[-1] and not (lane.ok[-1] or lane.failed[-1])
-        parts.append(f"{'no response after' if is_stuck and not lost else 'longest wait'} {_seconds(lane.longest)}")
+        is_stuck = route.waiting[-1] and not (route.ok[-1] or route.failed[-1])
+        parts.append(f"{'no response after' if is_stuck and not lost else 'longest wait'} {_seconds(route.longest)}")
     return ", ".join(parts)
 
 
@@ -237,7 +237,7 @@ def _marks(plot: Plot, axis: _Axis, names: Mapping[str, str]) -> Iterator[Label]
 def _outage(plot: Plot, axis: _Axis) -> tuple[float, float] | None:
     if (began := plot.time_of("outage")) is None or plot.stage == "failover":  # new connections work in a failover
         return None
-    ended = plot.time_of("return") or plot.begin + plot.step * max(len(lane.ok) for lane in plot.lanes)
+    ended = plot.time_of("return") or plot.begin + plot.step * max(len(route.ok) for route in plot.lanes)
     return axis.x(began), round(axis.x(ended) - axis.x(began), 2)
 
 

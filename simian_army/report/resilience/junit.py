@@ -11,7 +11,7 @@ from simian_army.report.resilience import heading
 from simian_army.report.resilience.content import Results, ShownWeakness, ToYaml, results_of
 from simian_army.report.runs import with_result
 from simian_army.results.model import Result
-from simian_army.results.untested import DOES_NOT_APPLY
+from simian_army.results.resilience.untested import DOES_NOT_APPLY
 
 
 def write_report(report: Report, to_yaml: ToYaml) -> str:

@@ -5,15 +5,15 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from simian_army.core.resilience import DependencyFacts
+from simian_army.core.resilience.model import DependencyFacts
 from simian_army.core.text import counted, printable
 from simian_army.report import words
 from simian_army.report.markdown import advice_list, bullets, evidence_line, join, status_line, table, text
 from simian_army.report.model import Report, TestedWorkload
 from simian_army.report.resilience import heading
 from simian_army.report.resilience.content import Results, ShownWeakness, ToYaml, results_of
-from simian_army.results import dependency_legend, dependency_table
 from simian_army.results.model import sentence
+from simian_army.results.resilience import dependency_legend, dependency_table
 
 
 def write_report(report: Report, to_yaml: ToYaml) -> str:

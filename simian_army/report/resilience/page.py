@@ -9,8 +9,8 @@ from simian_army.report.model import STATUS_OF_WORD, Report
 from simian_army.report.resilience import heading
 from simian_army.report.resilience.content import STATUS_OF_ROW, ToYaml, results_of
 from simian_army.report.templating import hash_of, render
-from simian_army.results import dependency_legend, dependency_table
 from simian_army.results.model import sentence
+from simian_army.results.resilience import dependency_legend, dependency_table
 
 HELPERS: Mapping[str, object] = {
     "sentence": sentence,

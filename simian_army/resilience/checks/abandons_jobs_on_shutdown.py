@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience import SHUTDOWN
-from simian_army.resilience.advice import Setting
-from simian_army.resilience.check import Check, Verdict, failed, passed
-from simian_army.resilience.launcher import launcher_verdict
+from simian_army.core.resilience.model import SHUTDOWN
+from simian_army.resilience.verdicts.advice import Setting
+from simian_army.resilience.verdicts.check import Check, Verdict, failed, passed
+from simian_army.resilience.verdicts.launcher import launcher_verdict
 from simian_army.resilience.workers.observations import WorkerShutdown
 
 

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from simian_army.core.nouns import Nouns
-from simian_army.core.resilience import DEPENDENCY
+from simian_army.core.resilience.model import DEPENDENCY
+from simian_army.core.resilience.nouns import Nouns
 from simian_army.core.values import replace
-from simian_army.resilience.advice import Setting
-from simian_army.resilience.check import Check, Verdict, failed, not_tested, passed
-from simian_army.resilience.outage import Outage, Trait
-from simian_army.resilience.software import POSTGRESQL
-from simian_army.resilience.timeline import Period
+from simian_army.resilience.observations.outage import Outage, Trait
+from simian_army.resilience.observations.timeline import Period
+from simian_army.resilience.planning.software import POSTGRESQL
+from simian_army.resilience.verdicts.advice import Setting
+from simian_army.resilience.verdicts.check import Check, Verdict, failed, not_tested, passed
 
 
 def verdict(outage: Outage) -> Verdict:

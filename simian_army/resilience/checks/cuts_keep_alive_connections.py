@@ -5,12 +5,20 @@ from __future__ import annotations
 import math
 from itertools import pairwise
 
-from simian_army.core.resilience import SHUTDOWN
+from simian_army.core.resilience.model import SHUTDOWN
 from simian_army.core.text import counted
-from simian_army.resilience.advice import Setting
-from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, not_applicable, not_tested, passed
 from simian_army.resilience.harness.messages import REFUSED
-from simian_army.resilience.observations import Shutdown
+from simian_army.resilience.observations.start_and_stop import Shutdown
+from simian_army.resilience.verdicts.advice import Setting
+from simian_army.resilience.verdicts.check import (
+    Check,
+    Verdict,
+    cannot_occur,
+    failed,
+    not_applicable,
+    not_tested,
+    passed,
+)
 
 
 def verdict(shutdown: Shutdown) -> Verdict:

@@ -4,15 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.resilience import SHUTDOWN
+from simian_army.core.resilience.model import SHUTDOWN
 from simian_army.core.text import counted
 from simian_army.core.values import replace
-from simian_army.resilience.advice import Setting
-from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, not_applicable, not_tested, passed
 from simian_army.resilience.fixes import LongerGracePeriod
-from simian_army.resilience.launcher import launcher_verdict
-from simian_army.resilience.observations import Shutdown
-from simian_army.resilience.traffic import Route, usual_error
+from simian_army.resilience.observations.start_and_stop import Shutdown
+from simian_army.resilience.observations.traffic import Route, usual_error
+from simian_army.resilience.verdicts.advice import Setting
+from simian_army.resilience.verdicts.check import (
+    Check,
+    Verdict,
+    cannot_occur,
+    failed,
+    not_applicable,
+    not_tested,
+    passed,
+)
+from simian_army.resilience.verdicts.launcher import launcher_verdict
 
 
 def verdict(shutdown: Shutdown) -> Verdict:

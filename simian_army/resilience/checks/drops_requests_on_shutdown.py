@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience import SHUTDOWN
-from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
+from simian_army.core.resilience.model import SHUTDOWN
 from simian_army.resilience.fixes import LOAD_BALANCERS, PreStopSleep, sleep_for
-from simian_army.resilience.observations import Shutdown
-from simian_army.resilience.traffic import ENOUGH, describe_missing_path, has_error_status
+from simian_army.resilience.observations.start_and_stop import Shutdown
+from simian_army.resilience.observations.traffic import ENOUGH, describe_missing_path, has_error_status
+from simian_army.resilience.verdicts.check import Check, Verdict, failed, not_applicable, not_tested, passed
 
 
 def verdict(shutdown: Shutdown) -> Verdict:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience import SHUTDOWN
-from simian_army.resilience.check import Check, Verdict, failed, not_applicable, passed
+from simian_army.core.resilience.model import SHUTDOWN
 from simian_army.resilience.fixes import LongerGracePeriod
-from simian_army.resilience.observations import Shutdown
+from simian_army.resilience.observations.start_and_stop import Shutdown
+from simian_army.resilience.verdicts.check import Check, Verdict, failed, not_applicable, passed
 
 
 def verdict(shutdown: Shutdown) -> Verdict:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience import STARTUP
-from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, passed
+from simian_army.core.resilience.model import STARTUP
 from simian_army.resilience.fixes import StartupProbe
-from simian_army.resilience.observations import Startup
+from simian_army.resilience.observations.start_and_stop import Startup
+from simian_army.resilience.verdicts.check import Check, Verdict, cannot_occur, failed, passed
 
 
 def verdict(startup: Startup) -> Verdict:

@@ -2,9 +2,17 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience import DEPENDENCY
-from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, not_applicable, not_tested, passed
-from simian_army.resilience.outage import Outage, Trait
+from simian_army.core.resilience.model import DEPENDENCY
+from simian_army.resilience.observations.outage import Outage, Trait
+from simian_army.resilience.verdicts.check import (
+    Check,
+    Verdict,
+    cannot_occur,
+    failed,
+    not_applicable,
+    not_tested,
+    passed,
+)
 
 
 def verdict(outage: Outage) -> Verdict:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience import DEPENDENCY
+from simian_army.core.resilience.model import DEPENDENCY
 from simian_army.core.text import counted
-from simian_army.resilience.advice import Setting
-from simian_army.resilience.check import Check, Verdict, failed, not_applicable, not_tested, passed
 from simian_army.resilience.checks.liveness_follows_dependency import without_probe
-from simian_army.resilience.outage import Outage, ProbeRestart, Trait
+from simian_army.resilience.observations.outage import Outage, ProbeRestart, Trait
+from simian_army.resilience.verdicts.advice import Setting
+from simian_army.resilience.verdicts.check import Check, Verdict, failed, not_applicable, not_tested, passed
 
 
 def verdict(outage: Outage) -> Verdict:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience import DEPENDENCY
-from simian_army.resilience.check import Check, Verdict, not_applicable, not_recovered, not_tested, passed
-from simian_army.resilience.outage import Outage, Trait
-from simian_army.resilience.timeline import Period
-from simian_army.resilience.traffic import usual_error
+from simian_army.core.resilience.model import DEPENDENCY
+from simian_army.resilience.observations.outage import Outage, Trait
+from simian_army.resilience.observations.timeline import Period
+from simian_army.resilience.observations.traffic import usual_error
+from simian_army.resilience.verdicts.check import Check, Verdict, not_applicable, not_recovered, not_tested, passed
 
 
 def verdict(outage: Outage) -> Verdict:

@@ -2,11 +2,19 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience import SHUTDOWN
-from simian_army.resilience.check import Check, Verdict, cannot_occur, failed, not_applicable, not_tested, passed
+from simian_army.core.resilience.model import SHUTDOWN
 from simian_army.resilience.fixes import LOAD_BALANCERS, NativeSleep, sleep_for
-from simian_army.resilience.observations import Shutdown
-from simian_army.resilience.traffic import has_error_status
+from simian_army.resilience.observations.start_and_stop import Shutdown
+from simian_army.resilience.observations.traffic import has_error_status
+from simian_army.resilience.verdicts.check import (
+    Check,
+    Verdict,
+    cannot_occur,
+    failed,
+    not_applicable,
+    not_tested,
+    passed,
+)
 
 
 def verdict(shutdown: Shutdown) -> Verdict:

@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience import STARTUP
-from simian_army.resilience.check import Check, Verdict, failed, not_tested, passed
-from simian_army.resilience.observations import Startup
-from simian_army.resilience.traffic import ENOUGH, describe_missing_path, failed_share, has_error_status, usual_error
+from simian_army.core.resilience.model import STARTUP
+from simian_army.resilience.observations.start_and_stop import Startup
+from simian_army.resilience.observations.traffic import (
+    ENOUGH,
+    describe_missing_path,
+    failed_share,
+    has_error_status,
+    usual_error,
+)
+from simian_army.resilience.verdicts.check import Check, Verdict, failed, not_tested, passed
 
 
 def verdict(startup: Startup) -> Verdict:

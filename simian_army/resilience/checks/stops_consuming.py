@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import math
 
-from simian_army.core.resilience import DEPENDENCY
+from simian_army.core.resilience.model import DEPENDENCY
 from simian_army.core.text import counted
-from simian_army.resilience.advice import Setting
-from simian_army.resilience.check import Check, Verdict, failed, passed
-from simian_army.resilience.software import RABBITMQ, REDIS, VALKEY
+from simian_army.resilience.planning.software import RABBITMQ, REDIS, VALKEY
+from simian_army.resilience.verdicts.advice import Setting
+from simian_army.resilience.verdicts.check import Check, Verdict, failed, passed
 from simian_army.resilience.workers.events import DISRUPTIONS
 from simian_army.resilience.workers.observations import WorkerOutage
 

@@ -7,13 +7,13 @@ from collections.abc import Iterator, Sequence
 from statistics import fmean
 from typing import NamedTuple
 
-from simian_army.core.resilience import Column, Measurement
+from simian_army.core.resilience.model import Column, Measurement
 from simian_army.resilience.harness.messages import FORWARD, HTTP, REJECT, Request
-from simian_army.resilience.outage import Outage, Trait
-from simian_army.resilience.scenarios.failure import Failure, Trial
-from simian_army.resilience.scenarios.periods import hold
-from simian_army.resilience.timeline import SLOW
-from simian_army.resilience.traffic import ENOUGH, Route, finished
+from simian_army.resilience.observations.outage import Outage, Trait
+from simian_army.resilience.observations.timeline import SLOW
+from simian_army.resilience.observations.traffic import ENOUGH, Route, finished
+from simian_army.resilience.procedures.failure import ExperimentAttempt, Failure
+from simian_army.resilience.procedures.periods import hold
 
 _LONGEST_SAMPLE = 15.0
 """The seconds to spend on counting one route's calls. Three retries with the usual back-off take half of that."""
@@ -29,13 +29,13 @@ class _Calls(NamedTuple):
     unkeyed_posts: float
 
 
-def observe(trial: Trial) -> Outage:
+def observe(attempt: ExperimentAttempt) -> Outage:
     """Return 503 for the length of the outage, and count each route's calls before and during it."""
-    replica = trial.replica
-    used = [route for route in trial.routes if route in trial.usage.used_routes]
-    healthy = {route: _count_calls(trial, route, FORWARD, replica.tick.time) for route in used}
-    period = trial.watch(trial.begin(trial.traffic(trial.routes)), trial.outage_seconds)
-    failing = {route: _count_calls(trial, route, REJECT, period.began) for route in used}
+    replica = attempt.replica
+    used = [route for route in attempt.routes if route in attempt.usage.used_routes]
+    healthy = {route: _count_calls(attempt, route, FORWARD, replica.tick.time) for route in used}
+    period = attempt.watch(attempt.begin(attempt.traffic(attempt.routes)), attempt.outage_seconds)
+    failing = {route: _count_calls(attempt, route, REJECT, period.began) for route in used}
     if replica.timeline.exits and not period.restart:  # while the calls were being counted
         period = replica.period_since(period.began)
     nearly_all = math.inf if period.restart else 0.9 * period.seconds
@@ -45,21 +45,21 @@ def observe(trial: Trial) -> Outage:
         during = failing[route]
         if before and during and during.unkeyed_posts >= max(before.unkeyed_posts, 1) + _RETRIES:
             repeated_posts[route] = during.unkeyed_posts
-    return trial.observed(
+    return attempt.observed(
         period,
-        cells={route: period.cell(route, max(nearly_all, route.latency + SLOW)) for route in trial.routes},
-        measurements=tuple(filter(None, (_compare(trial, route, healthy[route], failing[route]) for route in used))),
+        cells={route: period.cell(route, max(nearly_all, route.latency + SLOW)) for route in attempt.routes},
+        measurements=tuple(filter(None, (_compare(attempt, route, healthy[route], failing[route]) for route in used))),
         repeated_posts=repeated_posts,
     )
 
 
-def _count_calls(trial: Trial, route: Route, mode: str, since: float) -> _Calls | None:
+def _count_calls(attempt: ExperimentAttempt, route: Route, mode: str, since: float) -> _Calls | None:
     """Return a route's mean calls per request since a time, or None if none of its requests ran alone.
 
     If too few of its requests ran alone, request only this route for a while, with the proxy in ``mode``.
     """
-    replica = trial.replica
-    callers = {each.index for each in trial.usage.affected_routes}
+    replica = attempt.replica
+    callers = {each.index for each in attempt.usage.affected_routes}
 
     def sample() -> list[Request]:
         lone = _without_overlaps([each for each in replica.requests() if each.route in callers])
@@ -69,7 +69,7 @@ def _count_calls(trial: Trial, route: Route, mode: str, since: float) -> _Calls 
         return len(finished(sample())) >= ENOUGH
 
     if not (is_enough() or replica.timeline.exits):
-        hold(replica, trial.traffic([route])._replace(mode=mode), _LONGEST_SAMPLE, lambda _: is_enough())
+        hold(replica, attempt.traffic([route])._replace(mode=mode), _LONGEST_SAMPLE, lambda _: is_enough())
     requests = finished(sample()) or sample()  # a request that retries without a limit never finishes
     if replica.timeline.exits or not requests:
         return None
@@ -89,12 +89,14 @@ def _without_overlaps(requests: Sequence[Request]) -> Iterator[Request]:
         busy_until = max(busy_until, request.end)
 
 
-def _compare(trial: Trial, route: Route, healthy: _Calls | None, failing: _Calls | None) -> Measurement | None:
+def _compare(
+    attempt: ExperimentAttempt, route: Route, healthy: _Calls | None, failing: _Calls | None
+) -> Measurement | None:
     if healthy is None or failing is None:
         return None
     calls = "1 call" if failing.total == 1 else f"{failing.total:g} calls"
     text = (
-        f"While {trial.usage.label} returned 503, {route.path} made {calls} per request (normally {healthy.total:g})."
+        f"While {attempt.usage.label} returned 503, {route.path} made {calls} per request (normally {healthy.total:g})."
     )
     return Measurement("calls_per_request", route.path, healthy.total, failing.total, text)
 

@@ -2,27 +2,27 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience import Cell, Column
+from simian_army.core.resilience.model import Cell, Column
 from simian_army.resilience.harness.messages import FAIL_OVER
-from simian_army.resilience.outage import Outage, Trait
-from simian_army.resilience.scenarios.failure import Failure, Trial
-from simian_army.resilience.timeline import Period
-from simian_army.resilience.traffic import Route
+from simian_army.resilience.observations.outage import Outage, Trait
+from simian_army.resilience.observations.timeline import Period
+from simian_army.resilience.observations.traffic import Route
+from simian_army.resilience.procedures.failure import ExperimentAttempt, Failure
 
 PATIENCE = 0.1
 """Other clients do not wait for a request that is stuck on a dead connection, so neither does the test (in seconds)."""
 
 
-def observe(trial: Trial) -> Outage:
+def observe(attempt: ExperimentAttempt) -> Outage:
     """Let the open connections go dead, and wait until the replica has reconnected and serves the routes again."""
-    routes = trial.usage.used_routes
-    began = trial.begin(trial.traffic(routes, PATIENCE))
+    routes = attempt.usage.used_routes
+    began = attempt.begin(attempt.traffic(routes, PATIENCE))
     # Each dead connection may cost a request. The time that the test takes to send those is not the service's.
-    interval = max(1 / trial.settings.rate, min(route.latency for route in routes))
-    limit = trial.reconnect_limit + interval * (trial.pool.connections if trial.pool else 1)
-    period = trial.watch(began, limit, lambda each: each.opened and each.serves(routes))
-    period = trial.wait_for_readiness(period, routes)
-    return trial.observed(period, cells={route: cell(period, route, trial.hang_limit) for route in routes})
+    interval = max(1 / attempt.settings.rate, min(route.latency for route in routes))
+    limit = attempt.reconnect_limit + interval * (attempt.pool.connections if attempt.pool else 1)
+    period = attempt.watch(began, limit, lambda each: each.opened and each.serves(routes))
+    period = attempt.wait_for_readiness(period, routes)
+    return attempt.observed(period, cells={route: cell(period, route, attempt.hang_limit) for route in routes})
 
 
 def cell(period: Period, route: Route, hang_limit: float) -> Cell:

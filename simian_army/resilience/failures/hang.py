@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience import Column
+from simian_army.core.resilience.model import Column
 from simian_army.resilience.harness.messages import HANG
-from simian_army.resilience.outage import Outage, Trait
-from simian_army.resilience.scenarios.failure import Failure, Trial
-from simian_army.resilience.timeline import STALLED, Period
-from simian_army.resilience.traffic import ENOUGH, Route, finished
+from simian_army.resilience.observations.outage import Outage, Trait
+from simian_army.resilience.observations.timeline import STALLED, Period
+from simian_army.resilience.observations.traffic import ENOUGH, Route, finished
+from simian_army.resilience.procedures.failure import ExperimentAttempt, Failure
 
 SHORTEST_HANG = 12.0
 """The seconds that a hang lasts at least, in which requests that do not wait for a reply can fill the send buffer."""
@@ -16,9 +16,9 @@ _LONG_WAIT = 20.0
 """The seconds from which a wait is too costly to repeat without need."""
 
 
-def observe(trial: Trial) -> Outage:
+def observe(attempt: ExperimentAttempt) -> Outage:
     """Freeze the dependency under one route, with one request at a time."""
-    (route,) = trial.routes
+    (route,) = attempt.routes
 
     def is_known(period: Period) -> bool:
         done = finished(route.own(period.requests))
@@ -27,11 +27,13 @@ def observe(trial: Trial) -> Outage:
         has_connected = any(each.connections for each in waited[1:])
         has_no_pool = all(each.connections for each in done) and any(each.seconds > _LONG_WAIT for each in waited)
         is_enough = has_connected or has_no_pool or len(done) >= ENOUGH or period.is_throttled(route)
-        return period.longest_wait(route) >= trial.hang_limit or (is_enough and has_settled(period, route))
+        return period.longest_wait(route) >= attempt.hang_limit or (is_enough and has_settled(period, route))
 
-    period = trial.watch(trial.begin(trial.traffic([route])), ENOUGH * trial.hang_limit + SHORTEST_HANG, is_known)
-    is_used = route in trial.usage.used_routes
-    return trial.observed(period, cells={route: period.cell(route, trial.hang_limit)} if is_used else {})
+    period = attempt.watch(
+        attempt.begin(attempt.traffic([route])), ENOUGH * attempt.hang_limit + SHORTEST_HANG, is_known
+    )
+    is_used = route in attempt.usage.used_routes
+    return attempt.observed(period, cells={route: period.cell(route, attempt.hang_limit)} if is_used else {})
 
 
 def has_settled(period: Period, route: Route) -> bool:

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 import math
 
-from simian_army.core.resilience import Column, DependencyFacts
+from simian_army.core.resilience.model import Column, DependencyFacts
 from simian_army.core.values import replace
 from simian_army.resilience.harness.messages import REFUSE
-from simian_army.resilience.outage import Outage, Trait
-from simian_army.resilience.scenarios.failure import Failure, Trial
-from simian_army.resilience.timeline import SLOW
+from simian_army.resilience.observations.outage import Outage, Trait
+from simian_army.resilience.observations.timeline import SLOW
+from simian_army.resilience.procedures.failure import ExperimentAttempt, Failure
 
 
-def observe(trial: Trial) -> Outage:
+def observe(attempt: ExperimentAttempt) -> Outage:
     """Refuse connections for the length of the outage. A route hangs if a request waits for nearly all of it."""
-    period = trial.watch(trial.begin(trial.traffic(trial.routes)), trial.outage_seconds)
-    trial.usage = trial.usage.after_refusal(period)
+    period = attempt.watch(attempt.begin(attempt.traffic(attempt.routes)), attempt.outage_seconds)
+    attempt.usage = attempt.usage.after_refusal(period)
     nearly_all = math.inf if period.restart else 0.9 * period.seconds
-    return trial.observed(
-        period, cells={each: period.cell(each, max(nearly_all, each.latency + SLOW)) for each in trial.routes}
+    return attempt.observed(
+        period, cells={each: period.cell(each, max(nearly_all, each.latency + SLOW)) for each in attempt.routes}
     )
 
 

@@ -2,25 +2,25 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience import Column
+from simian_army.core.resilience.model import Column
 from simian_army.resilience.failures.hang import SHORTEST_HANG, has_settled
 from simian_army.resilience.harness.messages import UNREACHABLE
-from simian_army.resilience.outage import Outage, Trait
-from simian_army.resilience.scenarios.failure import Failure, Trial
-from simian_army.resilience.scenarios.periods import SETTLE, watch
-from simian_army.resilience.timeline import Period
-from simian_army.resilience.traffic import ENOUGH, finished
+from simian_army.resilience.observations.outage import Outage, Trait
+from simian_army.resilience.observations.timeline import Period
+from simian_army.resilience.observations.traffic import ENOUGH, finished
+from simian_army.resilience.procedures.failure import ExperimentAttempt, Failure
+from simian_army.resilience.procedures.periods import SETTLE, watch
 
 
-def observe(trial: Trial) -> Outage:
+def observe(attempt: ExperimentAttempt) -> Outage:
     """Drop all packets under one route, with one request at a time, until a request has had to connect."""
-    (route,) = trial.routes
-    pooled = trial.replica.tick.open
-    began = emptied = trial.begin(trial.traffic([route]))
-    longest = ENOUGH * trial.hang_limit + SHORTEST_HANG
+    (route,) = attempt.routes
+    pooled = attempt.replica.tick.open
+    began = emptied = attempt.begin(attempt.traffic([route]))
+    longest = ENOUGH * attempt.hang_limit + SHORTEST_HANG
 
     def hangs(period: Period) -> bool:
-        return period.longest_wait(route) >= trial.hang_limit
+        return period.longest_wait(route) >= attempt.hang_limit
 
     def has_connected(period: Period) -> bool:
         later = [each for each in finished(route.own([*period.requests, *period.throttled])) if each.start >= emptied]
@@ -30,13 +30,15 @@ def observe(trial: Trial) -> Outage:
 
     # Using up a large pool would take one timeout per connection, so the rest are reset after the first timeout.
     if pooled > 1:
-        with trial.waiting(began, longest):
-            period = watch(trial.replica, began, longest, lambda each: hangs(each) or _has_timed_out(each))
+        with attempt.waiting(began, longest):
+            period = watch(attempt.replica, began, longest, lambda each: hangs(each) or _has_timed_out(each))
         if not (hangs(period) or has_connected(period) or period.restart):
-            emptied = trial.replica.begin(trial.step._replace(resets=True))
-    period = trial.watch(began, longest, lambda each: hangs(each) or (has_connected(each) and has_settled(each, route)))
-    is_used = route in trial.usage.used_routes
-    return trial.observed(period, cells={route: period.cell(route, trial.hang_limit)} if is_used else {})
+            emptied = attempt.replica.begin(attempt.step._replace(resets=True))
+    period = attempt.watch(
+        began, longest, lambda each: hangs(each) or (has_connected(each) and has_settled(each, route))
+    )
+    is_used = route in attempt.usage.used_routes
+    return attempt.observed(period, cells={route: period.cell(route, attempt.hang_limit)} if is_used else {})
 
 
 def _has_timed_out(period: Period) -> bool:

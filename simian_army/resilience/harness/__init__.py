@@ -1,7 +1,7 @@
 """The test harness, which sends requests to the application and proxies its traffic to one dependency.
 
 In a test pod and in Compose, this package is the sidecar's whole program. Its source travels in the container's
-command (see ``harness_command.py``) to a stock image, so it may use only the standard library of Python 3.9.
+command (see ``replicas/harness_command.py``) to a stock image, so it may use only the standard library of Python 3.9.
 Kubernetes expands variable references in a command, so the source must contain no dollar sign.
 
 The harness only measures; it does not decide whether a test passed. It listens only on loopback. The current ``Step``

@@ -14,11 +14,11 @@ import threading
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from simian_army.resilience.harness.harness import Harness
 from simian_army.resilience.harness.kernel_tables import KernelTables
 from simian_army.resilience.harness.main import adjust_limits
 from simian_army.resilience.harness.messages import TICK, decode_spec
 from simian_army.resilience.harness.prober import Probe, Prober
-from simian_army.resilience.harness.sidecar import Sidecar
 
 STARTED = "started"
 """Reports that the application has started, so that the liveness probe may begin."""
@@ -80,8 +80,8 @@ async def _run() -> None:
         sys.stdout.write(f"{HEALTH}{json.dumps(health)}\n{tick}\n")
         sys.stdout.flush()
 
-    sidecar = Sidecar(host, spec, lambda: instructions.step, emit, KernelTables(served=[spec.port]))
-    await asyncio.gather(sidecar.run(), *([_probe(prober, instructions)] if spec.port else []))
+    harness = Harness(host, spec, lambda: instructions.step, emit, KernelTables(served=[spec.port]))
+    await asyncio.gather(harness.run(), *([_probe(prober, instructions)] if spec.port else []))
 
 
 async def _probe(prober: Prober, instructions: _Instructions) -> None:

@@ -11,6 +11,7 @@ import resource
 import signal
 import socket
 
+from simian_army.resilience.harness.harness import Harness
 from simian_army.resilience.harness.kernel_tables import KernelTables
 from simian_army.resilience.harness.messages import (
     HEADER_FOLDER,
@@ -18,7 +19,6 @@ from simian_army.resilience.harness.messages import (
     Spec,
     decode_spec,
 )
-from simian_army.resilience.harness.sidecar import Sidecar
 
 _LONGEST_HEADER = 16_384
 _TLS_BUFFER = 4096
@@ -68,12 +68,12 @@ async def _run() -> None:
 
     emit = functools.partial(print, flush=True)
     spec = add_secret_headers(decode_spec(os.environ["SPEC"]), HEADER_FOLDER)
-    sidecar = Sidecar(os.environ["POD_IP"], spec, read_step, emit, KernelTables(served=[spec.port]))
+    harness = Harness(os.environ["POD_IP"], spec, read_step, emit, KernelTables(served=[spec.port]))
     if (marker := os.environ.get("START_MARKER")) and not _is_first_start(marker):
-        sidecar.client.outgoing.close()  # after a restart, it would use its allowance of writes again
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, sidecar.stop)
-    await sidecar.follow_step()
+        harness.client.outgoing.close()  # after a restart, it would use its allowance of writes again
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, harness.stop)
+    await harness.follow_step()
     with socket.socket(socket.AF_UNIX) as ready:
         ready.bind(READY_SOCKET)
         ready.listen()
-        await sidecar.run()
+        await harness.run()

@@ -97,7 +97,7 @@ class Spec(NamedTuple):
 
 
 class Step(NamedTuple):
-    """The sidecar's instructions for one phase of a scenario.
+    """The sidecar's instructions for one phase of an experiment.
 
     - ``mode``: how the proxy handles the application's connections to its dependency.
     - ``rate``, ``seconds``: how many requests to start per second, and for how long (0 means no limit).

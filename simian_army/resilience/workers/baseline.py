@@ -6,11 +6,11 @@ from collections.abc import Sequence
 
 from simian_army.core.values import Value
 from simian_army.resilience.harness.messages import Step
-from simian_army.resilience.jobs import Job, Jobs, JobTiming, is_done
-from simian_army.resilience.plan import Dependency
+from simian_army.resilience.planning.jobs import Job, Jobs, JobTiming, is_done
+from simian_army.resilience.planning.plan import Dependency
+from simian_army.resilience.procedures.context import ExperimentContext
+from simian_army.resilience.procedures.periods import SETTLE
 from simian_army.resilience.replica import POLL_EVERY, NotTested, Replica
-from simian_army.resilience.scenarios.bench import Bench
-from simian_army.resilience.scenarios.periods import SETTLE
 
 _IDLE_GRACE = 3
 """An idle worker has nothing to finish, so one that ignores the stop signal is killed early."""
@@ -26,34 +26,34 @@ _RELEASE_JOB = "check whether the interrupted job still counts as running, or ho
 class Workers(Value):
     """Gives a worker's experiments their replicas and jobs. Create it with ``prepare``."""
 
-    bench: Bench
+    context: ExperimentContext
     jobs: Jobs
     timing: JobTiming
 
     @classmethod
-    def prepare(cls, bench: Bench, jobs: Jobs) -> Workers:
+    def prepare(cls, context: ExperimentContext, jobs: Jobs) -> Workers:
         """Verify and time the job command, unless an earlier test has done so.
 
         Raises:
             NotTested: the command fails with the worker, or succeeds without it.
         """
-        if not bench.has_tried_jobs:
-            bench.has_tried_jobs = True
-            bench.job_timing = _verify_command(bench, jobs)
-        if not bench.job_timing:
+        if not context.has_tried_jobs:
+            context.has_tried_jobs = True
+            context.job_timing = _verify_command(context, jobs)
+        if not context.job_timing:
             raise NotTested("the job command could not be verified; see the result of the first test")
-        return cls(bench, jobs, bench.job_timing)
+        return cls(context, jobs, context.job_timing)
 
     def dependency(self, name: str) -> Dependency:
         """Return the plan's dependency with this name."""
-        return next(each for each in self.bench.plan.dependencies if each.name == name)
+        return next(each for each in self.context.plan.dependencies if each.name == name)
 
     def expect_proxied(self, name: str) -> None:
         """Raise ``NotTested`` unless a worker completes a job, and reaches this dependency through the proxy."""
-        remedies = self.bench.plan.remedies
+        remedies = self.context.plan.remedies
         dependency = self.dependency(name)
-        worker = self.bench.start(Step(), name)
-        with self.bench.waiting("a healthy worker to complete a job", self.jobs.timeout):
+        worker = self.context.start(Step(), name)
+        with self.context.waiting("a healthy worker to complete a job", self.jobs.timeout):
             _wait_for_job(worker, self.jobs.submit(), self.jobs.timeout, remedies.fails_when_proxied or _SAME_QUEUE)
         if any(address in dependency.addresses for address, _ in worker.tick.network.peers):
             raise NotTested(
@@ -65,14 +65,14 @@ class Workers(Value):
                 f"the worker completed a job without connecting to {dependency.label} through the proxy; "
                 f"make --job submit a job that uses this dependency, and {remedies.not_connected}"
             )
-        self.bench.offer(worker)
+        self.context.offer(worker)
 
     def healthy(self, dependency: str = "") -> Replica:
         """Return a worker that has seen no failure, and has just completed a job."""
-        if worker := self.bench.take(dependency):
-            self.bench.interrupted_job = None
+        if worker := self.context.take(dependency):
+            self.context.interrupted_job = None
             return worker
-        worker = self.bench.start(Step(), dependency, will_stop=not dependency)
+        worker = self.context.start(Step(), dependency, will_stop=not dependency)
         self.expect_working(worker)
         return worker
 
@@ -94,18 +94,18 @@ class Workers(Value):
             NotTested: the job stays undone, which makes the whole run inconclusive.
         """
         limit = self.jobs.timeout + (backlog + 1) * self.timing.usual  # an earlier experiment may have left a job
-        interrupted = self.bench.interrupted_job
-        self.bench.interrupted_job = None
+        interrupted = self.context.interrupted_job
+        self.context.interrupted_job = None
         may_be_blocked = interrupted is not None and not is_done(interrupted)
         remedy = _RELEASE_JOB if may_be_blocked else "check the real dependencies, and run the test again"
         try:
-            with self.bench.waiting("a healthy worker to complete a job", limit):
+            with self.context.waiting("a healthy worker to complete a job", limit):
                 _wait_for_job(worker, self.jobs.submit(), limit, remedy)
         except NotTested as error:
             if may_be_blocked:
-                self.bench.breakdown = f"{_BLOCKED}: {error}"
-                raise NotTested(self.bench.breakdown) from error
-            self.bench.breakdown = f"jobs were completed at first, but then not even by a fresh worker: {error}"
+                self.context.breakdown = f"{_BLOCKED}: {error}"
+                raise NotTested(self.context.breakdown) from error
+            self.context.breakdown = f"jobs were completed at first, but then not even by a fresh worker: {error}"
             raise
 
     def occupy(self, worker: Replica, seconds: float) -> Job:
@@ -121,7 +121,7 @@ class Workers(Value):
                 f"the job command ended after {job.age:.0f} s instead of {self.timing.usual:.0f} s, so no job was "
                 "running; make --job submit a job of constant length"
             )
-        self.bench.interrupted_job = job
+        self.context.interrupted_job = job
         return job
 
 
@@ -131,21 +131,21 @@ def wait_without_worker(stopped: Replica, job: Job, age: float) -> None:
         stopped.pause(POLL_EVERY)
 
 
-def _verify_command(bench: Bench, jobs: Jobs) -> JobTiming:
-    bench.announce("checking that the worker completes a job")
-    worker = bench.start(Step())
+def _verify_command(context: ExperimentContext, jobs: Jobs) -> JobTiming:
+    context.announce("checking that the worker completes a job")
+    worker = context.start(Step())
     first = jobs.submit()
     is_prompt = worker.wait_until(lambda: first.end or worker.timeline.exits, min(_SLOW_JOB, jobs.timeout), POLL_EVERY)
     if not is_prompt:
         first.show_output()
-        bench.announce(f"still waiting for the first job, for up to {jobs.timeout:g} s; {_SAME_QUEUE}")
+        context.announce(f"still waiting for the first job, for up to {jobs.timeout:g} s; {_SAME_QUEUE}")
     # The first job includes the worker's start, and a busy machine can delay either one.
     usual = min(
         _wait_for_job(worker, first, jobs.timeout, _SAME_QUEUE),
         _wait_for_job(worker, jobs.submit(), jobs.timeout, _SAME_QUEUE),
     )
 
-    bench.announce("checking that no job is completed without the worker")
+    context.announce("checking that no job is completed without the worker")
     worker.stop(_IDLE_GRACE)
     queued = jobs.submit()
     wait_without_worker(worker, queued, 2 * usual + SETTLE)  # another consumer may have to finish a job first
@@ -159,11 +159,11 @@ def _verify_command(bench: Bench, jobs: Jobs) -> JobTiming:
 
     # This job is already in the queue, so its time excludes the command's start, which can take seconds.
     waited = queued.age
-    worker = bench.start(Step())
+    worker = context.start(Step())
     worker.wait_until(lambda: queued.end or worker.timeline.exits, jobs.timeout, POLL_EVERY)
     if not is_done(queued):
         return JobTiming(usual, running=usual, patience=waited)
-    bench.offer(worker)
+    context.offer(worker)
     return JobTiming(usual, running=min(usual, queued.age - waited), patience=queued.age)
 
 

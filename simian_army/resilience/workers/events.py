@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from simian_army.core.experiments import STOP_BUSY
-from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, Column
+from simian_army.core.resilience.experiments import STOP_BUSY
+from simian_army.core.resilience.model import DEPENDENCY, SHUTDOWN, Column
 from simian_army.core.values import Value
 from simian_army.resilience.harness.messages import FAIL_OVER, REFUSE
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Literal
 
-from simian_army.core.experiments import Experiment
-from simian_army.core.resilience import Cell, DependencyFacts, ResilienceTest, RouteFacts
+from simian_army.core.resilience.experiments import Experiment
+from simian_army.core.resilience.model import Cell, DependencyFacts, ResilienceTest, RouteFacts
 from simian_army.core.values import Value
-from simian_army.resilience.replica import Termination
+from simian_army.resilience.observations.lifecycle import Termination
 from simian_army.resilience.workers.events import BUSY, DISRUPTIONS, IDLE
 
 

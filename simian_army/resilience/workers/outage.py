@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from simian_army.core.experiments import Experiment
+from simian_army.core.resilience.experiments import Experiment
 from simian_army.resilience.harness.messages import Step
-from simian_army.resilience.jobs import Job, has_failed, is_done
+from simian_army.resilience.planning.jobs import Job, has_failed, is_done
+from simian_army.resilience.procedures.periods import SETTLE
 from simian_army.resilience.replica import POLL_EVERY, NotApplicable, NotTested, Replica
-from simian_army.resilience.scenarios.periods import SETTLE
 from simian_army.resilience.workers.baseline import Workers
 from simian_army.resilience.workers.events import BUSY, DISRUPTIONS
 from simian_army.resilience.workers.observations import WorkerOutage
@@ -36,14 +36,14 @@ def disrupt(workers: Workers, experiment: Experiment) -> Iterator[WorkerOutage]:
     worker = _worker_for(workers, experiment)
     began = worker.begin(Step(mode=DISRUPTIONS[experiment.event].mode))
     if outage := experiment.conditions.outage:
-        with workers.bench.waiting("the outage to end", outage):
+        with workers.context.waiting("the outage to end", outage):
             worker.wait_until(lambda: worker.timeline.exits, began + outage - worker.now(), POLL_EVERY)
         if not worker.timeline.exits:
             worker.begin(Step())
     jobs = _submit_until_done(workers, worker)
     period = worker.period_since(began)
     if period.unreachable:
-        raise NotTested(f"the proxy could not reach {name}; {workers.bench.plan.remedies.unreachable}")
+        raise NotTested(f"the proxy could not reach {name}; {workers.context.plan.remedies.unreachable}")
     if period.restart:
         yield WorkerOutage(experiment, "exits", period.seconds, period.restart.exit_code)
         return
@@ -65,14 +65,14 @@ def disrupt(workers: Workers, experiment: Experiment) -> Iterator[WorkerOutage]:
 
 def _confirm(workers: Workers, stuck: WorkerOutage, backlog: Sequence[Job]) -> Iterator[WorkerOutage]:
     """Yield the observation once a fresh worker has completed a job."""
-    workers.bench.announce("checking that a fresh worker completes the jobs")
-    fresh = workers.bench.start(Step(), stuck.experiment.dependency)
+    workers.context.announce("checking that a fresh worker completes the jobs")
+    fresh = workers.context.start(Step(), stuck.experiment.dependency)
     waiting = [job for job in backlog if not job.end]
     if waiting and fresh.wait_until(lambda: any(map(is_done, waiting)), 2 * workers.timing.usual + SETTLE, POLL_EVERY):
         yield stuck
     workers.work_off(fresh, backlog)
     workers.expect_working(fresh, len(backlog))
-    workers.bench.offer(fresh)
+    workers.context.offer(fresh)
     yield stuck
 
 
@@ -83,7 +83,7 @@ def _worker_for(workers: Workers, experiment: Experiment) -> Replica:
         raise NotApplicable(workers.timing.problem)
     worker = workers.healthy(experiment.dependency)
     if disruption.mode in worker.tick.unsupported:
-        workers.bench.offer(worker)
+        workers.context.offer(worker)
         raise NotApplicable("this kernel does not let the proxy imitate a dead host")
     if disruption.state == BUSY:
         workers.occupy(worker, workers.timing.running / 2)
@@ -119,7 +119,7 @@ def _submit_until_done(workers: Workers, worker: Replica) -> Sequence[Job]:
         return jobs[-1].age >= (_AFTER_FAILURE if has_failed(jobs[-1]) else interval)
 
     deadline = worker.now() + timeout
-    with workers.bench.waiting("the worker to resume", timeout + turn):
+    with workers.context.waiting("the worker to resume", timeout + turn):
         while not is_known() and (left := deadline - worker.now()) > 0:
             jobs.append(workers.jobs.submit())
             worker.wait_until(lambda: is_known() or needs_another(), left, POLL_EVERY)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from datetime import timedelta
 
-from simian_army.core.resilience import OUTAGE, STARTUP, ResilienceReport
+from simian_army.core.resilience.model import OUTAGE, STARTUP, ResilienceReport
 from simian_army.core.values import replace
 from simian_army.resilience.harness.messages import REFUSE
-from simian_army.resilience.jobs import Jobs
-from simian_army.resilience.plan import Endpoint, Plan
+from simian_army.resilience.planning.jobs import Jobs
+from simian_army.resilience.planning.plan import Endpoint, Plan
 from simian_army.resilience.workers.events import BUSY, DISRUPTIONS
 
 LOST_JOBS = (

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from functools import partial
 
-from simian_army.resilience.jobs import Job, is_done
+from simian_army.resilience.planning.jobs import Job, is_done
+from simian_army.resilience.procedures.periods import SETTLE
 from simian_army.resilience.replica import NotTested, Replica
-from simian_army.resilience.scenarios.periods import SETTLE
 from simian_army.resilience.workers.baseline import Workers, wait_without_worker
 from simian_army.resilience.workers.observations import WorkerShutdown
 
@@ -31,7 +31,7 @@ def stop_busy(workers: Workers) -> WorkerShutdown:
         raise NotTested(timing.problem)
     shutdown, is_certain = _attempt(workers, _EARLY)
     if not is_certain:
-        workers.bench.announce("repeating the shutdown later in the job, which may not have started yet")
+        workers.context.announce("repeating the shutdown later in the job, which may not have started yet")
         shutdown, _ = _attempt(workers, _LATE_SHARE * timing.running)
     return shutdown
 
@@ -60,7 +60,7 @@ def _attempt(workers: Workers, seconds: float) -> tuple[WorkerShutdown, bool]:
     replacement = workers.healthy()
     was_next_in_queue = replacement.wait_until(lambda: job.end, SETTLE)
     _wait_for_redelivery(workers, replacement, job, workers.jobs.timeout - (since_signal() - exited_after))
-    workers.bench.offer(replacement)
+    workers.context.offer(replacement)
     if is_done(job):
         return observed("redelivered", since_signal()), not was_next_in_queue
     if not (end := job.end):
@@ -88,7 +88,7 @@ def _expect_caught(done_after: float, exited_after: float) -> None:
 def _wait_for_redelivery(workers: Workers, replacement: Replica, job: Job, seconds: float) -> None:
     if job.end:
         return
-    with workers.bench.waiting("the job to be redelivered", seconds):
+    with workers.context.waiting("the job to be redelivered", seconds):
         has_ended = replacement.wait_until(lambda: job.end, seconds)
     if not has_ended:
         workers.expect_working(replacement)  # this also gives a job that was redelivered just in time its turn

@@ -8,8 +8,7 @@ import pytest
 import structlog
 
 from simian_army.core.amounts import Amount
-from simian_army.core.model import Selector
-from simian_army.core.workload_facts import (
+from simian_army.core.kubernetes.workload_facts import (
     AUTOSCALERS,
     BUDGET_STATUS,
     LIMITS,
@@ -21,6 +20,7 @@ from simian_army.core.workload_facts import (
     limits_of,
     placement_of,
 )
+from simian_army.core.model import Selector
 from tests.platforms.kubernetes.budgets import autoscaler, budget
 from tests.platforms.kubernetes.stub import FakeApi, Obj, connected, meta, obj, shop
 from tests.stub_server import serving

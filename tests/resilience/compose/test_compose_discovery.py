@@ -2,8 +2,8 @@
 
 import pytest
 
-from simian_army.resilience.compose.dependencies import PROXY
-from simian_army.resilience.discovery import Peer
+from simian_army.resilience.planning.discovery import Peer
+from simian_army.resilience.replicas.compose.dependencies import PROXY
 from tests.resilience.compose.recorded import Shop
 
 

@@ -3,9 +3,9 @@
 import pytest
 
 from simian_army.core.errors import UsageError
-from simian_army.resilience.compose.dependencies import PROXY
-from simian_army.resilience.compose.docker import project_directory
-from simian_army.resilience.compose.documents import LABEL
+from simian_army.resilience.replicas.compose.dependencies import PROXY
+from simian_army.resilience.replicas.compose.docker import project_directory
+from simian_army.resilience.replicas.compose.documents import LABEL
 from tests.resilience.compose.recorded import Shop
 
 

@@ -1,9 +1,9 @@
 """The command that is suggested for the servers to which a process has connected."""
 
-from simian_army.actions.tests.connections import describe_connections
-from simian_army.resilience.discovery import Peer
-from simian_army.resilience.local.addresses import Command
-from simian_army.resilience.options import TestOptions
+from simian_army.actions.resilience.connections import describe_connections
+from simian_army.resilience.planning.discovery import Peer
+from simian_army.resilience.planning.options import TestOptions
+from simian_army.resilience.replicas.local.addresses import Command
 
 
 def test_suggestion_keeps_the_port_variable():

@@ -1,4 +1,4 @@
-"""Run the real runner and worker scenarios against a model of a queue, in virtual time.
+"""Run the real runner and worker procedures against a model of a queue, in virtual time.
 
 test_job_command.py runs real processes, and `make weaknesses` runs real workers and brokers.
 """
@@ -9,16 +9,17 @@ from contextlib import nullcontext
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
-from simian_army.core.nouns import PROCESS
-from simian_army.core.resilience import ResilienceReport
+from simian_army.core.resilience.model import ResilienceReport
+from simian_army.core.resilience.nouns import PROCESS
 from simian_army.core.values import replace
 from simian_army.resilience.harness.messages import FAIL_OVER, FORWARD, REFUSE, TICK, Network, Tick
-from simian_army.resilience.jobs import JOB_TIMEOUT, JobEnd
-from simian_army.resilience.options import TestOptions
-from simian_army.resilience.plan import Dependency, Endpoint, Plan
-from simian_army.resilience.replica import Launcher, Lifecycle, Replica, Termination
+from simian_army.resilience.observations.lifecycle import Launcher, Lifecycle, Termination
+from simian_army.resilience.observations.timeline import Restart
+from simian_army.resilience.planning.jobs import JOB_TIMEOUT, JobEnd
+from simian_army.resilience.planning.options import TestOptions
+from simian_army.resilience.planning.plan import Dependency, Endpoint, Plan
+from simian_army.resilience.replica import Replica
 from simian_army.resilience.subject import Subject, run_tests
-from simian_army.resilience.timeline import Restart
 from simian_army.resilience.workers.planning import plan_for_worker
 
 NEVER = math.inf

@@ -4,15 +4,15 @@ from datetime import date
 
 import pytest
 
-from simian_army.actions.tests.resolution import resolve
-from simian_army.cli.common.resilience_output import as_document
+from simian_army.actions.resilience.resolution import resolve
+from simian_army.cli.resilience.printer import as_document
 from simian_army.resilience.harness.messages import FAIL_OVER
-from simian_army.resilience.options import TestOptions
-from simian_army.resilience.replica import Launcher
+from simian_army.resilience.observations.lifecycle import Launcher
+from simian_army.resilience.planning.options import TestOptions
 from simian_army.resilience.workers.events import DISRUPTIONS
-from simian_army.results import dependency_table
 from simian_army.results.record import RunRecord
-from simian_army.results.resilience import report_result
+from simian_army.results.resilience import dependency_table
+from simian_army.results.resilience.result import report_result
 from tests.resilience.workers.queue_world import EXITS, NEVER, Queue
 
 ABANDONS = "abandons-jobs-on-shutdown"

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.label_selectors import Labels, compile_selector
+from simian_army.core.kubernetes.label_selectors import Labels, compile_selector
 from simian_army.core.model import Json, Selector, Target
 from simian_army.core.ports.kubernetes import KubernetesCreatePort
 from simian_army.faults.kubernetes.common.objects import items_at, value_at

@@ -20,7 +20,7 @@ from simian_army.faults.kubernetes.latency.network_policies import outside_polic
 from simian_army.faults.kubernetes.latency.probes import PROBE, find_greeting, why_no_greeting
 from simian_army.faults.kubernetes.latency.proxy_manifests import COUNT, ProxyPodPlan
 from simian_army.faults.kubernetes.latency.service_ports import API_PORT
-from simian_army.sidecar.messages import OutsideHost, ProxiedPort, SidecarSpec
+from simian_army.proxy_pod.messages import OutsideHost, ProxiedPort, ProxySpec
 
 DNS_SECONDS = 60.0
 """How long clients may keep using a stale DNS record, in seconds.
@@ -128,7 +128,7 @@ class DependencyLatency(ProxyFault):
         del helper
         host = str(value_at(service, _HOST))
         ports = _ports(fault, service)
-        spec = SidecarSpec(
+        spec = ProxySpec(
             tuple(ProxiedPort(f"port-{port}", port, f"{host}:{port}") for port in ports),
             toxics_from_params(toxic_params(fault)),
             until=mark.deadline,

@@ -18,7 +18,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, TypeAlias
 
 from simian_army.core.errors import Forbidden, PlatformError
-from simian_army.core.label_selectors import compile_selector
+from simian_army.core.kubernetes.label_selectors import compile_selector
 from simian_army.core.model import Json
 from simian_army.core.ports.kubernetes import KubernetesServicePort
 from simian_army.core.printed_commands import simian

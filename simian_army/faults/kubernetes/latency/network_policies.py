@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from simian_army.core.label_selectors import Labels, compile_selector
+from simian_army.core.kubernetes.label_selectors import Labels, compile_selector
 from simian_army.core.model import Json
 from simian_army.core.values import Value
 from simian_army.faults.kubernetes.common.created_object import MANAGED

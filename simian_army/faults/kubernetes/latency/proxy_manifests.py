@@ -13,19 +13,20 @@ from simian_army.core.targets import OPT_OUT
 from simian_army.core.values import Value
 from simian_army.faults.kubernetes.common.created_object import MANAGED
 from simian_army.faults.kubernetes.common.pods import USER
-from simian_army.sidecar.messages import (
+from simian_army.proxy_pod.messages import (
     ANNOTATIONS_FILE,
     FOLDER,
     READY_PROBE,
     SPEC_VARIABLE,
-    SidecarSpec,
+    ProxySpec,
     listening_probe,
 )
 
 COUNT = 2
 """The number of proxy pods, chosen so that no pod is a single point of failure for the Service."""
 
-SIDECAR = "sidecar"
+CONTROLLER = "sidecar"
+"""The name of the controller's container. It is the same in the pods of earlier releases, whose logs we also read."""
 """The container that sets the toxics and reports measurements."""
 
 _FORWARDER = "forwarder"
@@ -50,7 +51,7 @@ _RESTRICTED = {
 }
 
 
-_specs = msgspec.json.Decoder(SidecarSpec)  # created here: msgspec crashes if two threads prepare a type at once
+_specs = msgspec.json.Decoder(ProxySpec)  # created here: msgspec crashes if two threads prepare a type at once
 
 
 class ProxyPodPlan(Value):
@@ -59,7 +60,7 @@ class ProxyPodPlan(Value):
     ``named_ports`` maps container port names to port numbers, and ``user`` is the UID that the pods run as.
     """
 
-    spec: SidecarSpec
+    spec: ProxySpec
     named_ports: Mapping[str, int]
     user: int = USER
 
@@ -105,8 +106,8 @@ def disruption_budget(metadata: Json, labels: Json) -> dict[str, Any]:
     return {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": dict(metadata), "spec": spec}
 
 
-def spec_of(pod: Json) -> SidecarSpec | None:
-    """Return the spec that a pod's sidecar was given, or None if it cannot be read."""
+def spec_of(pod: Json) -> ProxySpec | None:
+    """Return the spec that a pod's controller was given, or None if it cannot be read."""
     variables = [
         variable.get("value", "")
         for container in pod["spec"]["containers"]
@@ -150,7 +151,7 @@ def _pod_spec(labels: Json, plan: ProxyPodPlan, settings: ProxyPodSettings) -> d
             {**container, "restartPolicy": "Always"}
             for container in (_forwarder(settings.sidecar, plan.spec), _toxiproxy(settings.toxiproxy))
         ],
-        "containers": [_sidecar(settings.sidecar, plan)],
+        "containers": [_controller(settings.sidecar, plan)],
         "volumes": [
             {"name": "orders", "downwardAPI": {"items": [_annotations_file()]}},
             {"name": "memory", "emptyDir": {"sizeLimit": "1Mi"}},
@@ -158,7 +159,7 @@ def _pod_spec(labels: Json, plan: ProxyPodPlan, settings: ProxyPodSettings) -> d
     }
 
 
-def _forwarder(image: str, spec: SidecarSpec) -> dict[str, Any]:
+def _forwarder(image: str, spec: ProxySpec) -> dict[str, Any]:
     return {
         "name": _FORWARDER,
         "image": image,
@@ -181,15 +182,15 @@ def _toxiproxy(image: str) -> dict[str, Any]:
     return {
         "name": _TOXIPROXY,
         "image": image,
-        "args": ["-host=127.0.0.1"],  # only the sidecar may use its API
+        "args": ["-host=127.0.0.1"],  # only the controller may use its API
         "resources": _resources("50m", "32Mi", "1", "256Mi"),
         "securityContext": _RESTRICTED,
     }
 
 
-def _sidecar(image: str, plan: ProxyPodPlan) -> dict[str, Any]:
+def _controller(image: str, plan: ProxyPodPlan) -> dict[str, Any]:
     return {
-        "name": SIDECAR,
+        "name": CONTROLLER,
         "image": image,
         "command": ["python", "-m", "simian_army.sidecar"],
         "env": [_variable(plan.spec)],
@@ -208,7 +209,7 @@ def _sidecar(image: str, plan: ProxyPodPlan) -> dict[str, Any]:
     }
 
 
-def _variable(spec: SidecarSpec) -> dict[str, Any]:
+def _variable(spec: ProxySpec) -> dict[str, Any]:
     # Escape "$", because Kubernetes expands $(NAME) in environment variables.
     return {"name": SPEC_VARIABLE, "value": msgspec.json.encode(spec).decode().replace("$", "\\u0024")}
 

@@ -13,8 +13,8 @@ from typing import Any
 import msgspec
 
 from simian_army.core.errors import PlatformError, Refused, SimianError
-from simian_army.core.kubernetes_rules import parse_quantity
-from simian_army.core.label_selectors import selector_to_query
+from simian_army.core.kubernetes.label_selectors import selector_to_query
+from simian_army.core.kubernetes.rules import parse_quantity
 from simian_army.core.marks import CREATED_FOR, created_object_name, to_text
 from simian_army.core.model import Fault, Json, Mark, Target
 from simian_army.core.ports.kubernetes import KubernetesNearPort, KubernetesProxyPodPort
@@ -25,8 +25,8 @@ from simian_army.faults.kubernetes.common.created_object import MANAGED
 from simian_army.faults.kubernetes.common.objects import is_terminating, items_at, value_at
 from simian_army.faults.kubernetes.common.pods import is_ready, pod_user
 from simian_army.faults.kubernetes.latency.proxy_manifests import (
+    CONTROLLER,
     COUNT,
-    SIDECAR,
     TAKEN_LABELS,
     ProxyPodPlan,
     deployment,
@@ -35,8 +35,8 @@ from simian_army.faults.kubernetes.latency.proxy_manifests import (
     spec_of,
 )
 from simian_army.platforms.kubernetes.pod_states import waiting_reason
-from simian_army.sidecar.ending import parse_time
-from simian_army.sidecar.messages import CONFIRMED, DELAY_UNTIL, ENDING, ProxiedPort, SidecarSpec, SidecarStatus
+from simian_army.proxy_pod.ending import parse_time
+from simian_army.proxy_pod.messages import CONFIRMED, DELAY_UNTIL, ENDING, ProxiedPort, ProxySpec, ProxyStatus
 
 LABEL = "simian-army/proxies"
 """The fallback label key for selecting proxy pods.
@@ -76,7 +76,7 @@ _FIRST_PAUSE = 0.05
 _LONGEST_PAUSE = 1.0
 
 
-_statuses = msgspec.json.Decoder(SidecarStatus)  # created here: msgspec crashes if two threads prepare a type at once
+_statuses = msgspec.json.Decoder(ProxyStatus)  # created here: msgspec crashes if two threads prepare a type at once
 
 
 class Reports(Value):
@@ -88,8 +88,8 @@ class Reports(Value):
     """
 
     ready: int = 0
-    spec: SidecarSpec | None = None
-    statuses: tuple[SidecarStatus, ...] = ()
+    spec: ProxySpec | None = None
+    statuses: tuple[ProxyStatus, ...] = ()
     problem: str = ""
     awaited: bool = False
     delay_until: datetime | None = None
@@ -134,7 +134,7 @@ class ProxyPods(Value):
             problem = "which does not leave enough time to start the proxy pods and revert the fault"
             raise Refused(f"{self.fault.target}: `hold` is {hold:g} s, {problem}; set `hold` to at least 30s")
         metadata = {**self._place(created_object_name(self.fault)), "annotations": {}}
-        spec = SidecarSpec((ProxiedPort("any", 1024, ""),), (), until=self.port.clock.now(), seconds=0)
+        spec = ProxySpec((ProxiedPort("any", 1024, ""),), (), until=self.port.clock.now(), seconds=0)
         manifest = self._deployment(metadata, ProxyPodPlan(spec, {}))
         self.port.try_create("deployment", manifest)
         pod = pod_of(manifest)  # limits and many policies apply only to pods, which the controller creates later
@@ -238,7 +238,7 @@ class ProxyPods(Value):
             pause = min(2 * pause, _LONGEST_PAUSE)
 
     def _problems(self, name: str, pods: Sequence[Json]) -> Iterator[str]:
-        """Yield the reasons why the proxy pods are not ready, as reported by Kubernetes or by the pods' sidecars."""
+        """Yield the reasons why the proxy pods are not ready, as reported by Kubernetes or by the pods themselves."""
         if len(pods) < COUNT:
             made: Json = {}
             with suppress(SimianError):  # without permission to read it, the other problems are still useful
@@ -260,11 +260,11 @@ class ProxyPods(Value):
         return self.port.list_namespace("pod", self.fault.target.scope, query)
 
     def _read(self, pods: Sequence[Json]) -> Reports:
-        statuses = list[SidecarStatus]()
+        statuses = list[ProxyStatus]()
         problem = ""
         for pod in pods:
             try:
-                line = self.port.last_log_line(_target(pod), SIDECAR)
+                line = self.port.last_log_line(_target(pod), CONTROLLER)
             except PlatformError as error:
                 problem = str(error)
                 continue

@@ -11,7 +11,7 @@ from simian_army.core.reasons import Code
 from simian_army.faults.kubernetes.latency.probes import why_no_greeting
 from simian_army.faults.kubernetes.latency.proxy_manifests import COUNT
 from simian_army.faults.kubernetes.latency.proxy_pods import Reports
-from simian_army.sidecar.messages import Measurement, SidecarSpec
+from simian_army.proxy_pod.messages import Measurement, ProxySpec
 
 NO_READINESS_PROBE = "the Service's pods have no HTTP readiness probe; set the `probe` parameter to an HTTP path"
 NO_CLIENT = "no client has connected yet; clients are affected once their DNS caches expire"
@@ -207,7 +207,7 @@ jitter.
 """
 
 
-def has_effect(spec: SidecarSpec, before: Measurement, during: Measurement) -> bool | None:
+def has_effect(spec: ProxySpec, before: Measurement, during: Measurement) -> bool | None:
     """Return whether the fault is causing the intended errors or delays, or None if it is too early to tell."""
     toxics = spec.all_toxics
     share: float = min((toxic["toxicity"] for toxic in toxics), default=1)
@@ -220,7 +220,7 @@ def has_effect(spec: SidecarSpec, before: Measurement, during: Measurement) -> b
     return None if share < 1 and 0 < answered * share < _SURE else False
 
 
-def why_hidden(spec: SidecarSpec, before: Measurement, during: Measurement) -> str:
+def why_hidden(spec: ProxySpec, before: Measurement, during: Measurement) -> str:
     """Explain why the probe cannot detect the configured toxics, or return an empty string if it can.
 
     For example, the probe transfers too little data to reveal a bandwidth limit.
@@ -231,7 +231,7 @@ def why_hidden(spec: SidecarSpec, before: Measurement, during: Measurement) -> s
     return next((_HIDDEN[name] for name in types if name in _HIDDEN), "")
 
 
-def _must_fail(spec: SidecarSpec) -> bool:
+def _must_fail(spec: ProxySpec) -> bool:
     """Return whether every affected request is bound to fail."""
     smallest = 1 if spec.greeting else _SMALLEST_ANSWER
     return any(

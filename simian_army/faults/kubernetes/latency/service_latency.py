@@ -8,7 +8,7 @@ from typing import Any
 
 from simian_army.core.clock import wait_until
 from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.label_selectors import selector_to_query
+from simian_army.core.kubernetes.label_selectors import selector_to_query
 from simian_army.core.model import Fault, Json, Mark, Selector
 from simian_army.core.params import Param, read_params
 from simian_army.core.ports.toxiproxy import PARAMS, check_toxics, toxic_params, toxics_from_params
@@ -27,7 +27,7 @@ from simian_army.faults.kubernetes.latency.proxy_manifests import ProxyPodPlan
 from simian_army.faults.kubernetes.latency.service_ports import named_ports, proxied_ports
 from simian_army.faults.kubernetes.latency.service_refusals import PERMISSIONS as PERMISSIONS_TO_CHECK
 from simian_army.faults.kubernetes.latency.service_refusals import expect_suitable
-from simian_army.sidecar.messages import SidecarSpec
+from simian_army.proxy_pod.messages import ProxySpec
 
 PUBLISHED_WITHIN = 30.0
 """Seconds to wait for a new selector to show in the Service's EndpointSlices, or in full if they cannot be read."""
@@ -119,7 +119,7 @@ class ServiceLatency(ProxyFault):
     def plan(self, fault: Fault, mark: Mark, service: Json, helper: Json) -> ProxyPodPlan:
         pods = self._ready_pods(fault, service)
         named = named_ports(service, pods)
-        spec = SidecarSpec(
+        spec = ProxySpec(
             proxied_ports(service, named, helper["spec"]["clusterIP"]),
             toxics_from_params(toxic_params(fault)),
             until=mark.deadline,

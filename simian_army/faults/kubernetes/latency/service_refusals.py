@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from simian_army.core.errors import Refused
-from simian_army.core.label_selectors import selector_to_query
+from simian_army.core.kubernetes.label_selectors import selector_to_query
 from simian_army.core.model import Fault, Json
 from simian_army.core.ports.kubernetes import KubernetesServicePort
 from simian_army.core.text import maybe_quoted

@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any
 
 from simian_army.core.errors import PlatformError, Refused
-from simian_army.core.label_selectors import KEY, VALUE
+from simian_army.core.kubernetes.label_selectors import KEY, VALUE
 from simian_army.core.model import Evidence, Fault, Json
 from simian_army.core.ports.kubernetes import KubernetesCreatePort
 from simian_army.core.values import Value

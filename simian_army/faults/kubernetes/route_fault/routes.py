@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Any, ClassVar
 
 from simian_army.core.errors import Refused
-from simian_army.core.label_selectors import selector_to_query
+from simian_army.core.kubernetes.label_selectors import selector_to_query
 from simian_army.core.model import Fault, Json, Selector
 from simian_army.core.ports.kubernetes import KubernetesNearPort
 from simian_army.core.values import Value

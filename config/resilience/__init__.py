@@ -1,0 +1,1 @@
+"""The sections of simian.yaml that configure resilience tests."""

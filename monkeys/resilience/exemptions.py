@@ -1,0 +1,50 @@
+"""Apply exemptions, which let users accept a weakness that a resilience test found in a workload.
+
+These exemptions work like those for conformity rules, because each weakness is treated as a conformity finding.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from datetime import date
+
+from simian_army import Finding, Json, Target
+from simian_army.core.kubernetes.workload_facts import TODAY
+from simian_army.core.resilience.model import RESILIENCE
+from simian_army.core.values import replace
+from simian_army.monkeys.conformity.exemptions import (
+    ANNOTATIONS,
+    apply_exemptions,
+    exemptions_of_configuration,
+    exemptions_on,
+)
+from simian_army.resilience.registry import all_checks
+
+
+def with_exemptions(finding: Finding, configured: Iterable[Json], today: date) -> Finding:
+    """Return the finding, with its state set to ``exempt`` if an unexpired exemption covers it.
+
+    Exemptions come from the target's annotations and from ``configured``, the ``resilience.exemptions`` setting. An
+    exemption also covers the weaknesses that have been split from the one that it names.
+    """
+    target = replace(finding.target, facts={**finding.target.facts, TODAY: today.isoformat()})
+    checks = all_checks()
+    known = {*checks, finding.rule}  # a later version may have found it
+    exemptions = (*exemptions_of_configuration(tuple(configured), known), *exemptions_on(target, known)[0])
+    original = checks[finding.rule].split_from if finding.rule in checks else ""
+    inherited = (replace(each, rule=finding.rule) for each in exemptions if each.rule == original)
+    return apply_exemptions(replace(finding, target=target), (*exemptions, *inherited))
+
+
+def exempt_weaknesses(
+    workload: Target, annotations: Json, configured: Iterable[Json], today: date
+) -> Mapping[str, str]:
+    """Return the weaknesses (resilience test findings) from which the workload is currently exempt.
+
+    The result maps each weakness's name to a message that describes the exemption.
+    """
+    target = replace(workload, facts={ANNOTATIONS: annotations})
+    findings = (
+        with_exemptions(Finding(RESILIENCE, target, name, "error", ""), configured, today) for name in all_checks()
+    )
+    return {finding.rule: finding.detail for finding in findings if finding.state == "exempt"}

@@ -1,0 +1,37 @@
+"""The ``overlap`` guard: a scheduled resilience test waits for the faults that would distort its results."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import ClassVar
+
+from simian_army.core.model import Fix, Target, Verdict
+from simian_army.core.protocols import Scene
+from simian_army.core.resilience.overlaps import ActiveFault, Footprint, describe_overlap
+from simian_army.core.values import Value
+from simian_army.resilience.planning.parameters import is_attended
+
+
+class OverlapGuard(Value):
+    """Deny faults that are scheduled resilience tests, while a fault affects the workload or a known dependency.
+
+    A fault that begins just after this check is noticed by the running test.
+    """
+
+    name: ClassVar[str] = "overlap"
+    temporary: ClassVar[bool] = True
+    footprint_of: Callable[[Target], Footprint]
+
+    def __call__(self, scene: Scene) -> Verdict:
+        """Deny the test, and name the fault that it waits for."""
+        if not scene.fault.is_test or is_attended(scene.fault.params):
+            return Verdict(self.name, allowed=True, reason="not applicable: only scheduled tests wait for faults")
+        faults = [
+            ActiveFault(fault.kind, fault.name, fault.run, (fault.target, fault.group, *fault.groups), fault.platform)
+            for fault in scene.recent
+            if fault.open and not fault.is_test
+        ]
+        if faults and (overlap := describe_overlap(faults, self.footprint_of(scene.fault.target))):
+            fix = Fix("wait", "wait until the fault ends, or schedule tests in the gaps between faults")
+            return Verdict(self.name, allowed=False, reason=f"the test waits while {overlap}", fix=fix)
+        return Verdict(self.name, allowed=True, reason="no fault affects the workload or a known dependency")

@@ -1,0 +1,59 @@
+"""Build the report of a test outside a cluster, which has no ledger to be read from."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from simian_army.app.context import actor
+from simian_army.core.resilience.model import ResilienceReport, ResilienceTest
+from simian_army.core.subjects import Location
+from simian_army.report.model import STATUS_OF_WORD, Advice, CheckResult, LedgerRows, Report, Section, TestedWorkload
+from simian_army.report.runs import with_result
+from simian_army.resilience.replicas.local.service import SCOPE
+from simian_army.results.model import Result
+
+
+def build_report(run: str, tests: ResilienceReport, found: Result, started: datetime, ended: datetime) -> Report:
+    """Return the report of a finished run."""
+    status = STATUS_OF_WORD[found.word]
+    title = f"Resilience tests of {tests.name}"
+    advice = (
+        Advice(f"Fix {each.id} ({test.title}): {each.evidence}. {each.advice.rstrip('.')}")
+        for test in tests.tests
+        for each in test.weaknesses
+        if not each.exempt
+    )
+    section = Section(
+        name=tests.name,
+        status=status,
+        summary=found.reason,
+        planned=f"{', '.join(test.title for test in tests.tests)}, {tests.nouns.place}",
+        run=run,
+        started=started,
+        ended=ended,
+        checks=with_result([_check(tests.name, test) for test in tests.tests], found, title),
+        advice=tuple(advice),
+        verdict=found.as_json(),
+        location=Location(SCOPE, name=f"local {tests.nouns.replica}"),
+    )
+    return Report(
+        id=run,
+        about=f"run {run}",
+        title=title,
+        fleet="none",
+        by=actor(),
+        status=status,
+        summary=found.reason,
+        started=started,
+        ended=ended,
+        dry_run=False,
+        runs=(section,),
+        evidence=LedgerRows(0, 0, ""),
+        verdict=found.as_json(),
+        resilience=(TestedWorkload(tests, found),),
+    )
+
+
+def _check(name: str, test: ResilienceTest) -> CheckResult:
+    ids = "".join(f" ({weakness.id})" for weakness in test.weaknesses)
+    return CheckResult(f"{test.title} of {name}", STATUS_OF_WORD[test.result], test.evidence + ids, test.seconds)

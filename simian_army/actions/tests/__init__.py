@@ -1,1 +1,0 @@
-"""``simian test``: turn its options into the tests of a process, a Compose service or a workload, and run them."""

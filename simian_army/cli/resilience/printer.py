@@ -1,0 +1,268 @@
+"""Print the results of resilience tests: as text while they run, or as one JSON document."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import date
+from typing import Any
+
+from msgspec import Struct, field, structs
+
+from simian_army.actions.resilience.repeats import Repeater
+from simian_army.actions.resilience.workload import patch_yaml
+from simian_army.cli.common import output
+from simian_army.cli.common.events import print_summary
+from simian_army.cli.common.result import COLORS, print_result
+from simian_army.cli.resilience.fixes import manual_section, print_fixes, why_it_matters
+from simian_army.cli.resilience.progress import ProgressLine
+from simian_army.cli.resilience.table import print_table
+from simian_army.core.model import Verdict
+from simian_army.core.resilience.experiments import Experiment
+from simian_army.core.resilience.model import (
+    LOST_JOBS,
+    DependencyFacts,
+    ResilienceReport,
+    ResilienceTest,
+    ResilienceWarning,
+    Weakness,
+)
+from simian_army.core.resilience.nouns import CONTAINER
+from simian_army.core.text import counted
+from simian_army.results.denials import without_reasons
+from simian_army.results.model import Result, Word
+from simian_army.results.record import RunRecord
+from simian_army.results.resilience import dependency_table
+from simian_army.results.resilience.discovery import SCHEDULED, discovery_json
+from simian_army.results.resilience.exemptions import accept_command
+from simian_army.results.resilience.result import annotate_command, patch_command
+from simian_army.results.resilience.skipped_checks import skipped_checks
+
+OPTING_IN = (
+    "Opting in allows one extra pod of this workload. The pod gets no traffic, but is a real replica: it runs the init "
+    f"containers and connects to the real dependencies. {LOST_JOBS} If one more replica is safe, run:"
+)
+GITOPS = "If you deploy with GitOps, commit the label to the manifest instead, or the next sync may remove it."
+
+_ROW_COLORS = {str(word): color for word, color in COLORS.items()}
+
+
+class ProgressPrinter(Struct):
+    """Prints each result of a run as soon as it is known. ``today`` dates the exemptions that it suggests.
+
+    ``printed`` is the number of finished tests printed so far, or None until the heading has been printed.
+    """
+
+    today: date
+    is_silent: bool = False
+    repeater: Repeater | None = None
+    printed: int | None = None
+    line: ProgressLine = field(default_factory=ProgressLine)
+    _notes: int = 0
+    _weaknesses: set[tuple[str, str]] = field(default_factory=set)
+
+    def show(self, record: RunRecord) -> None:
+        """Print the new results and the current activity of a run in progress."""
+        for fault in record.injected:
+            self.show_report(fault.report, fault.activity)
+
+    def show_report(self, report: ResilienceReport | None, activity: str) -> None:
+        """Print the new results in a report, and the current activity."""
+        if report and not self.is_silent:
+            self._print_tests(report, report.finished)
+            for running in filter(_has_confirmed_weaknesses, report.tests[report.finished :]):
+                self._print_weaknesses(report, running)
+        elif report and not self._notes and _risks_data(report):  # the JSON document's notes would come too late
+            output.note(" ".join(report.notes))
+            self._notes = len(report.notes)
+        if report and self.is_silent:
+            self._note_weaknesses(report)
+        if report and report.position:
+            self.line.update(report.position, activity)
+        else:
+            self.line.update(None, activity or ("cleaning up" if report and report.finished else "starting"))
+
+    def finish(self, record: RunRecord, found: Result) -> None:
+        """Print the results that have not been shown yet, the dependency table, the fixes and the overall result."""
+        for report in record.test_reports:
+            self.finish_report(report, is_dry_run=record.dry_run)
+        if not record.test_reports and record.summary:
+            print_summary(record.summary)
+        print_result(without_reasons(found, record))
+
+    def finish_report(self, report: ResilienceReport, *, is_dry_run: bool) -> None:
+        """Print one report's remaining results, its dependency table, its fixes and its warnings."""
+        self._print_tests(report, len(report.tests), is_dry_run=is_dry_run)
+        _print_inapplicable(report)
+        print_table(report)
+        print_fixes(report, self.today, self.repeater)
+        if command := annotate_command(report.workload, report.annotations):
+            output.say(SCHEDULED, hang=0)
+            output.command(command, indent=2)
+        for warning in report.warnings:
+            output.say(f"Warning: {warning}", "yellow", hang=0)
+
+    def _print_tests(self, report: ResilienceReport, count: int, *, is_dry_run: bool = False) -> None:
+        if self.printed is None:
+            revision = f" (revision {report.revision})" if report.revision else ""
+            place = report.nouns.place
+            heading = f"{'Would test' if is_dry_run else 'Testing'} {report.name}{revision} {place}."
+            output.say(" ".join((heading, *_duration(report), *report.notes)), hang=0)
+            self._notes = len(report.notes)
+        for test in report.tests[self.printed or 0 : count]:
+            self._print_weaknesses(report, test)
+            if not test.weaknesses:
+                _print_row(report, test, test.result, test.evidence)
+            _print_untested(report, test)
+        for note in report.notes[self._notes :]:
+            output.say(note, hang=0)
+        self.printed = max(count, self.printed or 0)
+        self._notes = len(report.notes)
+
+    def _print_weaknesses(self, report: ResilienceReport, test: ResilienceTest) -> None:
+        for weakness in self._take_new_weaknesses(test):
+            _print_row(report, test, "exempt" if weakness.exempt else "failed", f"{weakness.evidence} ({weakness.id})")
+
+    def _note_weaknesses(self, report: ResilienceReport) -> None:
+        """Name each new weakness on stderr, since the JSON document comes only at the end."""
+        for test in filter(_has_confirmed_weaknesses, report.tests):
+            for weakness in self._take_new_weaknesses(test):
+                output.note(f"{'exempt' if weakness.exempt else 'found'}: {weakness.id} ({test.heading})", wraps=False)
+
+    def _take_new_weaknesses(self, test: ResilienceTest) -> list[Weakness]:
+        new = [weakness for weakness in test.weaknesses if (test.title, weakness.id) not in self._weaknesses]
+        self._weaknesses.update((test.title, weakness.id) for weakness in new)
+        return new
+
+
+def print_ineligible(name: str, denial: Verdict, remedy: str) -> None:
+    """Print why a workload may not be tested, and how to change that."""
+    output.say(f"{name} was not tested ({denial.guard}): {denial.reason}", "bold", hang=0)
+    if not _needs_label(denial):
+        output.remedy(remedy, "To allow it", 0)
+        return
+    output.say(OPTING_IN, hang=0)
+    output.command(remedy, indent=2)
+    output.say(GITOPS, hang=0)
+
+
+def ineligible_json(denial: Verdict, remedy: str) -> dict[str, Any]:
+    """Return the ``denied`` field of ``simian test --json``."""
+    notes = [OPTING_IN, GITOPS] if _needs_label(denial) else []
+    return {"guard": denial.guard, "reason": denial.reason, "remedy": remedy, "notes": notes}
+
+
+def as_document(name: str, record: RunRecord, found: Result, today: date) -> dict[str, Any]:
+    """Return the output of ``simian test --json``."""
+    report = next(iter(record.test_reports), ResilienceReport(""))
+    return {
+        "verdict": found.as_json(),
+        "complete": found.is_complete,
+        "run": record.run,
+        "workload": report.name or name,
+        "revision": report.revision,
+        "notes": report.notes,
+        "expected_seconds": report.expected,
+        "tests": list(map(_test_json, report.tests)),
+        "weaknesses": [_weakness_json(report, test, each, today) for test in report.tests for each in test.weaknesses],
+        "warnings": [_warning_json(test, warning) for test in report.tests for warning in test.warnings],
+        "dependencies": [_dependency_json(report, test) for test in report.tests if test.dependency],
+        "discovery": discovery_json(report),
+        "writes": structs.asdict(report.writes) if report.writes else None,
+    }
+
+
+def _has_confirmed_weaknesses(test: ResilienceTest) -> bool:
+    # Until its one experiment has ended, a shutdown test may revise a weakness. A dependency test only adds more.
+    return bool(test.weaknesses and (test.dependency or test.experiments))
+
+
+def _risks_data(report: ResilienceReport) -> bool:
+    return bool(report.writes) or report.is_worker or report.nouns == CONTAINER
+
+
+def _needs_label(denial: Verdict) -> bool:
+    return denial.fix is not None and denial.fix.change == "label"
+
+
+def _duration(report: ResilienceReport) -> Iterator[str]:
+    if report.expected:
+        length = counted(round(report.expected / 60), "minute") if report.expected >= 60 else f"{report.expected:.0f} s"
+        yield f"This takes about {length} if nothing is wrong."
+
+
+def _print_row(report: ResilienceReport, test: ResilienceTest, result: Word | str, text: str) -> None:
+    start = f"  {'FAILED' if result == 'failed' else result:<10}  "
+    width = max(len(each.heading) for each in report.tests)
+    columns = f"{start}{test.heading:<{width}}  "
+    color = _ROW_COLORS.get(result, "yellow")
+    if len(columns) <= output.width() / 2:
+        output.say(columns + text, color, hang=len(columns))
+    else:  # a third column would have room for only a few words per line
+        output.say(f"{start}{test.heading}: {text}", color, hang=len(start))
+
+
+def _print_untested(report: ResilienceReport, test: ResilienceTest) -> None:
+    """Print the checks that were not tested, unless the test's own row explains them."""
+    for skipped in skipped_checks([test], applies=True):
+        if test.weaknesses or skipped.reason not in test.evidence:
+            _print_row(report, test, "not tested", f"{', '.join(skipped.ids)}: {skipped.reason}")
+
+
+def _print_inapplicable(report: ResilienceReport) -> None:
+    """Print one row for each reason why checks do not apply, such as that they need a cluster."""
+    start = f"  {'n/a':<10}  "
+    for skipped in skipped_checks(report.tests, applies=False):
+        verb = "does" if len(skipped.ids) == 1 else "do"
+        scope = f" to {', '.join(skipped.tests)}" if skipped.tests else ""
+        output.say(f"{start}{', '.join(skipped.ids)} {verb} not apply{scope}: {skipped.reason}", hang=len(start))
+
+
+def _test_json(test: ResilienceTest) -> dict[str, Any]:
+    return {
+        **{key: getattr(test, key) for key in ("name", "dependency", "result", "evidence", "seconds")},
+        "checks": list(map(structs.asdict, test.checks)),
+        "omitted_experiments": test.omitted,
+        "experiments": [
+            _experiment_json(each.experiment)
+            | {"found": each.found, "ruled_out": each.ruled_out, "problem": each.problem}
+            for each in test.experiments
+        ],
+    }
+
+
+def _warning_json(test: ResilienceTest, warning: ResilienceWarning) -> dict[str, Any]:
+    return structs.asdict(warning) | {"dependency": test.dependency}
+
+
+def _dependency_json(report: ResilienceReport, test: ResilienceTest) -> dict[str, Any]:
+    unmeasured = DependencyFacts(test.dependency, label=test.label or test.dependency, is_worker=report.is_worker)
+    return dependency_table.facts_json(test.facts or unmeasured)
+
+
+def _experiment_json(experiment: Experiment) -> dict[str, Any]:
+    """Return an experiment with every key, whereas its stored form omits defaults."""
+    return structs.asdict(experiment) | {"conditions": structs.asdict(experiment.conditions)}
+
+
+def _weakness_json(report: ResilienceReport, test: ResilienceTest, weakness: Weakness, today: date) -> dict[str, Any]:
+    patch = weakness.patch
+    fix = {
+        "advice": weakness.advice,
+        "verified": patch.verified if patch else "",
+        "command": patch_command(patch) if patch else "",
+        "yaml": patch_yaml(patch) if patch else "",
+        "caveat": patch.caveat if patch else "",
+    }
+    return {
+        "id": weakness.id,
+        "test": test.name,
+        "dependency": test.dependency,
+        "exempt": weakness.exempt,
+        "evidence": weakness.evidence,
+        "experiments": list(map(_experiment_json, weakness.experiments)),
+        "why": why_it_matters(weakness),
+        "manual": manual_section(weakness),
+        "fix": fix,
+        "retest": {"fixed": patch.fixed, "remaining": patch.remaining} if patch else None,
+        "exempt_command": accept_command(report, weakness, today),
+    }

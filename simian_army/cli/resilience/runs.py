@@ -1,0 +1,101 @@
+"""Show a run of ``simian test`` as it happens, then print and save its results."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from typing import TypeAlias
+
+from msgspec import to_builtins
+
+from simian_army.actions.report import write_for_file
+from simian_army.actions.resilience.fleet_halt import describe_fleet_guards
+from simian_army.actions.resilience.local_run import run_locally
+from simian_army.actions.resilience.options import check_options
+from simian_army.actions.resilience.publish import publish_summary
+from simian_army.actions.resilience.repeats import cluster_repeater, local_repeater
+from simian_army.actions.resilience.resolution import resolve
+from simian_army.actions.resilience.still_open import find_still_open
+from simian_army.actions.resilience.workload import WorkloadTest
+from simian_army.app.context import open_context
+from simian_army.app.resilience.personal import PersonalOptions
+from simian_army.cli.common import output
+from simian_army.cli.common.options import DEFAULT_CONFIG
+from simian_army.cli.common.report_files import save_reports
+from simian_army.cli.common.result import print_result
+from simian_army.cli.resilience.personal import config_for_test
+from simian_army.cli.resilience.printer import ProgressPrinter, as_document, ineligible_json, print_ineligible
+from simian_army.cli.resilience.still_open import print_still_open
+from simian_army.core.clock import SystemClock
+from simian_army.core.errors import UsageError
+from simian_army.core.resilience.model import ResilienceReport
+from simian_army.core.threads import stop_on_signals
+from simian_army.resilience.planning.options import TestOptions
+from simian_army.results.denials import not_eligible
+from simian_army.results.model import Result
+from simian_army.results.record import RunRecord, read_record
+from simian_army.results.runs import run_result
+
+Outcome: TypeAlias = tuple[Result, Sequence[ResilienceReport]]
+
+
+def show_local_run(options: TestOptions) -> Outcome:
+    """Test a process or a Compose service."""
+    clock = SystemClock()
+    printer = ProgressPrinter(
+        clock.now().date(), is_silent=options.as_json, repeater=local_repeater(options, os.environ)
+    )
+    with printer.line.ticking("starting"):
+        run = run_locally(options, clock, printer.show_report, output.note)
+    record = RunRecord(run.report.id, planned_tests=[run.tests])
+    document = as_document(run.tests.name, record, run.result, printer.today)
+    if options.as_json:
+        output.dump(document)
+    else:
+        printer.finish_report(run.tests, is_dry_run=options.dry_run)
+        print_result(run.result)
+    for file in options.report:
+        try:
+            output.save(file, write_for_file(run.report, file, document))
+        except UsageError as error:  # the exit code still has to report the result
+            output.note(str(error))
+    return run.result, [run.tests]
+
+
+def show_cluster_run(options: TestOptions) -> Outcome:
+    """Test a workload, and publish the summary."""
+    name = options.workload
+    options = resolve(options)
+    check_options(options)
+    personal = PersonalOptions(
+        options.image, tuple(options.external_host), options.halt_namespace, tuple(options.allow_env)
+    )
+    loaded = config_for_test(options.config or DEFAULT_CONFIG, options.kube_context, name, personal)
+    if guards := " ".join(describe_fleet_guards(loaded)):
+        output.note(guards)
+    with open_context(loaded) as context, stop_on_signals() as stop:
+        repeater = cluster_repeater(options, loaded.settings.resilience.as_settings())
+        printer = ProgressPrinter(context.clock.now().date(), is_silent=options.as_json, repeater=repeater)
+        workload_test = WorkloadTest(context, name, options, options.dry_run, printer.show, stop)
+        with printer.line.ticking("reading the workload"):
+            events = workload_test.run()
+        record = read_record(events, all_injected=True)
+        found = run_result(record)
+        ineligible = workload_test.explain_ineligible() if not_eligible(record) else None
+        denied = {"denied": ineligible_json(*ineligible)} if ineligible else {}
+        document = as_document(name, record, found, printer.today) | denied
+        still_open = [each for report in record.test_reports for each in find_still_open(context, report, options)]
+        document["still_open"] = to_builtins(still_open)
+        if options.as_json:
+            output.dump(document)
+        elif ineligible:
+            print_ineligible(name, *ineligible)
+        else:
+            printer.finish(record, found)
+            for weakness in still_open:
+                print_still_open(weakness)
+        if not options.no_publish and (publication := publish_summary(context, events)):
+            output.note(publication.message)
+        if events:
+            save_reports(context, events, options.report, document)
+    return found, record.test_reports

@@ -1,0 +1,107 @@
+"""Follow a run that `simian once` has started in this process, and print its progress."""
+
+from __future__ import annotations
+
+import threading
+from typing import TYPE_CHECKING
+
+from simian_army.actions.lead_fleet import wait_until_settled
+from simian_army.agent.approvals import POLL_INTERVAL as APPROVAL_POLL_INTERVAL
+from simian_army.app.build import App
+from simian_army.cli.common import output
+from simian_army.cli.common.events import print_event, print_run
+from simian_army.cli.common.stops import halt_text
+from simian_army.cli.resilience.monkey_tests import ActivityPrinter, is_routine_test_event
+from simian_army.cli.runs.requested_run import countdown_for, still_pending_text
+from simian_army.cli.runs.run_options import RunOptions
+from simian_army.core.events import ENDS, AuditEvent, Phase
+from simian_army.results.record import read_record
+
+if TYPE_CHECKING:
+    from simian_army.engine.outcome import Outcome
+
+
+def follow(app: App, outcome: Outcome, options: RunOptions, stop: threading.Event) -> None:
+    """Wait for any approvals, and then for the run's faults to end. Return early if ``stop`` is set."""
+    if not options.as_json:
+        _print_run(app, outcome)
+    still_pending = _wait_for_approval(app, outcome, options, stop)
+    if not options.as_json:
+        _print_approved(app, outcome, still_pending=still_pending)
+        _print_effects(app, outcome.run.id)
+    _wait_for_end(app, outcome.run.id, options, stop)
+    if not (options.as_json or stop.is_set()):
+        print_ends(app, outcome.run.id)
+
+
+def _print_run(app: App, outcome: Outcome) -> None:
+    halt = app.engine.context.halts.last_read().halt
+    if halt and not outcome.denied:  # otherwise the denials already mention the halt
+        output.say(halt_text(halt), "red")
+    print_run(outcome)
+
+
+def _wait_for_approval(app: App, outcome: Outcome, options: RunOptions, stop: threading.Event) -> bool:
+    """Inject faults as they are approved, until ``--wait`` expires. Return whether any faults are still pending."""
+    if not outcome.waiting:
+        return False
+
+    clock = app.context.clock
+    longest = options.approval_wait
+    deadline = clock.monotonic() + longest.total_seconds()
+    approvals = app.approval_watcher(outcome.run.id)
+    until = clock.now() + longest
+    countdown = countdown_for(app.context, options)
+    approvals.run_once()
+    while approvals.waiting() and not stop.is_set() and clock.monotonic() < deadline:
+        countdown.show_approval(until)
+        clock.wait(stop, max(0.0, min(APPROVAL_POLL_INTERVAL, deadline - clock.monotonic())))
+        approvals.run_once()
+    return bool(approvals.waiting())
+
+
+def _print_approved(app: App, outcome: Outcome, *, still_pending: bool) -> None:
+    for event in _events_to_print(app, outcome.run.id) if outcome.waiting else ():
+        if event.target and event.phase in (Phase.INJECTED, Phase.DENIED):
+            print_event(event)
+    if still_pending:
+        output.say(f"  {still_pending_text()}", "cyan")
+
+
+def _print_effects(app: App, run_id: str) -> None:
+    """Print whether each of the run's faults had an observable effect."""
+    held_targets = {held.fault.target.id for held in app.fault_holder.held(run_id)}
+    for event in _events_to_print(app, run_id):
+        if event.phase is Phase.NO_EFFECT or (event.phase is Phase.OBSERVED and event.target in held_targets):
+            print_event(event)
+
+
+def _wait_for_end(app: App, run_id: str, options: RunOptions, stop: threading.Event) -> None:
+    """Wait until the run's faults have ended, showing a countdown meanwhile."""
+    context = app.context
+    countdown = countdown_for(app.context, options)
+    activities = ActivityPrinter()
+
+    def show() -> None:
+        record = read_record(context.ledger.query(run=run_id))
+        if not options.as_json:
+            activities.show(record)
+        countdown.show_run(record, "the fault will be reverted; press Ctrl-C to revert it now", "reverted")
+
+    wait_until_settled(app, run_id, stop, show)
+
+
+def print_ends(app: App, run_id: str) -> None:
+    """Print how each of the run's faults ended, and whether its target recovered.
+
+    Denied faults are skipped, because they have already been printed.
+    """
+    for event in _events_to_print(app, run_id):
+        if event.target and event.phase in {*ENDS, Phase.JUDGED} - {Phase.DENIED}:
+            print_event(event)
+
+
+def _events_to_print(app: App, run_id: str) -> list[AuditEvent]:
+    events = list(app.context.ledger.query(run=run_id))
+    record = read_record(events)
+    return [event for event in events if not is_routine_test_event(event, record)]

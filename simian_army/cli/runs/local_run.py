@@ -1,0 +1,63 @@
+"""Execute `simian once` in this process when no agent is running."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import ExitStack
+from functools import partial
+from typing import TYPE_CHECKING
+
+from simian_army.actions.lead_fleet import leading
+from simian_army.app.build import add_engine
+from simian_army.app.fleet import Fleet
+from simian_army.cli.common import output
+from simian_army.cli.common.report_files import save_reports
+from simian_army.cli.runs.run_options import RunOptions
+from simian_army.core.model import Target
+from simian_army.core.older_names import with_todays_fields
+from simian_army.core.payloads import EVENT_DATA
+from simian_army.core.protocols import ConfiguredMonkey
+from simian_army.core.threads import stop_on_signals
+from simian_army.core.values import replace
+from simian_army.results.record import read_record
+
+if TYPE_CHECKING:
+    from simian_army.results.model import Result
+
+
+def run_here(fleet: Fleet, monkey: ConfiguredMonkey, options: RunOptions) -> Result:
+    """Run a monkey in this process, wait until its faults have ended, and return the result."""
+    with ExitStack() as on_error:
+        with add_engine(fleet) as app, stop_on_signals(app.stopping) as stop:
+            with leading(app, "the command was interrupted") as leadership:
+                on_warnings = (lambda _target, _warnings: None) if options.as_json else _print_warnings
+                fire = partial(app.engine.fire_at, options.target) if options.target else app.engine.fire
+                if leadership.taken_over:  # reverting leftover faults changed the targets, so search again
+                    monkey = replace(monkey, begun=None)
+                outcome = fire(monkey, app.context.clock.now(), on_warnings=on_warnings)
+                output.clear()
+                summary = {"run": outcome.run.id, **with_todays_fields(outcome.summary().data, EVENT_DATA)}
+                if options.as_json:
+                    on_error.callback(output.dump, summary)  # on an error, scripts still learn what was injected
+                # The code that prints is loaded only now, so that it does not delay the injection.
+                from simian_army.cli.runs import local_progress, requested_run
+
+                local_progress.follow(app, outcome, options, stop)
+            if stop.is_set() and not options.as_json:
+                local_progress.print_ends(app, outcome.run.id)
+        events = list(app.context.ledger.query(run=outcome.run.id))
+        on_error.pop_all()
+    record = read_record(events, all_injected=True)
+    record.error = record.error or outcome.error  # a run that never began has no events
+    result = requested_run.print_run_result(app.context, record, options, leadership.not_reverted, summary)
+    if options.reports and events:
+        save_reports(app.context, events, options.reports)
+    return result
+
+
+def _print_warnings(target: Target, warnings: Sequence[str]) -> None:
+    """Print the warnings about a fault before it is injected."""
+    from simian_army.cli.common.events import print_warnings
+
+    output.clear()
+    print_warnings(str(target), warnings)

@@ -1,0 +1,191 @@
+"""Send a `simian once` request to the running agent, and print the run's progress.
+
+If no agent is running, the run happens in the CLI process, and `local_progress.py` prints its progress instead.
+"""
+
+from __future__ import annotations
+
+import threading
+from datetime import datetime
+
+from msgspec import Struct, field
+
+from simian_army.agent.client import COMMAND_TIMEOUT, POLL_INTERVAL, AgentClient, AgentWatch, no_answer
+from simian_army.app.context import Context
+from simian_army.cli.common import output
+from simian_army.cli.common.countdown import Countdown
+from simian_army.cli.common.events import print_event, print_summary
+from simian_army.cli.common.result import print_result, print_steady_state, steady_state_json
+from simian_army.cli.resilience.monkey_tests import ActivityPrinter, is_routine_test_event, print_test_results
+from simian_army.cli.runs.run_options import RunOptions
+from simian_army.core.errors import AgentGone, Refused
+from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.model import Json
+from simian_army.core.payloads import EventData, RequestData, SkipData, SummaryData
+from simian_army.core.printed_commands import simian
+from simian_army.core.threads import stop_on_signals
+from simian_army.core.values import replace
+from simian_army.results.denials import without_reasons
+from simian_army.results.model import Result, result, with_left
+from simian_army.results.record import RunRecord, detail_of
+from simian_army.results.runs import run_result
+
+
+class RequestedRun(Struct):
+    """Tracks a run that `simian once` has requested from the agent, by reading the run's events from the ledger.
+
+    - ``answered``: True once the agent has injected all faults or rejected the request.
+    - ``refused``: the reason and the exit code, if the agent rejected the request.
+    - ``needed_approval``: the IDs of the targets whose faults required approval.
+    - ``approval_end``: when the command stops waiting for approvals.
+    """
+
+    context: Context
+    agent: AgentClient
+    options: RunOptions
+    run: str = ""
+    answered: bool = False
+    refused: Result | None = None
+    record: RunRecord = field(default_factory=RunRecord)
+    needed_approval: set[str] = field(default_factory=set)
+    approval_end: datetime | None = None
+    events: list[AuditEvent] = field(default_factory=list)
+    activities: ActivityPrinter = field(default_factory=ActivityPrinter)
+
+    def follow(self) -> Result:
+        """Send the request to the agent, print the run's progress until it ends, and return the result."""
+        options = self.options
+        details = RequestData(only=options.target, fault=options.fault, reason=options.reason)
+        request = self.agent.request_run(options.monkey, details, options.hold)
+        if not options.as_json:
+            output.say(f"request {request.seq} sent to the running agent")
+        with stop_on_signals() as stop:
+            try:
+                self._wait(request.seq, stop)
+            except AgentGone as error:
+                output.note(str(error))
+        if self.refused:
+            return self.refused
+        if self.record.pending and not options.as_json:
+            output.say(f"  {still_pending_text()}", "cyan")
+        return print_run_result(self.context, self.record, options)
+
+    def _wait(self, request: int, stop: threading.Event) -> None:
+        """Print the run's events until it ends or the user presses Ctrl-C.
+
+        Raises:
+            UsageError: the agent does not respond.
+            AgentGone: the agent has stopped.
+        """
+        context = self.context
+        newest = request
+        waited = 0.0
+        watch = AgentWatch(context.lease, context.clock)
+        countdown = countdown_for(context, self.options)
+        while not (self.refused or (self.answered and self._is_over())):
+            for event in list(context.ledger.query(after=newest)):
+                newest = event.seq
+                self._read(event, request)
+            waited += POLL_INTERVAL
+            if not self.run and not self.answered and waited > COMMAND_TIMEOUT.total_seconds():
+                raise no_answer(COMMAND_TIMEOUT.total_seconds())
+            watch.check()
+            self._show_wait(countdown)
+            if not self.refused and context.clock.wait(stop, POLL_INTERVAL):
+                revert = simian("revert {}", self.run)
+                aim = "stop its tests" if self.record.test_reports else "revert its faults"
+                output.note(f"stopped waiting, but the run is still in progress; to {aim}, use `{revert}`")
+                return
+
+    def _show_wait(self, countdown: Countdown) -> None:
+        if self.approval_end and self.record.pending:
+            countdown.show_approval(self.approval_end)
+        elif self.answered:
+            countdown.show_run(self.record, "reverted")
+
+    def _is_over(self) -> bool:
+        """Return True once every injected fault has a result, and the command is no longer waiting for approvals."""
+        is_waiting = self.approval_end is not None and self.context.clock.now() < self.approval_end
+        return all(fault.over for fault in self.record.injected) and not (is_waiting and self.record.pending)
+
+    def _read(self, event: AuditEvent, request: int) -> None:
+        """Record and print a new ledger event if it belongs to this run."""
+        answers = EventData.of(event).request == request
+        if not answers and (not self.run or event.run != self.run):
+            return
+        self.run = self.run or event.run
+        self.events.append(event)
+        self.record.add(event)
+        if answers and event.phase in (Phase.SKIPPED, Phase.CLOSED):
+            self.answered = True
+            self.approval_end = self.context.clock.now() + self.options.approval_wait
+            if not self.run:
+                self.refused = _refusal(event)
+        if event.phase is Phase.PENDING:
+            self.needed_approval.add(event.target)
+        self._print(event)
+
+    def _print(self, event: AuditEvent) -> None:
+        if self.options.as_json:
+            verdict = {"verdict": self.refused.as_json()} if self.refused else {}  # no other line follows a refusal
+            output.dump({**output.event_json(event), **verdict})
+        elif event.phase is Phase.SKIPPED and not event.target:
+            output.say(f"the agent refused the request: {SkipData.of(event).reason}", "red")
+        elif event.phase is Phase.DENIED and not event.target:
+            print_summary(SummaryData.of(event), runs_tests=bool(self.record.test_reports))
+        elif is_routine_test_event(event, self.record):
+            self.activities.show(self.record)
+        elif event.phase is Phase.FIRED:
+            output.say(f"run {event.run} of {event.entry}")
+        elif (event.phase is not Phase.CLOSED or event.target) and not self._is_printed_later(event):
+            print_event(event)
+
+    def _is_printed_later(self, event: AuditEvent) -> bool:
+        """Return True if the event can be skipped because later output, such as the run's summary, will report it."""
+        if event.phase is Phase.DENIED:
+            return event.target not in self.needed_approval  # the run's summary lists all denials
+        if event.phase is Phase.OBSERVED:
+            return not self.record.faults[event.target].is_held  # a momentary fault's result follows immediately
+        return event.phase in (Phase.MEASURED, Phase.CONCLUDED)  # the steady-state table at the end shows these
+
+
+def _refusal(answer: AuditEvent) -> Result:
+    """Return the result of a request that the agent refused, with the exit code that the agent chose."""
+    code = SkipData.of(answer).exit_code or Refused.exit_code
+    return replace(result("not tested", detail_of(answer)), exit_code=code)
+
+
+def still_pending_text() -> str:
+    """Return the message to print if the command stops waiting before a fault has been approved."""
+    return (
+        f"still waiting for approval: the agent (`{simian('run')}`) will inject the fault once it is approved; "
+        f"see `{simian('status')}`"
+    )
+
+
+def print_run_result(
+    context: Context, record: RunRecord, options: RunOptions, not_reverted: int = 0, summary: Json | None = None
+) -> Result:
+    """Print and return the run's result.
+
+    If the run happened in this process rather than in the agent, ``summary`` holds extra fields for ``--json``.
+    """
+    found = with_left(run_result(record), not_reverted)
+    if options.as_json:
+        complete = {"complete": found.is_complete} if record.test_reports else {}
+        ending = {"gaps": record.gaps, "verdict": found.as_json(), **complete}
+        steady_state = steady_state_json(record)
+        if summary:
+            output.dump({**summary, **ending})
+        if steady_state or not summary:  # released versions print the steady state as a separate document
+            output.dump({"run": record.run, **steady_state, **ending})
+    else:
+        print_test_results(record, context.clock.now().date())
+        print_steady_state(record)
+        print_result(without_reasons(found, record))
+    return found
+
+
+def countdown_for(context: Context, options: RunOptions) -> Countdown:
+    """Return the command's countdown display. With ``--json``, the countdown appears only on a terminal."""
+    return Countdown(context.clock, context.zone, (lambda _text: None) if options.as_json else output.note)

@@ -1,0 +1,1 @@
+"""The Kubernetes concepts that need no client: label selectors, quantities, pod states and facts about workloads."""

@@ -1,0 +1,1 @@
+"""Run the demo's test pods without a container runtime."""

@@ -1,0 +1,128 @@
+"""A simulated kubelet for the demo's test pods.
+
+It never executes a pod's command or hooks. Every test pod runs ``DemoServer`` and the real harness in one thread,
+connected by loopback sockets. The only parts of the pod spec that are simulated are the termination grace period and a
+preStop ``sleep`` action.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import Any
+
+from simian_army.core.resilience.model import SIDECAR, STEP
+from simian_army.core.threads import start_thread
+from simian_army.embedded.kube.cluster import AT_ONCE, Cluster
+from simian_army.embedded.kube.errors import ApiError
+from simian_army.embedded.kube.objects import condition, leaving, put, spec_of, uid_of
+from simian_army.embedded.kube.resources import POD
+from simian_army.embedded.kube.store import Key
+from simian_army.embedded.resilience.demo_server import DemoServer
+from simian_army.platforms.kubernetes.facts import at, items_at
+from simian_army.resilience.harness.harness import Harness
+from simian_army.resilience.harness.messages import Spec, decode_spec
+
+Json = dict[str, Any]
+
+SYNC_EVERY = 0.02  # seconds
+LOG_LINES = 1000
+_GRACE = "metadata.deletionGracePeriodSeconds"
+
+
+class DemoKubelet:
+    """A simulated kubelet that runs an embedded cluster's test pods.
+
+    It implements ``Kubelet``, which is defined in ``kube/controllers/manager.py``.
+    """
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.is_stopped = False
+        self._logs: dict[str, deque[str]] = {}
+
+    def take(self, key: Key, pod: Json) -> bool:
+        """Start ``pod`` if it is a newly scheduled test pod. Return True if this kubelet manages the pod.
+
+        A test pod is the extra replica that ``simian test`` creates. All other pods are left to the caller.
+        """
+        if uid_of(pod) not in self._logs and spec_of(pod).get("nodeName") and _sidecar_of(pod):
+            self._logs[uid_of(pod)] = deque(maxlen=LOG_LINES)
+            start_thread(lambda: asyncio.run(self._run(key, pod)))
+        return uid_of(pod) in self._logs
+
+    def log(self, pod: Json, query: Mapping[str, str]) -> str | None:
+        """Return the log of a test pod's sidecar; None for any other container."""
+        lines = self._logs.get(uid_of(pod))
+        tail = query.get("tailLines", "")
+        if lines is None or query.get("container") != SIDECAR:
+            return None
+        return "".join(f"{line}\n" for line in list(lines)[-int(tail) if tail.isdecimal() else 0 :])
+
+    def stop(self) -> None:
+        """Stop all pods without updating their status."""
+        self.is_stopped = True
+
+    async def _run(self, key: Key, pod: Json) -> None:
+        def current() -> Json:
+            found = self.cluster.store.get(key)
+            return found if found and uid_of(found) == uid_of(pod) and not self.is_stopped else {}
+
+        def read_step() -> str:
+            return str((at(current(), "metadata.annotations") or {}).get(STEP))
+
+        server = DemoServer()
+        clock = self.cluster.clock
+        # Anyone on this machine can create a pod here, so its spec never chooses where connections go.
+        spec = _requests_of(pod)._replace(port=await server.start(), timeout=5)
+        harness = Harness("127.0.0.1", spec, read_step, self._logs[uid_of(pod)].append)
+        measuring = asyncio.create_task(harness.run())
+        self._set_status(key, pod, "Running", {"running": {"startedAt": self.cluster.now()}})
+        await _until(lambda: not (latest := current()) or leaving(latest))
+
+        deleted = clock.monotonic()
+        sleep = min(int(at(each, "lifecycle.preStop.sleep.seconds") or 0) for each in items_at(pod, "spec.containers"))
+        await _until(lambda: clock.monotonic() - deleted >= min(sleep, at(current(), _GRACE) or 0))
+        server.terminate()
+        ended = {"exitCode": 0, "reason": "Completed", "finishedAt": self.cluster.now()}
+        harness.stop()
+        await measuring
+        with self.cluster.lock, suppress(ApiError):
+            if current():
+                self._set_status(key, pod, "Succeeded", {"terminated": ended})
+                self.cluster.delete(POD, key, AT_ONCE)
+            del self._logs[uid_of(pod)]
+
+    def _set_status(self, key: Key, pod: Json, phase: str, state: Json) -> None:
+        def statuses(part: str) -> list[Json]:
+            about = {"ready": phase == "Running", "restartCount": 0, "state": state}
+            return [{"name": each["name"], "image": each.get("image", ""), **about} for each in spec_of(pod)[part]]
+
+        is_ready = not spec_of(pod).get("readinessGates")
+        names = ("PodScheduled", "Initialized", "ContainersReady", *(["Ready"] if is_ready else []))
+        status = {
+            "phase": phase,
+            "conditions": [condition(name, self.cluster.now()) for name in names if phase == "Running"],
+            "initContainerStatuses": statuses("initContainers"),
+            "containerStatuses": statuses("containers"),
+        }
+        self.cluster.write(key, lambda old: put(old, ("status",), status) if uid_of(old) == uid_of(pod) else old)
+
+
+async def _until(condition: Callable[[], bool]) -> None:
+    while not condition():  # noqa: ASYNC110 - the store has no asynchronous events
+        await asyncio.sleep(SYNC_EVERY)
+
+
+def _sidecar_of(pod: Json) -> Json:
+    return next((each for each in items_at(pod, "spec.initContainers") if each.get("name") == SIDECAR), {})
+
+
+def _requests_of(pod: Json) -> Spec:
+    with suppress(KeyError, TypeError, ValueError):
+        variables = {each.get("name"): each.get("value") for each in items_at(_sidecar_of(pod), "env")}
+        spec = decode_spec(str(variables["SPEC"]))
+        return Spec(0, [str(each) for each in spec.requests], bodies=spec.bodies, writes=spec.writes)
+    return Spec(0)

@@ -1,0 +1,142 @@
+"""Decide which tested dependencies a workload no longer has, so that their results and weaknesses stop counting.
+
+A dependency is removed if its Service is gone, or if it was found in the manifest and a newer revision no longer refers
+to it. Whatever cannot be read proves nothing, and neither does the absence of a connection.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from simian_army.core.errors import Forbidden, PlatformError
+from simian_army.core.model import Json, Selector, Target
+from simian_army.core.subjects import REVISION
+from simian_army.core.values import Value
+from simian_army.platforms.kubernetes.facts import ANNOTATIONS, at
+from simian_army.platforms.kubernetes.kinds import SERVICE
+from simian_army.platforms.kubernetes.listing import ObjectLists, run_in_parallel
+from simian_army.platforms.kubernetes.request import FEW, Call
+from simian_army.platforms.kubernetes.service_names import ServiceName
+from simian_army.resilience.replicas.kubernetes.declarations import declared_dependencies
+from simian_army.resilience.replicas.kubernetes.references import MAX_CONFIG_MAPS, find_references, used_config_maps
+from simian_army.results.resilience.history import PastTest, WorkloadTests
+
+if TYPE_CHECKING:
+    from simian_army.platforms.kubernetes.platform import Kubernetes
+
+_TEMPLATE = "spec.template"
+
+
+class Mentions(Value):
+    """The references in a workload's current revision. ``is_complete`` is False if a ConfigMap was not read."""
+
+    declared: Collection[str]
+    services: Collection[ServiceName]
+    is_complete: bool
+
+    @classmethod
+    def of(cls, workload: Target, config_maps: Mapping[str, Json | Forbidden]) -> Mentions:
+        """Search a workload that was listed with its annotations and its pod template."""
+        template = workload.facts[_TEMPLATE]
+        scope = workload.scope
+        declared = declared_dependencies(scope, workload.facts[ANNOTATIONS] or {}, at(template, ANNOTATIONS) or {})
+        is_complete = all(isinstance(config_maps.get(name), Mapping) for name in used_config_maps(template))
+        return cls(set(declared), find_references(template, scope, config_maps).services, is_complete)
+
+
+class RemovedDependencies(Value):
+    """The names of the Services in each namespace, and the mentions of each workload that has changed since a test.
+
+    A namespace or workload that could not be read has no entry.
+    """
+
+    services: Mapping[str, Collection[str]]
+    mentions: Mapping[str, Mentions]
+
+    @classmethod
+    def read(cls, cluster: Kubernetes, tested: Sequence[tuple[Target, WorkloadTests]]) -> RemovedDependencies:
+        """Read what the dependency tests of these workloads refer to."""
+        tests = [(workload, past) for workload, each in tested for past in each.of_dependencies]
+        namespaces = {service.namespace for workload, past in tests if (service := _service_of(workload, past))}
+        changed = [(workload, past) for workload, past in tests if _may_have_dropped(workload, past)]
+        workloads = list(_read_templates(cluster, [workload for workload, _ in changed]))
+        # Without `search_configmaps`, each ConfigMap takes a request, which only a weakness is worth.
+        searched = {each.group for each, past in changed if past.test.weaknesses or cluster.settings.search_configmaps}
+        config_maps = _read_config_maps(cluster, [each for each in workloads if each.group in searched])
+        mentions = {each.group: Mentions.of(each, config_maps.get(each.scope, {})) for each in workloads}
+        return cls(_read_services(cluster.finder.lists, namespaces), mentions)
+
+    def includes(self, workload: Target, past: PastTest) -> bool:
+        """Return True if this test was about a dependency that the workload no longer has."""
+        service = _service_of(workload, past)
+        source = past.test.source
+        if service and service.name not in self.services.get(service.namespace, (service.name,)):
+            return True
+        mentions = self.mentions.get(workload.group)
+        if not (mentions and source and _may_have_dropped(workload, past)):
+            return False
+        if source.kind == "configmap" and not mentions.is_complete:
+            return False
+        name, _, namespace = past.test.dependency.partition(".")
+        is_mentioned = ServiceName(namespace or workload.scope, name) in mentions.services
+        return not is_mentioned and past.test.dependency not in mentions.declared
+
+
+def _service_of(workload: Target, past: PastTest) -> ServiceName | None:
+    """Return the Service of a tested dependency, or None if there is none or the name may be an external host."""
+    name, _, namespace = past.test.dependency.partition(".")
+    source = past.test.source
+    is_service = past.test.is_service or not namespace or (source is not None and not source.is_named)
+    return ServiceName(namespace or workload.scope, name) if is_service and name.replace("-", "").isalnum() else None
+
+
+def _may_have_dropped(workload: Target, past: PastTest) -> bool:
+    source = past.test.source
+    current = workload.facts.get(REVISION)
+    return bool(source and source.is_in_manifest and past.revision and current) and current != past.revision
+
+
+def _read_templates(cluster: Kubernetes, workloads: Sequence[Target]) -> Iterator[Target]:
+    """List these workloads again with their pod templates, which are too large to keep for every workload."""
+    by_kind = defaultdict[str, list[Target]](list)
+    for workload in workloads:
+        by_kind[workload.kind].append(workload)
+    for kind, wanted in by_kind.items():
+        scopes = tuple(sorted({each.scope for each in wanted}))
+        groups = {each.group for each in wanted}
+        with suppress(PlatformError):
+            for each in cluster.find(Selector(kind, scopes, facts=(ANNOTATIONS, _TEMPLATE))):
+                # A Rollout with a workloadRef has no containers of its own.
+                if each.group in groups and at(each.facts[_TEMPLATE], "spec.containers"):
+                    yield each
+
+
+def _read_config_maps(cluster: Kubernetes, workloads: Sequence[Target]) -> Mapping[str, Mapping[str, Json | Forbidden]]:
+    names = defaultdict[str, set[str]](set)
+    for workload in workloads:
+        names[workload.scope].update(used_config_maps(workload.facts[_TEMPLATE])[:MAX_CONFIG_MAPS])
+    found = {}
+    for scope, used in names.items():
+        with suppress(PlatformError):
+            found[scope] = cluster.config_maps(scope, sorted(used))
+    return found
+
+
+def _read_services(lists: ObjectLists, namespaces: Collection[str]) -> Mapping[str, Collection[str]]:
+    def names_in(namespace: str) -> Mapping[str, Collection[str]]:
+        unreadable = lists.unreadable
+        found = {each: set[str]() for each in ([namespace] if namespace else namespaces)}
+        try:
+            entries = lists.all(Call("list", SERVICE, namespace, partial=True))
+        except PlatformError:
+            return {}
+        for entry in entries:
+            found.get(entry.metadata.namespace, set()).add(entry.metadata.name)
+        return found if lists.unreadable == unreadable else {}
+
+    if len(namespaces) > FEW and (everywhere := names_in("")):
+        return everywhere
+    return {name: found for each in run_in_parallel(names_in, sorted(namespaces)) for name, found in each.items()}

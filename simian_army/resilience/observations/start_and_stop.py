@@ -1,0 +1,286 @@
+"""The observations of the startup and shutdown procedures. ``outage.py`` has those of a dependency's failures.
+
+Times are Unix times on the replica's clock, and durations are in seconds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from simian_army.core.resilience.nouns import POD, Nouns
+from simian_army.core.values import Value
+from simian_army.resilience.harness.messages import (
+    ACCEPTED,
+    CLOSED,
+    CONNECT,
+    IN_BACKLOG,
+    LAST_CALL,
+    REFUSED,
+    RESET,
+    TRUNCATED,
+    Request,
+)
+from simian_army.resilience.observations.lifecycle import HookFailure, Termination
+from simian_army.resilience.observations.timeline import Period
+from simian_army.resilience.observations.traffic import ENOUGH, Route, usual_error
+
+IN_FLIGHT = 0.2
+"""How long a request must have waited to count as in flight. A quicker loss is a race with the closing listener."""
+
+LONG_ENOUGH = 0.5
+"""The seconds that a request must take to be reliably in flight when a process exits."""
+
+SHORTEST_SLOWED = 0.35
+"""The same for requests whose replies are delayed. Several of those overlap, so they can be shorter."""
+
+SLOWED = 2.0
+"""How long a request should take at the stop signal. Some servers run for another second, and then just exit."""
+
+_LATE_START = 0.125
+"""How much later than planned a request may start. The sidecar checks every 0.05 s whether one is due."""
+
+
+class Startup(Value):
+    """A replica's start, with the requests from the moment it was ready until it served them reliably.
+
+    - ``lacks_path``: True if the port serves HTTP, but only connections were opened.
+    - ``killed``: a container that a probe restarted in a first attempt. The other fields then describe a second
+      attempt, in which it had more time, and ``first_attempt`` has the requests of the first.
+    - ``before``: the requests from before it was ready, which no real client would have sent.
+    - ``can_be_restarted``: True if the replica has a probe that restarts it.
+    """
+
+    routes: Sequence[Route]
+    started: float
+    ready: float
+    requests: Sequence[Request]
+    lacks_path: bool = False
+    killed: str = ""
+    first_attempt: Period | None = None
+    before: Sequence[Request] = ()
+    can_be_restarted: bool = True
+    nouns: Nouns = POD
+
+
+class Shutdown(Value):
+    """A replica's end, with the requests that were in flight at or after the time when it was ``deleted``.
+
+    - ``drain``: how long after the deletion clients still open new connections.
+    - ``has_hook``, ``sleep``: whether it has preStop hooks, and how long they are meant to wait.
+    - ``is_capped``: True if the procedure allowed less than the replica's own grace period.
+    - ``longer``: if a container was killed, how another replica ended with a longer grace period and no persistent
+      connection, and ``longer_took`` how long it needed.
+    - ``before``: the requests that ended before the deletion, for the plots.
+    - ``slowed``: if the requests were quick, another replica's end with delayed replies. Its ``slowed_by`` names the
+      dependency. ``cannot_slow`` names one that a route uses, but whose replies could not be delayed enough.
+    - ``is_direct``: True if the test itself sent the stop signal. That happened by the time ``deleted``, and the
+      ``requests`` go back to when the test decided to send it.
+    - ``stagger``: the planned time between the starts of a slow route's requests, until that signal.
+    """
+
+    routes: Sequence[Route]
+    deleted: float
+    drain: float
+    requests: Sequence[Request]
+    termination: Termination
+    sleep: float = 0.0
+    is_capped: bool = False
+    lacks_path: bool = False
+    readiness_paths: Sequence[str] = ()
+    longer: Termination | None = None
+    longer_took: float = 0.0
+    before: Sequence[Request] = ()
+    slowed: Shutdown | None = None
+    slowed_by: str = ""
+    cannot_slow: str = ""
+    is_direct: bool = False
+    stagger: float = 0.0
+    has_hook: bool = False
+    nouns: Nouns = POD
+
+    @property
+    def within_drain(self) -> list[Request]:
+        """The requests on new connections that began early enough for a real client to send them."""
+        return [each for each in self.requests if not each.position and each.start < self.deleted + self.drain]
+
+    @property
+    def persistent(self) -> list[Request]:
+        """The requests on persistent connections."""
+        return [each for each in self.requests if each.position]
+
+    @property
+    def stopped_listening(self) -> float:
+        """When the first connection was refused; infinite if none was."""
+        return min((each.start for each in self.requests if each.error == REFUSED), default=float("inf"))
+
+    @property
+    def signalled(self) -> float:
+        """When the application got the stop signal, at the earliest."""
+        return max(self.deleted, self.termination.began) + (self.sleep if self._is_hook_sound else 0.0)
+
+    @property
+    def slow_routes(self) -> list[Route]:
+        """The routes whose requests usually take long enough to be in flight, and have an end."""
+        return [route for route in self.routes if route.has_end and route.usual_latency >= self._shortest]
+
+    @property
+    def cut_in_flight(self) -> list[Request]:
+        """The requests that the server had to finish, but cut off or answered with an error."""
+        waited = [request for request in self._owed if request.end - request.written >= IN_FLIGHT]
+        finite = (route for route in self.routes if not route.is_endless)
+        return sorted(each for route in finite for each in route.own(waited) if self._is_lost(route, each))
+
+    @property
+    def finished_in_flight(self) -> list[Request]:
+        """The requests to slow routes that the server had to finish, and answered after it had begun to stop."""
+        if self._has_missed_signal:
+            return []
+        stopping = self.dropped[0].start if self.dropped and not self.is_direct else self.signalled
+        slow = (request for request in self._owed if request.seconds >= self._shortest)
+        late = [request for request in slow if request.end > stopping + IN_FLIGHT]
+        return [each for route in self.slow_routes for each in route.own(late) if route.works(each)]
+
+    @property
+    def lacks_requests_in_flight(self) -> bool:
+        """True if a route is slow, and yet nothing was learned about requests in flight."""
+        is_settled = self.cut_in_flight or self.finished_in_flight or self.sleep_outlasts_requests
+        return not is_settled and any(route.can_be_cut for route in self.slow_routes)
+
+    @property
+    def sleep_outlasts_requests(self) -> bool:
+        """True if all requests within the drain ended during the preStop sleep, as slower ones would have."""
+        has_room = self.is_delayed and self.sleep >= self.drain + LONG_ENOUGH
+        return has_room and all(each.end <= self.signalled + IN_FLIGHT for each in self.within_drain)
+
+    @property
+    def needs_slower_requests(self) -> bool:
+        """True if no request was cut, but a slower one might be."""
+        if self.cut_in_flight or self.sleep_outlasts_requests or self.termination.killed:
+            return False
+        answered = self.finished_in_flight
+        if any(route.usual_latency >= SLOWED and route.own(answered) for route in self.routes):
+            return False
+        return any(route.can_be_cut for route in self.routes)
+
+    @property
+    def dropped(self) -> list[Request]:
+        """The requests of the route that first began to fail within the drain and never recovered, unless in flight."""
+        cut = self.cut_in_flight
+        earliest = list[Request]()
+        for route in (Route(), *self.routes):
+            own = [each for each in route.own(self.requests) if each not in cut]
+            if route.path in self.readiness_paths:  # a draining application returns an error there on purpose
+                own = [each for each in own if each.error or not each.has_failed]
+            last_success = max((number for number, each in enumerate(own) if not each.has_failed), default=-1)
+            lost = own[last_success + 1 :]
+            # Behind a sleep that covers the drain, an unread request can only have queued behind our other requests.
+            is_queued = self.is_delayed and not any(each.error in ("", REFUSED) for each in lost[:1])
+            is_certain = len(lost) >= ENOUGH or any(each.error for each in lost)
+            if lost and lost[0].start < self.deleted + self.drain and is_certain and not is_queued:
+                earliest = min(earliest or lost, lost, key=lambda requests: requests[0].end)
+        return earliest
+
+    @property
+    def is_delayed(self) -> bool:
+        """True if preStop hooks kept the stop signal from the application for the whole drain."""
+        return self.sleep >= self.drain and self._is_hook_sound
+
+    @property
+    def served_until_the_end(self) -> bool:
+        """True if each route answered a request from the end of the drain, or was still accepting one."""
+        late = self.deleted + self.drain - LAST_CALL
+        accepted = [each for each in self.requests if each.start >= late and not (each.has_failed or each.position)]
+        accepted += self.cut_in_flight
+        indexes = {CONNECT, *(route.index for route in self.routes)}
+        return indexes <= {each.route for each in accepted if each.start >= late}
+
+    @property
+    def is_too_late(self) -> bool:
+        """True if the kubelet began so late that the traffic ended before the application's own drain was tested."""
+        began = self.termination.began
+        if self.is_delayed or began < self.deleted + LAST_CALL:
+            return False
+        connected = (each.start for each in self.requests if not (each.has_failed or each.position))
+        return max(connected, default=0.0) < began + self.drain - LAST_CALL / 2
+
+    @property
+    def hook_at_fault(self) -> HookFailure | None:
+        """The failed preStop hook, unless it only died with the server that it had stopped itself."""
+        hook = self.termination.failed_hook
+        return hook if hook and (hook.only_sleeps or hook.at < self.stopped_listening) else None
+
+    @property
+    def was_kept_busy(self) -> bool:
+        """True if our persistent connection was in use until the end, which may have kept the server from exiting."""
+        return any(each.end >= self.deleted + self.termination.grace - 1 for each in self.persistent)
+
+    @property
+    def needs_more_time(self) -> bool:
+        """True if a container was killed, and the next one took about as long or longer to exit cleanly."""
+        if not self.longer or not self.longer.ended or self.longer.killed:
+            return False
+        return self.longer_took >= self.termination.grace - 2  # exit times are truncated to seconds
+
+    def describe_kill(self) -> str:
+        """Return which containers were killed, and when."""
+        names = self.termination.killed
+        subject = f"{self.nouns.container(names[0])} was" if len(names) == 1 else f"containers {', '.join(names)} were"
+        return f"{subject} killed when the {self.termination.grace} s grace period expired"
+
+    def describe_drop(self) -> str:
+        """Return how and when the replica began to lose requests. ``dropped`` must not be empty."""
+        lost = self.dropped
+        # The very first request may have been in the accept queue, which a closing listener resets.
+        is_refused = any(each.error == REFUSED for each in lost[:ENOUGH])
+        what = "refuses connections" if is_refused else f"fails requests ({usual_error(lost[:ENOUGH])})"
+        return f"{what} {max(0.0, lost[0].start - self.deleted):.2f} s after {self.nouns.stop}"
+
+    @property
+    def _is_hook_sound(self) -> bool:
+        return not (self.termination.failed_hook or self.termination.unverified_hook)
+
+    @property
+    def _shortest(self) -> float:
+        return SHORTEST_SLOWED if self.slowed_by else LONG_ENOUGH
+
+    @property
+    def _owed(self) -> list[Request]:
+        """The requests on new connections that were written before a direct signal, or else began within the drain."""
+        if not self.is_direct:
+            return self.within_drain
+        return [request for request in self.requests if not request.position and request.written < self.deleted]
+
+    @property
+    def _has_missed_signal(self) -> bool:
+        """True if the sidecar stalled just before a direct signal, so that only old requests were in flight.
+
+        Those would also have finished on a server that exits on a timer.
+        """
+        if not self.is_direct:
+            return False
+        for route in self.slow_routes:
+            for request in route.own(self._owed):
+                is_recent = request.written >= self.deleted - self.stagger - _LATE_START
+                is_queued = request.server_end == IN_BACKLOG or request.end >= self.deleted + route.usual_latency
+                if is_recent or is_queued:
+                    return False
+        return True
+
+    def _was_accepted(self, request: Request) -> bool:
+        """Return whether the server had accepted a connection. If unknown, assume so unless a request was ahead."""
+        if request.server_end:
+            return request.server_end == ACCEPTED
+        since = max(request.written, self.deleted - IN_FLIGHT)
+        others = (other for other in (*self.before, *self.requests) if other.route != CONNECT)
+        return not any(other.written < request.written and other.end > since for other in others)
+
+    def _is_lost(self, route: Route, request: Request) -> bool:
+        if request.error == RESET:
+            return self._was_accepted(request)
+        if request.error:
+            return request.error in (CLOSED, TRUNCATED)
+        if route.is_short(request):  # only a constant size shows that a shorter body was cut
+            return len(route.sizes) == 1
+        # A later request that gets an error was turned away, which is a different weakness.
+        was_in_flight = request.written < self.signalled and (self.is_direct or self.signalled <= request.end)
+        return request.has_failed and was_in_flight and route.path not in self.readiness_paths

@@ -1,0 +1,135 @@
+"""How a service uses one dependency, which every experiment on that dependency needs to know."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from simian_army.core.resilience.nouns import POD, Nouns
+from simian_army.core.values import Value, replace
+from simian_army.resilience.harness.messages import HTTP
+from simian_army.resilience.observations.timeline import STALLED, Period
+from simian_army.resilience.observations.traffic import Route, describe_missing_path, finished
+from simian_army.resilience.planning import software
+from simian_army.resilience.planning.plan import Dependency
+
+
+class Usage(Value):
+    """The routes that use a dependency, and whether they need it.
+
+    - ``calling``: the routes whose requests caused more traffic to the dependency than an idle period did.
+    - ``is_bypassed``: True if the application also connects to the dependency without the proxy.
+    - ``idle_refusals``: the failed connection attempts per second while the dependency was healthy.
+    - ``startup``: the seconds that a replica takes to serve requests while the dependency is healthy.
+    - ``lacks_path``: True if the port serves HTTP, but only connections were opened.
+    - ``suffering``, ``coping``: the routes that failed, and those that worked, while connections were refused.
+    - ``attempts``: how many connection attempts were refused then, apart from those that fail anyway.
+    - ``protocol``: the dependency's protocol, if the proxy has recognised it.
+    """
+
+    dependency: Dependency
+    routes: Sequence[Route]
+    calling: frozenset[int] = frozenset()
+    is_bypassed: bool = False
+    idle_refusals: float = 0.0
+    startup: float = 0.0
+    lacks_path: bool = False
+    suffering: frozenset[int] = frozenset()
+    coping: frozenset[int] = frozenset()
+    attempts: int = 0
+    protocol: str = ""
+    nouns: Nouns = POD
+
+    @property
+    def name(self) -> str:
+        """The dependency's name."""
+        return self.dependency.name
+
+    @property
+    def label(self) -> str:
+        """The dependency's name in messages."""
+        return self.dependency.label
+
+    @property
+    def server(self) -> software.Software | None:
+        """The kind of server, if its traffic, scheme or port shows it."""
+        return software.HTTP if self.protocol == HTTP else self.dependency.software
+
+    @property
+    def affected_routes(self) -> list[Route]:
+        """The routes whose requests change the traffic to the dependency, or whose outcome changes without it."""
+        return [route for route in self.routes if route.path and route.index in self.calling | self.suffering]
+
+    @property
+    def used_routes(self) -> list[Route]:
+        """The affected routes that show how the service's real requests fare, which a probe's path does not."""
+        return [route for route in self.affected_routes if not route.is_probe]
+
+    @property
+    def no_route(self) -> str:
+        """Why no route can show how requests cope with a failure, and what would help; empty if one can."""
+        if self.used_routes:
+            return ""
+        if (route := self.routes[0]).is_probe:
+            return (
+                f"{route.path} is a probe's path, which cannot show how requests fare without {self.label}; "
+                "add --request with a path that uses it"
+            )
+        if route.path:
+            paths = ", ".join(route.path for route in self.routes)
+            return f"requests to {paths} do not use {self.label}; add --request with a path that does"
+        if self.lacks_path:
+            return describe_missing_path(self.nouns)
+        return "timeouts and recovery can be tested only with HTTP requests"
+
+    @property
+    def is_dispensable(self) -> bool:
+        """True if the dependency is declared optional, or is undeclared and every route that uses it works without."""
+        if self.dependency.need:
+            return self.dependency.need == "optional"
+        return self._works_without and not self.is_need_unknown
+
+    @property
+    def is_need_unknown(self) -> bool:
+        """True if neither a declaration nor the routes show whether the service needs the dependency.
+
+        If a path that no user has chosen works without it, the service's other routes may still need it. A write that
+        reports success may have been lost.
+        """
+        is_guessed = any(route.found_in for route in self.routes)
+        has_writes = any(route.is_write for route in self.used_routes)
+        is_unclear = self._works_without and (is_guessed or has_writes)
+        return not self.dependency.need and (bool(self.no_route) or is_unclear)
+
+    @property
+    def why_dispensable(self) -> str:
+        """The reason for ``is_dispensable``, as a clause."""
+        if self.dependency.need:
+            return f"{self.label} is declared optional"
+        return f"a running {self.nouns.replica} serves {', '.join(route.path for route in self.used_routes)} without it"
+
+    def after_refusal(self, period: Period) -> Usage:
+        """Return the usage with what a period of refused connections has shown."""
+        return replace(
+            self,
+            suffering=frozenset(route.index for route in self.routes if self._suffers(route, period)),
+            coping=frozenset(route.index for route in self.routes if _copes(route, period)),
+            attempts=max(0, round(sum(period.refusals) - self.idle_refusals * period.seconds)),
+        )
+
+    @property
+    def _works_without(self) -> bool:
+        return bool(self.used_routes) and all(route.index in self.coping for route in self.used_routes)
+
+    def _suffers(self, route: Route, period: Period) -> bool:
+        """Return whether a route failed, for a reason other than a restart or other requests."""
+        if period.restart:
+            return False
+        requests = finished(route.own(period.requests))
+        failures = [each for each in requests if not route.works(each)]
+        # With several routes, one that only waits may be queueing behind another.
+        is_waiting = len(self.routes) == 1 and period.longest_wait(route) >= route.latency + STALLED
+        return is_waiting or len(failures) > len(requests) / 4
+
+
+def _copes(route: Route, period: Period) -> bool:
+    return period.mostly_works(route) and any(map(route.works, period.late_requests(route)))

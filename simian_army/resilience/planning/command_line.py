@@ -1,0 +1,101 @@
+"""Print a test's options as the command that runs it, without credentials."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from os.path import isfile
+
+from msgspec import structs
+
+from simian_army.core.printed_commands import simian
+from simian_army.core.values import replace
+from simian_army.resilience.planning.options import TestOptions
+from simian_army.resilience.planning.routes import mask_request
+
+LOGIN = "LOGIN_COMMAND"
+"""The placeholder for a login command, whose arguments are likely to contain a password in some form."""
+
+_NOT_OPTIONS = frozenset({"workload", "command", "routes", "schemes", "attended"})
+_OPTION_NAMES = {"kube_context": "--context", "as_json": "--json"}
+
+_SECRET_NAME = r"(?:password|passwd|pwd|secret|token|api[_-]?key|secret[_-]?key)"  # noqa: S105 - names, not values
+_SECRET_OPTION = re.compile(rf"--?[\w.-]{{0,100}}{_SECRET_NAME}", re.IGNORECASE)
+_SECRET_VALUE = re.compile(rf"({_SECRET_NAME}=)(?!\*\*\*(?:[\s&]|$))[^\s&;]+", re.IGNORECASE)
+"""A write's masked query value is left alone: `--request` refuses that placeholder, but would send any other."""
+
+_URL_PASSWORD = re.compile(r"(://[^\s:/@]*:|^\w+:(?!//))\S+(?=@)")
+
+
+def format_command(options: TestOptions, *, with_outputs: bool = False, for_fleet: bool = False) -> str:
+    """Return the command that runs these tests, with placeholders for headers, bodies and recognisable passwords.
+
+    The arguments of the user's command may contain other credentials, so show it only to the user who typed it.
+
+    Args:
+        options: the options to print.
+        with_outputs: also repeat ``--dry-run`` and the options for reports and exit codes.
+        for_fleet: name the current fleet or cluster, and treat the values as untrusted, as ``simian`` does. A GET
+            route is then printed as results name it, because no other route can close its weaknesses.
+    """
+    shown = replace(options, request=tuple(map(mask_request, options.request)))
+    with suppress(ValueError):  # an unclosed quote is reported later
+        shown = replace(shown, job=shlex.join(without_passwords(shlex.split(options.job))))
+    if options.login and not _names_only_files(options.login):
+        shown = replace(shown, login=LOGIN)
+    if not with_outputs:
+        shown = replace(shown, report=(), as_json=False, dry_run=False, fail_on=None)
+
+    if for_fleet:
+        arguments = list(_arguments(replace(shown, config=None, kube_context=None, namespace=None)))
+        template = "".join(f" {option} {{}}" if values else f" {option}" for option, *values in arguments)
+        return simian("test {}" + template, options.workload, *(values for _, *values in arguments if values))
+
+    words = ["simian", "test", *filter(None, [options.workload])]
+    for argument in _arguments(shown):
+        words += argument
+    if options.command:
+        words += ["--", *options.command]
+    return shlex.join(without_passwords(words))
+
+
+def without_passwords(words: Sequence[str]) -> Iterator[str]:
+    """Yield a command's words, with a placeholder for each recognisable password."""
+    for previous, word in zip(("", *words), words, strict=False):
+        if _SECRET_OPTION.fullmatch(previous) and not word.startswith("-"):
+            yield "PASSWORD"
+        else:
+            yield _SECRET_VALUE.sub(r"\1PASSWORD", _URL_PASSWORD.sub(r"\1PASSWORD", word))
+
+
+def _names_only_files(command: str) -> bool:
+    """Return whether every argument of a command is a file, as in ``python login.py``."""
+    try:
+        return all(map(isfile, shlex.split(command)[1:]))
+    except ValueError:  # an unclosed quote is reported later
+        return False
+
+
+def _arguments(options: TestOptions) -> Iterator[list[str]]:
+    """Yield each option that differs from its default, followed by its value unless it is a flag."""
+    defaults = structs.asdict(TestOptions())
+    for name, value in structs.asdict(options).items():
+        if name in _NOT_OPTIONS or value == defaults[name]:
+            continue
+        option = _OPTION_NAMES.get(name, f"--{name.replace('_', '-')}")
+        if value is True:
+            yield [option]
+        else:
+            yield from ([option, text] for text in _as_texts(value))
+
+
+def _as_texts(value: object) -> list[str]:
+    if isinstance(value, Mapping):  # headers
+        return [f"{name}: VALUE" for name in value]
+    if isinstance(value, list | tuple):
+        return list(map(str, value))
+    if isinstance(value, float):
+        return [str(value).removesuffix(".0")]  # rounding could make a retest easier
+    return [str(value)]

@@ -1,0 +1,1 @@
+"""The steps that carry out each experiment on a replica. Each procedure yields its observations as they grow."""

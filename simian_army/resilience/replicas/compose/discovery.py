@@ -1,0 +1,51 @@
+"""Find the dependencies that only a service's code names, from its connections to the project's other services."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from msgspec import Struct
+
+from simian_army.core.resilience.discovery import Source
+from simian_army.core.resilience.model import ResilienceReport
+from simian_army.resilience.planning.discovery import Findings, Peer
+from simian_army.resilience.planning.plan import Dependency
+from simian_army.resilience.replicas.compose.dependencies import Redirect, redirect_name
+from simian_army.resilience.replicas.compose.neighbours import Neighbour, find_neighbours
+from simian_army.resilience.replicas.compose.service import Service
+
+
+class ComposeDiscovery(Struct):
+    """Implements ``Discovery`` for a service that is tested on ``port``, and adds each finding to ``redirects``."""
+
+    service: Service
+    port: int
+    redirects: dict[str, Redirect]
+
+    @property
+    def candidates(self) -> list[Neighbour]:
+        """The other services that can be reached, and are not yet known as dependencies."""
+        unknown = [neighbour for neighbour in find_neighbours(self.service) if neighbour.name not in self.redirects]
+        return [neighbour for neighbour in unknown if self.service.addresses_of(neighbour.name)]
+
+    def identify(self, peers: Iterable[Peer]) -> Findings:
+        """Return the services at these addresses. Servers outside the project are left out."""
+        peers = list(peers)
+        own_ports = {self.port, *self.service.definition.declared_ports}
+        dependencies = []
+        for neighbour in self.candidates:
+            addresses = self.service.addresses_of(neighbour.name)
+            contacted = [peer for peer in peers if peer.address in addresses]
+            if not contacted:
+                continue
+            ports = tuple(peer.port for peer in contacted)
+            dependency = Dependency(neighbour.name, ports=ports, source=Source("connection", str(contacted[0])))
+            redirect = redirect_name(self.service, dependency, neighbour, own_ports)
+            self.redirects[neighbour.name] = redirect
+            dependencies.append(redirect.dependency)
+        return Findings(dependencies)
+
+    def annotations(self, report: ResilienceReport) -> Mapping[str, str]:
+        """Return none, because a Compose service has no scheduled tests."""
+        del report
+        return {}

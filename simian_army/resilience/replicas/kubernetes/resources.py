@@ -1,0 +1,86 @@
+"""Add up a pod's resources as Kubernetes does, and fit the sidecar's to the namespace's LimitRanges."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from decimal import Decimal
+from typing import Literal
+
+from simian_army.core.errors import Refused
+from simian_army.core.kubernetes.rules import parse_quantity
+from simian_army.core.model import Json
+from simian_army.core.resilience.model import SIDECAR_LIMITS, SIDECAR_REQUESTS, ResilienceSettings
+from simian_army.platforms.kubernetes.facts import at, items_at
+
+_MEBIBYTE = 2**20
+_MILLI = Decimal("0.001")
+
+
+def pod_total(pod: Json, part: Literal["requests", "limits"], resource: str) -> Decimal:
+    """Return how much of a resource a pod or pod template requests or is limited to, without its runtime's overhead."""
+
+    def amount(owner: Json) -> Decimal:
+        # A missing request defaults to the limit, but only when a pod is created from the template.
+        given = {**(at(owner, "resources.limits") or {}), **(at(owner, f"resources.{part}") or {})}
+        return parse_quantity(given.get(resource, 0))
+
+    sidecars = peak = Decimal(0)
+    for container in items_at(pod, "spec.initContainers"):
+        peak = max(peak, sidecars + amount(container))
+        sidecars += amount(container) if container.get("restartPolicy") == "Always" else 0
+    return amount(pod["spec"]) or max(peak, sum(map(amount, items_at(pod, "spec.containers")), sidecars))
+
+
+def format_quantity(amount: Decimal) -> str:
+    """Return an amount as a Kubernetes quantity, such as ``250m``, ``3`` or ``64Mi``."""
+    if amount != int(amount):
+        return f"{math.ceil(amount * 1000)}m"
+    return f"{int(amount) // _MEBIBYTE}Mi" if amount and not int(amount) % _MEBIBYTE else str(int(amount))
+
+
+def sidecar_resources(settings: ResilienceSettings, limit_ranges: Sequence[Json], replica: Json) -> Json:
+    """Return the sidecar's configured requests and limits, changed as little as the LimitRanges allow.
+
+    ``replica`` is a pod or pod template of the workload, whose containers share the limits for a whole pod.
+
+    Raises:
+        Refused: a LimitRange leaves too little for the sidecar.
+    """
+    requests = {**SIDECAR_REQUESTS, **settings.sidecar_requests}
+    limits = {**SIDECAR_LIMITS, **settings.sidecar_limits}
+    for resource, given in limits.items():
+        wanted = parse_quantity(requests.get(resource, given)), parse_quantity(given)
+        if (fitted := _fit(resource, *wanted, limit_ranges, replica)) != wanted:
+            requests[resource], limits[resource] = map(format_quantity, fitted)
+    return {"requests": requests, "limits": limits}
+
+
+def _fit(
+    resource: str, request: Decimal, limit: Decimal, limit_ranges: Sequence[Json], replica: Json
+) -> tuple[Decimal, Decimal]:
+    def bounds(field: str, kind: str) -> list[tuple[Decimal, str]]:
+        return [
+            (parse_quantity(rule[field][resource]), at(each, "metadata.name"))
+            for each in limit_ranges
+            for rule in items_at(each, "spec.limits")
+            if rule.get("type") == kind and resource in (rule.get(field) or ())
+        ]
+
+    step = _MILLI if resource == "cpu" else Decimal(_MEBIBYTE)
+    least = max((amount for amount, _ in bounds("min", "Container")), default=step)
+    # With less CPU the sidecar is only slower, but with less memory it would be killed.
+    needed = least if resource == "cpu" else max(least, request)
+    taken = pod_total(replica, "limits", resource)
+    limit = max(limit, least)
+    for most, name in (*bounds("max", "Container"), *((most - taken, name) for most, name in bounds("max", "Pod"))):
+        if most < needed:
+            raise Refused(
+                f"LimitRange {name} leaves {format_quantity(max(most, Decimal(0)))} of {resource} for the test pod's "
+                f"sidecar, which needs {format_quantity(needed)}; raise the LimitRange's maximum"
+            )
+        limit = min(limit, most)
+    # Raising the request keeps the sidecar from being throttled. The extra step allows for the server's rounding.
+    ratios = (*bounds("maxLimitRequestRatio", "Container"), *bounds("maxLimitRequestRatio", "Pod"))
+    by_ratio = [(limit / ratio // step + 1) * step for ratio, _ in ratios if limit > request * ratio]
+    return min(limit, max([request, least, *by_ratio])), limit

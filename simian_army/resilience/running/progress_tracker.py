@@ -1,0 +1,97 @@
+"""Number a run's experiments, and estimate the time that is left. Durations are in seconds."""
+
+from __future__ import annotations
+
+import math
+
+from msgspec import Struct, field
+
+from simian_army.core.clock import Clock
+from simian_army.core.resilience.experiments import Experiment, Position, RunningExperiment, Wait
+from simian_army.core.resilience.model import ResilienceReport
+from simian_army.core.values import Value, replace
+from simian_army.resilience.estimates import SURVEY, Work, duration_of, event_seconds, work_of
+from simian_army.resilience.planning.plan import Plan
+from simian_army.resilience.running.active_test import ActiveTest
+
+
+class _Begun(Value):
+    shown: RunningExperiment
+    test: str
+    at: float
+
+
+class ProgressTracker(Struct):
+    """The experiments that are running, and those that are waiting for one of the ``replicas``."""
+
+    clock: Clock
+    replicas: int = 1
+    _begun: int = 0
+    _waiting: dict[str, list[Experiment]] = field(default_factory=dict)
+    _running: dict[Experiment, _Begun] = field(default_factory=dict)
+    _waits: dict[Experiment | None, Wait] = field(default_factory=dict)
+    _waits_begun: int = 0
+
+    def expect(self, active_test: ActiveTest) -> None:
+        """Replace the prediction of a test's experiments with those that are pending."""
+        self._waiting[active_test.planned.title] = list(filter(active_test.applies, active_test.pending))
+
+    def begin(self, active_test: ActiveTest, experiment: Experiment, *, is_alone: bool = False) -> None:
+        """Give an experiment the next number, unless it is skipped. ``is_alone`` marks the end of a parallel run."""
+        self.expect(active_test)
+        if not active_test.applies(experiment):
+            return
+        self._begun += 1
+        subject = _describe(active_test, experiment) + (", alone" if is_alone else "")
+        shown = RunningExperiment(self._begun, experiment.event, subject)
+        self._running[experiment] = _Begun(shown, active_test.planned.title, self.clock.monotonic())
+
+    def end(self, active_test: ActiveTest, experiment: Experiment) -> None:
+        """Record that an experiment has ended. If it is still pending, its repetition adds to the total."""
+        self._running.pop(experiment, None)
+        self.expect(active_test)
+
+    def set_wait(self, experiment: Experiment | None, subject: str, seconds: float) -> None:
+        """Record what an experiment, or a step outside any, is waiting for. An empty ``subject`` ends the wait."""
+        if not subject:
+            self._waits.pop(experiment, None)
+            return
+        self._waits_begun += 1
+        event = experiment.event if experiment else ""
+        self._waits[experiment] = Wait(self._waits_begun, event, subject, math.ceil(seconds))
+
+    def with_position(self, report: ResilienceReport, plan: Plan) -> ResilienceReport:
+        """Return the report with the position of its run, unless that has ended."""
+        tests = report.tests[report.finished :]
+        if not tests:
+            return report
+        seconds = event_seconds(plan)
+        waiting: list[Work] = []
+        for test in tests:
+            if test.title in self._waiting:
+                events = [each.event for each in self._waiting[test.title] if each not in self._running]
+                waiting += [Work(test.title, event, seconds[event]) for event in events]
+            else:
+                waiting += work_of(plan, test)
+        now = self.clock.monotonic()
+        running = [
+            Work(each.test, experiment.event, max(0.0, each.at + seconds[experiment.event] - now))
+            for experiment, each in self._running.items()
+        ]
+        position = Position(
+            begun=self._begun,
+            total=self._begun + sum(each.event != SURVEY for each in waiting),
+            running=tuple(each.shown for each in self._running.values()),
+            remaining=duration_of([*running, *waiting], self.replicas),
+            at_least=duration_of([each for each in waiting if each.event != SURVEY], self.replicas),
+            waits=tuple(self._waits.values()),
+        )
+        return replace(report, position=position)
+
+
+def _describe(active_test: ActiveTest, experiment: Experiment) -> str:
+    context = active_test.procedure.context
+    if not experiment.dependency:
+        return f"the {context.plan.nouns.test_replica}"
+    route = f", requesting {experiment.routes[0]}" if len(experiment.routes) == 1 < len(context.paths) else ""
+    return f"{active_test.planned.label or experiment.dependency}{route}"

@@ -1,0 +1,1 @@
+"""The results of resilience tests: what passed, what was not covered, and which weaknesses are still open."""

@@ -1,0 +1,16 @@
+"""Report how many writes a test has sent."""
+
+from __future__ import annotations
+
+from simian_army.core.resilience.model import ResilienceReport
+from simian_army.core.values import replace
+from simian_army.results.model import Result
+
+
+def with_writes(found: Result, report: ResilienceReport | None) -> Result:
+    """Return a run's result with a sentence about its writes, if it has any. This also applies to a stopped run."""
+    if not (report and (writes := report.writes)):
+        return found
+    amount = f"{writes.sent:,}" if writes.is_exact else f"at least {writes.sent:,}"
+    sentence = f"Writes sent: {amount} (maximum {writes.maximum:,})."
+    return replace(found, reason=f"{found.reason.removesuffix('.')}. {sentence}")

@@ -1,0 +1,48 @@
+"""What a sidecar sends to measure a Service or a host, to servers on loopback."""
+
+from __future__ import annotations
+
+from http.client import IncompleteRead
+from urllib.parse import urlsplit
+
+import pytest
+
+from simian_army.proxy_pod.measuring_requests import send_greeting, send_request
+from simian_army.proxy_pod.messages import ProxiedPort, ServiceRequest
+from simian_army.proxy_pod.upstreams import Upstreams
+from tests.proxy_pod.forwarding import forwarding
+from tests.stub_server import Reply, StubServer, close, serving
+
+
+def port_of(server: StubServer) -> int:
+    return int(urlsplit(server.url).port or 0)
+
+
+def test_a_request_tells_whether_it_went_through_a_proxy_pod() -> None:
+    with serving(lambda _: Reply(200, "ok")) as server:
+        ports = [ProxiedPort("http", 8080, f"127.0.0.1:{port_of(server)}")]
+        with forwarding(ports, Upstreams(None)) as forwarder:
+            assert send_request(ServiceRequest("127.0.0.1", forwarder), 5) is True
+        assert send_request(ServiceRequest("127.0.0.1", port_of(server)), 5) is False
+
+
+@pytest.mark.parametrize(
+    "answer",
+    [
+        b"HTTP/1.1 200 OK",
+        b"HTTP/1.1 200 OK\r\nServer: a\r\nContent-Le",
+        b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nabc",
+    ],
+)
+def test_a_request_fails_if_a_part_of_the_answer_is_missing(answer: bytes) -> None:
+    with serving(lambda _: lambda connection: connection.sendall(answer)) as server:
+        with pytest.raises(IncompleteRead):
+            send_request(ServiceRequest("127.0.0.1", port_of(server)), 5)
+
+
+def test_a_greeting_needs_one_byte_of_an_answer() -> None:
+    request = b"GET / HTTP/1.1\r\n\r\n"
+    with serving(lambda _: lambda connection: connection.sendall(b"H")) as server:
+        send_greeting(port_of(server), request, 5)
+    with serving(lambda _: close) as server, pytest.raises(OSError, match="closed without a response"):
+        send_greeting(port_of(server), request, 5)
