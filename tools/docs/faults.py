@@ -11,6 +11,7 @@ from simian_army.core.fault_options import BLAST_RADIUS, NOBODY, STAYS, FaultOpt
 from simian_army.core.params import Param, show
 from simian_army.core.plugins import Plugin
 from simian_army.core.ports.toxiproxy import PARAMS as DISTURBANCES
+from simian_army.core.resilience.model import TEST_POD
 from simian_army.faults.kubernetes.common.evictions import GRACE
 from simian_army.platforms.aws.zonal_shifts import SHIFTS
 from tools.built_in import built_in_faults
@@ -77,6 +78,10 @@ def _section(plugin: Plugin, shared: Collection[Sequence[str]]) -> str:
 
 def _parameter_rows(plugin: Plugin) -> Iterator[Sequence[str]]:
     """Yield a row for each of a fault's parameters, with links for those that have their own section."""
+    if plugin.name == TEST_POD:
+        yield "`only` and others", f"the options of `simian test`; `simian plugins {TEST_POD}` lists them"
+        return
+
     parameters = FaultOptions.of(_of(plugin)).params
     disturbs = parameters.items() >= DISTURBANCES.items()
     if disturbs:
