@@ -1,4 +1,4 @@
-"""Plug-ins of third parties with the mistakes that such code makes; ``test_plugins.py`` installs them."""
+"""Third-party plug-ins with typical bugs, which ``test_plugins.py`` installs."""
 
 from __future__ import annotations
 

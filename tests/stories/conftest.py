@@ -1,4 +1,4 @@
-"""The fixtures of the stories."""
+"""Fixtures for the story tests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Make a test fail: a health page that breaks with the first eviction."""
+"""A health endpoint that starts failing at the first eviction, which makes a run fail."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A team that has GameDay objects in the embedded shop, and nothing else: it writes them, and reads their status."""
+"""A team whose only access is to create GameDay objects in the embedded shop and read their status."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Hold up the import of the official Kubernetes client, in a process that has not imported it yet."""
+"""Delay the import of the official Kubernetes client, in a process that has not imported it yet."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""A leader that is stopped, as by SIGSTOP, in the middle of an injection; ``test_two_agents.py`` runs it as a process.
+"""A leader that is suspended, as if by SIGSTOP, during an injection. ``test_two_agents.py`` runs it as a process.
 
-``python -m tests.stories.paused_agent CONFIG MONKEY`` lets the monkey run once, stops before the change is sent, and
-prints how that ended once it is continued.
+``python -m tests.stories.paused_agent CONFIG MONKEY`` runs the monkey once, pauses before it sends the change, and
+prints the result after it is resumed.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Enforce RBAC rules on the embedded cluster, which by itself allows everything."""
+"""Enforce RBAC rules on the embedded cluster, which otherwise allows everything."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the stories of the immune system share: a health page, releases, and a fleet without monkeys."""
+"""Helpers for the immune system's stories: a health endpoint, releases, and a fleet without monkeys."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A small shop on an embedded Kubernetes cluster, and Simian Army configured for it, all in the process of the test.
+"""A small shop on an embedded Kubernetes cluster, and Simian Army configured for it, all in the test's process.
 
 Four Deployments run on three nodes: ``web`` (4 pods, alone on node-a) and ``checkout`` (2 pods, node-c) opted in to
 faults, ``cart`` opted out, and ``search`` did neither (both node-b). A PodDisruptionBudget keeps both pods of

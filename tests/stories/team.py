@@ -1,4 +1,4 @@
-"""People at a game day: one leads it in a thread of the test or at a terminal, the others give orders."""
+"""Game day participants: one leads it from a test thread or a terminal, and the others send commands."""
 
 from __future__ import annotations
 

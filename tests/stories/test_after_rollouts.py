@@ -1,4 +1,4 @@
-"""``schedule: {after: rollout}``: a monkey runs once a workload rests on a new revision."""
+"""With ``schedule: {after: rollout}``, a monkey runs once a workload's new revision is stable."""
 
 from __future__ import annotations
 

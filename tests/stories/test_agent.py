@@ -1,4 +1,4 @@
-"""The agent runs monkeys on schedule, answers commands, and leaves nothing behind when it stops."""
+"""The agent runs monkeys on schedule, responds to commands, and cleans up when it stops."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Owners hear of a run before it, may spare their workload that day, and nobody else's is hit instead."""
+"""Owners are notified before a run and can skip that day, and no unannounced workload is selected instead."""
 
 from __future__ import annotations
 

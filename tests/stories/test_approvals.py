@@ -1,4 +1,4 @@
-"""A run that needs approval waits for the owners of its targets, and is checked once more before it injects."""
+"""A run that needs approval waits for its targets' owners, and is checked again before the injection."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whoever writes another ledger into the configuration hears what the one before still has, and can copy it."""
+"""When the configured ledger changes, commands report what the old one still contains, and can copy it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The other commands: they print what can be used as it is, and explain in one line what they cannot do."""
+"""The remaining commands print output that can be used directly, and explain errors in one line."""
 
 from __future__ import annotations
 

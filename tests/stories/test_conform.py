@@ -1,4 +1,4 @@
-"""``simian conform`` shows what would not survive a fault, in the cluster or in manifests, and how to mend it."""
+"""``simian conform`` shows what would not survive a fault, in the cluster or in manifests, and how to fix it."""
 
 from __future__ import annotations
 

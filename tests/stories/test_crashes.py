@@ -1,4 +1,4 @@
-"""After a crash every fault is found again, by the ledger, the watchdog's records or the marks on targets, and reverted."""
+"""After a crash, every fault is found in the ledger, the watchdog's records or a target's mark, and reverted."""
 
 from __future__ import annotations
 

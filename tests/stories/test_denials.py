@@ -1,4 +1,4 @@
-"""Why a target got no fault: people read it once in one output, and never read of reasons that are not there."""
+"""The output lists each reason why a target got no fault once, and mentions no reasons if there are none."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A dry run changes nothing, by the file that was typed, also while a live agent works by another one."""
+"""A dry run changes nothing and uses the given configuration, even while a live agent uses another."""
 
 from __future__ import annotations
 

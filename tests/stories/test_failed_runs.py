@@ -1,4 +1,4 @@
-"""A run whose group does not recover in time stops further faults on that group until somebody explains it."""
+"""If a group does not recover in time, further faults on it are blocked until the run is analysed."""
 
 from __future__ import annotations
 

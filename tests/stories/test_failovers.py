@@ -1,4 +1,4 @@
-"""A database fails over: with its own opt-in, once, and to the right result whatever happens to AWS or the agent."""
+"""A failover needs an explicit opt-in, happens once, and gets the right result despite AWS or agent failures."""
 
 from __future__ import annotations
 

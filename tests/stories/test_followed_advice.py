@@ -1,4 +1,4 @@
-"""Whoever follows the advice of `simian why` can get the fault, and no limit of the fleet was lowered for it."""
+"""Following the advice of `simian why` allows the fault, without relaxing any of the fleet's limits."""
 
 from __future__ import annotations
 

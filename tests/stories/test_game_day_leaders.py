@@ -1,4 +1,4 @@
-"""One game day has one leader. Whoever starts it a second time watches, and can give orders."""
+"""A game day has one leader. A user who starts it again joins as a watcher, and can send commands."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A GameDay object runs once for each generation, or on its schedule, and takes orders by its annotation."""
+"""A GameDay object runs once per generation or on its schedule, and accepts commands through an annotation."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""People steer a game day: it waits for them, also after a halt, and its result says what they did."""
+"""A game day waits for its participants' commands, including after a halt, and its result records them."""
 
 from __future__ import annotations
 

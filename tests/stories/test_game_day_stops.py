@@ -1,4 +1,4 @@
-"""A deliberate stop is reported as a stop, by the person who made it. Ann leads each day, and Eve stops it."""
+"""A deliberate stop is reported as such, with the user's name. Ann leads each game day, and Eve stops it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A GameDay object uses only what is released, harms and names only its own namespace, and stays within limits."""
+"""A GameDay object uses only allowed monkeys and probes, affects and names only its namespace, and obeys limits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A game day runs its steps in order, reverts everything when one goes wrong, and goes on after a crash."""
+"""A game day runs its steps in order, reverts everything if one goes wrong, and resumes after a crash."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Each guard denies when it should, through the whole application, and all of them allow what is harmless."""
+"""In the complete application, each guard denies the faults that it should, and all guards allow a harmless one."""
 
 from __future__ import annotations
 

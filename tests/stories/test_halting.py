@@ -1,4 +1,4 @@
-"""Whoever halts the fleet, in whichever way: held faults are reverted, and none starts until the halt is lifted."""
+"""Every kind of halt reverts held faults, and blocks new ones until it is lifted."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The running agent gets a run only from a command with the same configuration, as far as that decides what is hit."""
+"""A command hands a run over to the running agent only if their configurations are equivalent."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A held fault ends at its deadline, and earlier when anything speaks against it."""
+"""A held fault ends at its deadline, or earlier if a condition for it no longer holds."""
 
 from __future__ import annotations
 

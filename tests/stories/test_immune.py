@@ -1,4 +1,4 @@
-"""The immune system: it watches on after a fault or a rollout, stops groups, and rolls back if the owner opted in."""
+"""The immune system keeps watching after a fault or rollout, blocks groups, and rolls back opted-in workloads."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The immune system without monkeys: which rollouts it watches, what it takes back, and what a dry run says."""
+"""The immune system without monkeys: which rollouts it watches and rolls back, and what a dry run reports."""
 
 from __future__ import annotations
 

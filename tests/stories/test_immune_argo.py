@@ -1,4 +1,4 @@
-"""Which steps of an Argo Rollout are watched. The test plays its controller; tests/e2e has the real one."""
+"""Which steps of an Argo Rollout are watched. These tests simulate its controller; tests/e2e uses the real one."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Under GitOps a bad rollout is not rolled back, but handed to a hook and told in a notice."""
+"""Under GitOps, a failed rollout triggers a hook and a notification instead of a rollback."""
 
 from __future__ import annotations
 

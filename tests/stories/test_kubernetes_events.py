@@ -1,4 +1,4 @@
-"""Who is on call sees with kubectl that a fault is a test, who runs it, and how to stop it."""
+"""With kubectl, an on-call engineer can see that a fault is a test, who is running it, and how to stop it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``simian leave`` reverts everything and deletes what the fleet keeps in its cluster, or says what is in the way."""
+"""``simian leave`` reverts all faults and deletes the fleet's objects in the cluster, or reports what prevents that."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Someone removes a fault's mark or edits its target: nothing reports a false revert, and the repair is printed."""
+"""If a fault's mark is removed or its target is edited, no false revert is reported, and the repair is printed."""
 
 import json
 import shlex

@@ -1,4 +1,4 @@
-"""Faults on whole nodes: everybody who runs there is asked, and the nodes come back as they were."""
+"""Node faults need the opt-in of every pod on the node, and restore the node's original state."""
 
 from __future__ import annotations
 

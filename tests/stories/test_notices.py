@@ -1,4 +1,4 @@
-"""``simian check`` finds notices that would not arrive, as ``simian run`` does, and sends a test."""
+"""``simian check`` rejects the same invalid notification settings as ``simian run``, and can send a test message."""
 
 from __future__ import annotations
 

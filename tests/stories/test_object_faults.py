@@ -1,4 +1,4 @@
-"""Faults on workloads, Secrets and pods: whoever depends on the object is asked, and nothing of ours is left."""
+"""Faults on workloads, Secrets and pods need the opt-in of everything that uses the object, and leave no trace."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``simian once`` injects now, under the same guards as the agent, and reverts what it holds when it ends."""
+"""``simian once`` injects immediately, under the same guards as the agent, and reverts its held faults on exit."""
 
 from __future__ import annotations
 

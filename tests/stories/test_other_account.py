@@ -1,4 +1,4 @@
-"""After a crash the configuration leads to another AWS account or toxiproxy server. The fault stays open."""
+"""If the configuration points to another AWS account or toxiproxy server after a crash, the fault stays open."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""After a crash the context leads to another cluster, whose objects have the same names. Nothing there counts."""
+"""If the context points to another cluster after a crash, objects with the same names there do not count."""
 
 from __future__ import annotations
 

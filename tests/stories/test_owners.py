@@ -1,4 +1,4 @@
-"""Each owner is told of harm to their own targets, by receivers that only the configuration names."""
+"""Owners are notified of faults on their own targets, only through the configured receivers."""
 
 from __future__ import annotations
 

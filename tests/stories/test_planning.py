@@ -1,4 +1,4 @@
-"""``simian plan`` shows what the coming runs will hit, and they hit just that."""
+"""``simian plan`` predicts exactly the targets that the upcoming runs select."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A plug-in that breaks, however it does, denies new faults under its name and keeps no fault from being reverted."""
+"""A failing plug-in denies new faults under its own name, and never blocks a revert."""
 
 from __future__ import annotations
 

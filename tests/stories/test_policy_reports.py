@@ -1,4 +1,4 @@
-"""Policy reports: they show what conformity monkeys found, and those of other tools can keep faults away."""
+"""Policy reports publish conformity findings, and reports from other tools can deny faults."""
 
 from __future__ import annotations
 

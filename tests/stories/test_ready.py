@@ -1,4 +1,4 @@
-"""``simian ready`` holds a release back while its workload is under a fault or waits for an analysis."""
+"""``simian ready`` blocks a release while its workload has an active fault or an unanalysed failure."""
 
 from __future__ import annotations
 

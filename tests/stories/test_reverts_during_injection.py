@@ -1,4 +1,4 @@
-"""A revert waits for nothing: neither for the look at a fault's effect, nor for the other faults of its run."""
+"""A revert waits neither for a fault's effect to be observed, nor for the other faults in its run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A monkey selects the targets that its configuration describes, and each of them by a fault that suits it."""
+"""A monkey selects the targets that match its configuration, and chooses a suitable fault for each."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A colleague's published summary shows up in every view, and counts for nothing."""
+"""A colleague's published summary appears in every view, but affects no decision."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Before a Service gets slow, people know what else would follow its endpoints to the proxy pods."""
+"""Before a Service is slowed down, other consumers of its endpoints cause a refusal or a warning."""
 
 from __future__ import annotations
 

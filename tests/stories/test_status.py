@@ -1,4 +1,4 @@
-"""``simian status`` shows the state of the fleet, whatever file it is typed with, and says what that rests on."""
+"""``simian status`` shows the fleet's actual state with any configuration file, and names its sources."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A steady state is measured before, during and after a fault: it held, it was broken, or that is unknown."""
+"""A steady state is measured before, during and after a fault, and is held, broken or inconclusive."""
 
 from __future__ import annotations
 

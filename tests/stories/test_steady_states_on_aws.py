@@ -1,4 +1,4 @@
-"""A steady state and a judge may read their metrics from CloudWatch, also for faults on Kubernetes."""
+"""A steady state and a judge can read their metrics from CloudWatch, even for faults on Kubernetes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A fault that cannot be reverted: its like is denied, the revert is tried again and again, and a person may give up."""
+"""A stuck fault blocks similar faults, and its revert is retried until it succeeds or a user closes the fault."""
 
 from __future__ import annotations
 

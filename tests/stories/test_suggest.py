@@ -1,4 +1,4 @@
-"""``simian suggest`` writes a game day for one workload that can be run as it is."""
+"""``simian suggest`` writes a ready-to-run game day for one workload."""
 
 from __future__ import annotations
 

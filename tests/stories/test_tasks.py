@@ -1,4 +1,4 @@
-"""A shop on ECS loses a task: from the opt-in to the result, and what `simian conform` says of its services."""
+"""Stopping a task in an ECS shop, from the opt-in to the result, and `simian conform` for its services."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A test pod in the engine: what prevents it, what ends it, and that nothing takes it for a fault."""
+"""A test pod in the engine: what denies it, what ends it, and that it never counts as a fault."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The report of `simian test`: what a run stores for it, and what it says if the tests did not run to their end."""
+"""The report of `simian test`: what a run stores for it, and what it shows if the tests did not finish."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""A report says what was tested as it was at that time, whatever has changed since."""
+"""A report describes the workload as it was during the run, regardless of later changes."""
 
 from __future__ import annotations
 

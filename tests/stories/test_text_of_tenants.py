@@ -1,4 +1,4 @@
-"""What a tenant may write on an object is text: no command begins in it, and however long it is, it costs nothing."""
+"""Text that tenants write on objects cannot inject commands, and is cheap to process at any length."""
 
 from __future__ import annotations
 

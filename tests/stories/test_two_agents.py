@@ -1,4 +1,4 @@
-"""Two agents of one fleet: one leads, the other takes over, and no fault is lost or injected twice."""
+"""With two agents in a fleet, the standby takes over from the leader, and no fault is lost or injected twice."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Rules of the conformity monkey say nothing of what they may not read; ``simian check`` says which these are."""
+"""Conformity rules that lack read permissions are skipped, and ``simian check`` lists them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What people should know before a fault is shown by every command that leads to it, and the ledger keeps it."""
+"""A fault's warnings are shown in advance by every relevant command, and recorded in the ledger."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What happens to a weakness after a test has found it: the monkey's order, notifications, exemptions and reports."""
+"""How a known weakness affects the monkey's priorities, notifications, exemptions and reports."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``simian why`` says whether a target can be hit, which guard denies it, and the command that would change that."""
+"""``simian why`` shows whether a target can get a fault, which guard denies it, and the command that would allow it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A shop behind a load balancer leaves a zone, with the default guards."""
+"""A zonal shift of a shop behind a load balancer, with the default guards."""
 
 from __future__ import annotations
 
