@@ -1,4 +1,4 @@
-"""An API server as probes use it: a namespace of their own, short paths, and answers as plain data."""
+"""An API server client for parity probes, with its own namespace, short paths and responses as plain data."""
 
 from __future__ import annotations
 

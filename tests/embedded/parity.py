@@ -1,4 +1,4 @@
-"""What parity tests are made of: the same probe is put to an embedded server and to the real one."""
+"""Helpers for parity tests, which run the same probe against an embedded server and a real one."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Probes of server-side apply."""
+"""Parity probes for server-side apply."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Probes of several requests: pages and watches, versions and dry runs, and what the controllers do."""
+"""Parity probes with several requests: pagination, watches, resource versions, dry runs and controllers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Probes of single requests: which objects are found, what a patch does, and what is refused."""
+"""Parity probes with a single request: selectors, patches and rejected requests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The embedded AWS: an account with a small shop, which records every change and no read."""
+"""The embedded AWS account contains a small shop, and records writes but not reads."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The embedded API server answers what a real one does, but for the differences in simian_army/embedded/README.md."""
+"""The embedded API server responds like a real one, except as listed in simian_army/embedded/README.md."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A Kubernetes in memory for the tests of single fault kinds: one target, and what is around it."""
+"""An in-memory Kubernetes client for testing individual fault kinds, with one target and its related objects."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Examples of what ``route-fault`` changes, with the Services and routes around it."""
+"""Sample targets for ``route-fault``, with their Services and routes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The conformance suite of each built-in fault kind, written as a plug-in author writes it."""
+"""The conformance suite for each built-in fault kind, defined as a plug-in author would define it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is special about the faults on AWS: what they refuse, and what a revert does in each state that it finds."""
+"""The AWS faults: when they are refused, and how they are reverted from each state."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is special about config-fault, dns-fault and secret-fault: the values that they set."""
+"""The values that config-fault, dns-fault and secret-fault set."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every fault kind that we offer passes the conformance suite, like those of plug-ins."""
+"""Every built-in fault kind passes the same conformance suite as plug-ins."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is special about faults that create an object beside their pod: a NetworkPolicy, or a pod that uses up its node."""
+"""Faults that create an object next to the target pod: a NetworkPolicy, or a pod that consumes node resources."""
 
 from __future__ import annotations
 

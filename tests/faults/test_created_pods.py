@@ -1,4 +1,4 @@
-"""The cluster is asked about the pods that a fault will create, and they run as a user that it accepts."""
+"""The pods that a fault creates are checked against the cluster first, and run as a user that it accepts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is special about dependency-latency: it stands between the pods of a namespace and a host outside of the cluster."""
+"""``dependency-latency`` puts a proxy between a namespace's pods and an external host."""
 
 from __future__ import annotations
 

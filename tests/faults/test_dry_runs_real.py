@@ -1,4 +1,4 @@
-"""What a real API server refuses is refused before a fault begins, by policies, quotas or limits, and nothing is created."""
+"""If a real API server's policies, quotas or limits would reject a fault, it is refused before anything is created."""
 
 from __future__ import annotations
 

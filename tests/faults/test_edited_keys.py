@@ -1,4 +1,4 @@
-"""A key that holds a whole file is edited during the fault: the revert removes our part, or the fault is stuck."""
+"""If a key that holds a file is edited during a fault, the revert removes only our change, or the fault is stuck."""
 
 from base64 import b64decode, b64encode
 

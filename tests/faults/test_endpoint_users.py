@@ -1,4 +1,4 @@
-"""Who reads the endpoints of a Service is known before proxy pods take their place, and refused or named."""
+"""Consumers of a Service's endpoints are detected before it is proxied, and cause a refusal or a warning."""
 
 from __future__ import annotations
 

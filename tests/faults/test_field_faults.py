@@ -1,4 +1,4 @@
-"""Faults that change one field of an object restore it later, and keep whatever others wrote to the object meanwhile."""
+"""Faults that change one field restore it later, and preserve other changes made to the object in the meantime."""
 
 from __future__ import annotations
 

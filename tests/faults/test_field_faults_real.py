@@ -1,4 +1,4 @@
-"""Faults that change a field of an object, on a real API server: releases go through during the fault and afterwards."""
+"""On a real API server, releases succeed during and after a fault that changes one of an object's fields."""
 
 from __future__ import annotations
 

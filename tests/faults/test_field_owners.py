@@ -1,4 +1,4 @@
-"""After a fault a field belongs to the managers that owned it before, so that their next release does not conflict."""
+"""A fault returns each field to its previous managers, so that their next release does not conflict."""
 
 from __future__ import annotations
 

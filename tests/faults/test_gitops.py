@@ -1,4 +1,4 @@
-"""People know before a fault that GitOps would end it early, and which setting keeps it from that."""
+"""A warning shows in advance that a GitOps tool would end a fault early, and names the setting that prevents it."""
 
 from __future__ import annotations
 

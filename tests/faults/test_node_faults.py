@@ -1,4 +1,4 @@
-"""What is special about node-cordon, node-drain and node-taint: what of a node is ours, and which pods must leave."""
+"""node-cordon, node-drain and node-taint: which node fields they change, and which pods they evict."""
 
 from __future__ import annotations
 

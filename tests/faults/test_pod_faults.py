@@ -1,4 +1,4 @@
-"""What is special about the faults on one pod that stop it or its containers."""
+"""Faults that stop a single pod or its containers."""
 
 from __future__ import annotations
 

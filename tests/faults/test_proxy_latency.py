@@ -1,4 +1,4 @@
-"""What is special about proxy-latency: when its toxics have an effect, and what a revert says about others."""
+"""``proxy-latency``: when its toxics take effect, and how the revert reports other users' changes."""
 
 from __future__ import annotations
 

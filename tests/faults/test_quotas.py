@@ -1,4 +1,4 @@
-"""Proxy pods are refused before anything begins if a ResourceQuota leaves no room for both."""
+"""A fault is refused in advance if a ResourceQuota has no room for both proxy pods."""
 
 from __future__ import annotations
 

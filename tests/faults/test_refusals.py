@@ -1,4 +1,4 @@
-"""What each fault on Kubernetes refuses before it changes anything, with what to do instead."""
+"""The conditions under which each Kubernetes fault is refused before it changes anything, and the suggested fixes."""
 
 from __future__ import annotations
 

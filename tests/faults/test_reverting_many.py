@@ -1,4 +1,4 @@
-"""Faults of one kind that end together are reverted with few requests, and with the same result as one by one."""
+"""Faults of one kind that end together are reverted in few requests, with the same result as individual reverts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``route-fault`` asks everybody behind the routes, reports only what is known, and leaves no fault in a changed list."""
+"""``route-fault`` needs every backend's opt-in, reports only verified effects, and reverts even in an edited list."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is special about secret-fault: the true value is in one backup Secret and nowhere else, and is never lost."""
+"""``secret-fault`` stores the original value only in a backup Secret, and never loses it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is special about service-latency: its pods must be ready first, they measure, and its revert waits for that."""
+"""``service-latency`` waits for its proxy pods to be ready, and for their measurements before it reverts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which Services get no proxy pods in front of them, and the reason that people read."""
+"""The Services that cannot be proxied, and the reason given for each."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The parameters of faults on connections become toxics, and what has no effect or a wrong one is refused."""
+"""Fault parameters are converted to toxics, and those with no effect or an unintended one are refused."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Everything that a fault adds is in its undo data: the revert needs none of our annotations."""
+"""A fault's undo data covers everything that it adds, so the revert does not depend on our annotations."""
 
 from contextlib import closing
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""What is special about scale-down, rollout-restart and job-suspend: which pods they stop, and when they take effect."""
+"""scale-down, rollout-restart and job-suspend: which pods they stop, and when they take effect."""
 
 from __future__ import annotations
 

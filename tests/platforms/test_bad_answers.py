@@ -1,6 +1,6 @@
-"""What the adapters of Kubernetes, AWS and toxiproxy say when their server fails.
+"""The errors that the Kubernetes, AWS and toxiproxy adapters raise when their server fails.
 
-A change is sent once. If the change may have been applied, the error is Unknown; every other error says that nothing was changed.
+A write is sent once. If it may have been applied, the error is Unknown; any other error means that nothing changed.
 A read is tried three times.
 """
 

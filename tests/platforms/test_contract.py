@@ -1,4 +1,4 @@
-"""What every platform promises, on the embedded servers, a real API server, moto and a real toxiproxy."""
+"""The contract that every platform meets, tested on the embedded servers, a real API server, moto and toxiproxy."""
 
 from __future__ import annotations
 

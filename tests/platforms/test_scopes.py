@@ -1,4 +1,4 @@
-"""Which namespaces, accounts or servers are meant where several lists of patterns hold at once."""
+"""Which namespaces, accounts or servers are in scope when several lists of patterns apply."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A proxy pod in this process: an embedded toxiproxy, a backend, and files in place of those of Linux and Kubernetes."""
+"""An in-process proxy pod: an embedded toxiproxy, a backend, and substitutes for the Linux and Kubernetes files."""
 
 from __future__ import annotations
 

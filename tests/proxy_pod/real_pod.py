@@ -1,4 +1,4 @@
-"""The processes of a proxy pod in Linux namespaces of their own, with the real toxiproxy, and a web server."""
+"""A proxy pod's processes in their own Linux namespaces, with the real toxiproxy and a web server."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A proxy pod tells its clients from its own probes, and can defer the delay until its callers are restarted."""
+"""A proxy pod distinguishes clients from its own probes, and can defer the delay until the callers have restarted."""
 
 import ssl
 from contextlib import closing, suppress

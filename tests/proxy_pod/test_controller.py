@@ -1,4 +1,4 @@
-"""A proxy pod slows connections down until the fault is over, whichever of its parts is restarted."""
+"""A proxy pod delays connections until the fault ends, even if any of its components restarts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The forwarder between toxiproxy and a Service or a host outside of the cluster, here servers on loopback."""
+"""The forwarder between toxiproxy and a Service or external host, tested with servers on loopback."""
 
 from __future__ import annotations
 

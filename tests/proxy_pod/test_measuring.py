@@ -1,4 +1,4 @@
-"""The numbers that the sidecar reports."""
+"""The measurements that the sidecar reports."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Traffic through the real toxiproxy is normal after the fault, whichever process was killed and whatever clients do."""
+"""Traffic through the real toxiproxy returns to normal after a fault, despite killed processes and stalled clients."""
 
 from __future__ import annotations
 

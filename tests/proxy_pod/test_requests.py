@@ -1,4 +1,4 @@
-"""What a sidecar sends to measure a Service or a host, to servers on loopback."""
+"""The requests that a sidecar sends to measure a Service or host, tested with servers on loopback."""
 
 from __future__ import annotations
 

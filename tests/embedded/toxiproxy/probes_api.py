@@ -1,4 +1,4 @@
-"""Probes: what the HTTP API answers."""
+"""Parity probes for toxiproxy's HTTP API."""
 
 from __future__ import annotations
 

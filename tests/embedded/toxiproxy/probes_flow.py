@@ -1,4 +1,4 @@
-"""Probes: what toxics do to the data and connections that pass through a proxy."""
+"""Parity probes for the effect of toxics on a proxy's data and connections."""
 
 from __future__ import annotations
 

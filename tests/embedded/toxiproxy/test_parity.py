@@ -1,4 +1,4 @@
-"""The embedded toxiproxy behaves like a real one, but for the differences in simian_army/embedded/README.md."""
+"""The embedded toxiproxy behaves like a real one, except as listed in simian_army/embedded/README.md."""
 
 from __future__ import annotations
 

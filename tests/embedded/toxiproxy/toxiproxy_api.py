@@ -1,4 +1,4 @@
-"""A toxiproxy as probes use it: its API, a server behind its proxies that echoes, and clients before them."""
+"""Helpers for toxiproxy's parity probes: an API client, an upstream echo server, and clients for the proxies."""
 
 from __future__ import annotations
 

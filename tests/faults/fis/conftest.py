@@ -1,4 +1,4 @@
-"""One embedded AWS for the tests of a file, emptied for each."""
+"""One embedded AWS server per test file, which is reset for each test."""
 
 from __future__ import annotations
 

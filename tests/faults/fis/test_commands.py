@@ -1,4 +1,4 @@
-"""The commands answer for experiment templates, and a fleet without the fault asks FIS nothing."""
+"""The commands support experiment templates, and a fleet without the ``fis`` fault never calls FIS."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An experiment is started once, followed, and stopped, and its result is true, whatever FIS does meanwhile."""
+"""An experiment is started once, monitored and stopped, and gets the correct result however FIS behaves."""
 
 from __future__ import annotations
 

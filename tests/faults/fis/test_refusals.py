@@ -1,4 +1,4 @@
-"""A template is started only if all that it could affect is known, and has agreed. `simian why` says what is missing."""
+"""A template runs only if every resource that it could affect is known and opted in. `simian why` explains denials."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Services and tasks in the embedded AWS, as their administrator makes and changes them."""
+"""Create and change ECS services and tasks in the embedded AWS, as an administrator would."""
 
 from __future__ import annotations
 

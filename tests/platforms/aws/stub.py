@@ -1,4 +1,4 @@
-"""An AWS that answers exactly what a test tells it to: what moto never says."""
+"""A stub AWS server with scripted responses, for those that moto never returns."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Many instances are read with few requests, and in full only where they are not as expected."""
+"""Many instances are read in few requests, and in full only if their state is unexpected."""
 
 from __future__ import annotations
 

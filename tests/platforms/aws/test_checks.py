@@ -1,4 +1,4 @@
-"""`simian check` tries every permission that the configuration needs by dry runs, and names the missing action."""
+"""`simian check` tests each required AWS permission with a dry run, and names any missing action."""
 
 from __future__ import annotations
 

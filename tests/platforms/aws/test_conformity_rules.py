@@ -1,4 +1,4 @@
-"""The conformity monkey finds what the loss of a zone or machine would hurt in an AWS account."""
+"""The conformity monkey reports AWS resources that would not survive the loss of a zone or instance."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How tasks of ECS are found, and when their service is healthy."""
+"""Finding ECS tasks, and checking the health of their service."""
 
 from __future__ import annotations
 

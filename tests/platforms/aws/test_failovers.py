@@ -1,4 +1,4 @@
-"""What `db-failover` refuses, what it takes for proof, and what is known of databases and caches."""
+"""`db-failover`: its refusals, its evidence of a failover, and the facts about databases and caches."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which instances and Auto Scaling groups a selector finds, in which accounts and regions, and what is known of each."""
+"""Finding instances and Auto Scaling groups by selector across accounts and regions, and their facts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Health of a group of instances: how many are in service, which come and go, and how few there may be."""
+"""The health of a group of instances: how many are in service, launching or terminating, and the minimum size."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""With which credentials the adapter acts, in which accounts, and that it never acts in another."""
+"""The credentials that the AWS adapter uses, and its restriction to the configured accounts."""
 
 from __future__ import annotations
 

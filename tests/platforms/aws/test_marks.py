@@ -1,4 +1,4 @@
-"""A mark on an instance or a group is a few tags: written in one request, signed, and removed only by its own run."""
+"""A mark on an instance or group is a set of signed tags, written in one request and removed only by its own run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`simian iam` prints what a configuration needs on AWS, and no more."""
+"""`simian iam` prints exactly the AWS permissions that a configuration needs."""
 
 from __future__ import annotations
 

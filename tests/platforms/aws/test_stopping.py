@@ -1,4 +1,4 @@
-"""Around the stop of an instance: what it would lose, and the schedule that starts it again without us."""
+"""Stopping an instance: the data or address that it would lose, and the schedule that restarts it without the agent."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Label selectors over AWS tags: they mean what they mean in Kubernetes, and AWS filters as much of them as it can."""
+"""Label selectors match AWS tags as they would Kubernetes labels, and are filtered at the server where possible."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What `task-stop` refuses, what it sends, and when it sees its effect."""
+"""`task-stop`: its refusals, its requests, and how it observes its effect."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What `zone-shift` refuses, which zone it leaves, and how it finds and cancels its own shift."""
+"""`zone-shift`: its refusals, its choice of zone, and how it finds and cancels its own shift."""
 
 from __future__ import annotations
 

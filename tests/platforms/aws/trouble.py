@@ -1,4 +1,4 @@
-"""Let the embedded AWS deny an action, or leave it unanswered."""
+"""Make the embedded AWS deny an action, or never respond to it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An embedded AWS that a test fills and reads as its administrator, and the adapter connected to it."""
+"""An embedded AWS account that tests populate and inspect as its administrator, with an adapter connected to it."""
 
 from __future__ import annotations
 

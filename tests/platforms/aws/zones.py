@@ -1,4 +1,4 @@
-"""An embedded AWS with resources in three zones, and what makes them."""
+"""An embedded AWS account with helpers that create resources in three zones."""
 
 from __future__ import annotations
 

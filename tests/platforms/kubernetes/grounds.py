@@ -1,4 +1,4 @@
-"""An API server, embedded or real, with a namespace for one test, which fills it without our own adapter."""
+"""An embedded or real API server with a namespace for each test, which is populated without using our adapter."""
 
 from __future__ import annotations
 

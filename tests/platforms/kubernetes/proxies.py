@@ -1,4 +1,4 @@
-"""Proxies on loopback: HTTP, with TLS or without, and SOCKS5. All that they tunnel goes to one port of loopback."""
+"""HTTP, HTTPS and SOCKS5 proxies on loopback, which tunnel every connection to one loopback port."""
 
 from __future__ import annotations
 

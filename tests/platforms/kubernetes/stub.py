@@ -1,4 +1,4 @@
-"""Kubernetes objects as plain JSON, a small API server over them, and the adapter connected without real waits."""
+"""Kubernetes objects as plain JSON, a small API server that serves them, and an adapter that never really waits."""
 
 from __future__ import annotations
 

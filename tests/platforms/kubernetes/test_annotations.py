@@ -1,4 +1,4 @@
-"""Halts and approvals are annotations that somebody writes with kubectl: they are read with their author and time."""
+"""Reading the annotations for halts and approvals, with their author and time."""
 
 from __future__ import annotations
 

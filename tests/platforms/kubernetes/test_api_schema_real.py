@@ -1,4 +1,4 @@
-"""What we refuse in a manifest, a real API server refuses too; and it fills in the defaults that we fill in."""
+"""Our manifest validation rejects only what a real API server rejects, and applies the same defaults."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`simian check` asks for every permission that the configuration needs, where it needs it, and names the missing rule."""
+"""`simian check` tests each required Kubernetes permission in the right scope, and names any missing rule."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The addresses in a cluster to which a fault on a host outside of it never leads."""
+"""The in-cluster addresses to which a fault on an external host must never connect."""
 
 from __future__ import annotations
 

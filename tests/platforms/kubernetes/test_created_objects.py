@@ -1,4 +1,4 @@
-"""What the configuration wants on every object is on those that agent and faults create."""
+"""The configured labels and annotations are added to every object that the agent or a fault creates."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a kubeconfig gives is what the official client makes of it, and what kubectl makes of several."""
+"""A kubeconfig yields the same credentials as in the official client, and several are merged as in kubectl."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""How many pods of a workload may be stopped, by its PodDisruptionBudgets and autoscalers.
+"""How many of a workload's pods its PodDisruptionBudgets and autoscalers allow to be stopped.
 
-tests/platforms/kubernetes/test_on_clusters.py compares this with what the eviction API answers.
+tests/platforms/kubernetes/test_on_clusters.py compares this with the responses of the eviction API.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Many evictions are sent at once, each once, and only while the fault lasts and this agent leads."""
+"""Each eviction in a batch is sent once, and only while the fault is active and this agent is the leader."""
 
 from __future__ import annotations
 

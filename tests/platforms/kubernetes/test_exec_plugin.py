@@ -1,4 +1,4 @@
-"""A program that gives credentials runs as kubectl runs it, and never for longer than it may."""
+"""Credential plug-ins run as they do in kubectl, but with a time limit."""
 
 from __future__ import annotations
 

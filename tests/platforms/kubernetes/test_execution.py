@@ -1,4 +1,4 @@
-"""Running a command in a container: through a websocket whose frames have the number of their channel first."""
+"""Running a command in a container, over a WebSocket whose frames start with a channel number."""
 
 from __future__ import annotations
 

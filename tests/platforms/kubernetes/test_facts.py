@@ -1,4 +1,4 @@
-"""Facts of targets: their node, zone and region, the ConfigMaps and Secrets that a pod uses, and disruption budgets."""
+"""Facts about targets: their node, zone, region and disruption budgets, and the ConfigMaps and Secrets of a pod."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which targets a selector finds, what is known of each, and how few requests that takes."""
+"""Finding targets by selector: the matches, their facts, and the number of requests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Health says whether a workload has enough ready pods, and whether it is changing by itself."""
+"""A workload's health shows whether it has enough ready pods, and whether it is rolling out or scaling."""
 
 from __future__ import annotations
 

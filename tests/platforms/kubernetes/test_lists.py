@@ -1,4 +1,4 @@
-"""Lists are read page by page to their end; an object that cannot be read hides no other."""
+"""Lists are read to the last page, and an unreadable object does not hide the others."""
 
 from __future__ import annotations
 

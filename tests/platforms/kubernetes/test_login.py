@@ -1,4 +1,4 @@
-"""The adapter logs in as kubectl does with the same kubeconfig, to the cluster that simian.yaml names and to no other."""
+"""The adapter logs in as kubectl does with the same kubeconfig, and only to the cluster in simian.yaml."""
 
 from __future__ import annotations
 

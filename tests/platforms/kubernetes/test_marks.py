@@ -1,4 +1,4 @@
-"""Marks on nodes and pods: found by label, believed only if signed for that object, removed only by their own run."""
+"""Marks on nodes and pods are found by label, trusted only if signed for that object, and removed only by their run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which nodes take the pods of a workload, as the scheduler decides it."""
+"""Which nodes can run a workload's pods, according to the scheduler's rules."""
 
 from __future__ import annotations
 

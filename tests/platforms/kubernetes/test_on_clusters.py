@@ -1,4 +1,4 @@
-"""What only Kubernetes promises, asked on the embedded API server and on a real one."""
+"""Kubernetes-specific behaviour, tested on both the embedded API server and a real one."""
 
 from __future__ import annotations
 

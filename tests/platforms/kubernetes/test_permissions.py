@@ -1,4 +1,4 @@
-"""The permissions that agent, undertaker and `simian leave` are given are as few as their faults and namespaces need."""
+"""The agent, the watchdog and `simian leave` get only the permissions that their faults and namespaces need."""
 
 from __future__ import annotations
 

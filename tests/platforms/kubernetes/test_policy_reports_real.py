@@ -1,4 +1,4 @@
-"""A real API server accepts our policy reports by the definition of Kyverno, and deletes them with their workload."""
+"""A real API server accepts our policy reports under Kyverno's CRD, and deletes them with their workload."""
 
 from __future__ import annotations
 

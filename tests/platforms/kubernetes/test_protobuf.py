@@ -1,4 +1,4 @@
-"""Metadata in protobuf is read as the same metadata in JSON, whatever it contains."""
+"""Any metadata decodes to the same values from protobuf as from JSON."""
 
 from __future__ import annotations
 

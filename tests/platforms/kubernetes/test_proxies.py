@@ -1,4 +1,4 @@
-"""Clusters behind a proxy: everything goes through it, as with kubectl, and an error names it."""
+"""All requests to a cluster go through its configured proxy, as with kubectl, and errors name the proxy."""
 
 from __future__ import annotations
 

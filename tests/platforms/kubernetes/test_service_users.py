@@ -1,4 +1,4 @@
-"""Lists of custom resources: what the cluster does not serve costs one answer, and what fails is told by its name."""
+"""Listing custom resources: types that the cluster does not serve cost one request, and failed lists are named."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a fault tests: the images and the revision of an object, as far as it tells."""
+"""Reading the images and revision of the object that a fault tests."""
 
 from __future__ import annotations
 

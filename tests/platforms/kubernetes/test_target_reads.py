@@ -1,4 +1,4 @@
-"""The check of one target reads what it needs at once, and each object a single time."""
+"""Checking a target reads each object that it needs only once, and sees the latest changes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A search that is repeated asks only for what has changed, and lists everything again whenever that is in doubt."""
+"""A repeated search fetches only the changes, and lists everything again if it may have missed one."""
 
 from __future__ import annotations
 

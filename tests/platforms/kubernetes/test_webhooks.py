@@ -1,4 +1,4 @@
-"""Which Services the API server itself calls: pods behind them are not stopped like others."""
+"""Finding the Services that the API server calls, whose pods are protected from faults."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Facts that take more than the workload's own manifest: its budgets, its limits, and where its pods run."""
+"""Workload facts that come from other objects: disruption budgets, limits and pod placement."""
 
 from __future__ import annotations
 

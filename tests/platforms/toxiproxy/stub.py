@@ -1,4 +1,4 @@
-"""The toxiproxy adapter connected to a server, and proxies as the API answers them."""
+"""A toxiproxy adapter connected to a server, and proxies in the API's response format."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The name of a toxic is its mark: signed with the fleet key for one proxy on one server."""
+"""A toxic's name is its mark, which is signed with the fleet key for one proxy on one server."""
 
 from __future__ import annotations
 

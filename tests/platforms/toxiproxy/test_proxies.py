@@ -1,6 +1,6 @@
-"""What the toxiproxy adapter finds and how it adds and removes toxics, on the embedded server and on a real one.
+"""The toxiproxy adapter finds proxies, and adds and removes toxics, on both the embedded server and a real one.
 
-Toxics are checked before they are sent, because the server accepts anything, and compared with what it then has.
+The server accepts any value, so toxics are validated before they are sent, and read back afterwards.
 """
 
 from __future__ import annotations

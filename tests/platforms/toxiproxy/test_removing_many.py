@@ -1,4 +1,4 @@
-"""Many toxics of one server are removed with a list before and one after; one that fails keeps back no other."""
+"""A batch of toxics is removed with one listing before and one after, and one failure does not block the rest."""
 
 from __future__ import annotations
 

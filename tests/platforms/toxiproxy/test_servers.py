@@ -1,4 +1,4 @@
-"""The adapter and its library with several toxiproxy servers, and with others than a toxiproxy."""
+"""The adapter and its library with several toxiproxy servers, and with servers that are not toxiproxy."""
 
 from __future__ import annotations
 
