@@ -1,4 +1,4 @@
-"""Debian's Chromium, for tests of pages. They are marked `real`."""
+"""Provide Debian's Chromium for browser tests, which are marked `real`."""
 
 from __future__ import annotations
 

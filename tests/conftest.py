@@ -1,4 +1,4 @@
-"""Fixtures for all tests: the real parts that a test may ask for, and what keeps tests apart from the machine they run on."""
+"""Shared fixtures, which provide real components and isolate tests from the host machine."""
 
 from __future__ import annotations
 

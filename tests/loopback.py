@@ -1,4 +1,4 @@
-"""Keep tests on this machine: every connection to another one is refused before it is made."""
+"""Block connections to other machines during tests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The mark that the agent gives a fault."""
+"""Build the mark that the agent writes for a fault."""
 
 from __future__ import annotations
 

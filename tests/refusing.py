@@ -1,4 +1,4 @@
-"""A port that refuses connections and belongs to the test."""
+"""Reserve a port that refuses connections."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An HTTP server on loopback that answers exactly what a test tells it to, or breaks off, or never answers."""
+"""An HTTP server on loopback that returns scripted responses, drops the connection, or never responds."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A benchmark fails on its regression limits, and only reports on its targets."""
+"""A benchmark fails if it exceeds a regression limit, but only reports a missed target."""
 
 from __future__ import annotations
 

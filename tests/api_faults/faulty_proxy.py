@@ -1,4 +1,4 @@
-"""A proxy in front of the server of a platform. It refuses or breaks off the requests that a test names."""
+"""A proxy in front of a platform's API server, which rejects or interrupts selected requests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whatever goes wrong with one request of an agent, its fault happens once at most, ends, and the ledger knows of it."""
+"""If any one API request fails, the fault is still injected at most once, ends, and is recorded in the ledger."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""iCalendar texts, as calendar programs write them."""
+"""Sample iCalendar files, in the format that calendar applications export."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""A blackout ends with the first minute that it does not cover, also when the clocks change.
+"""A blackout ends at the first minute outside its window, even across a daylight saving change.
 
-What it covers is compared in tests/oracle.
+tests/oracle checks which times a blackout covers.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The events of an iCalendar file are understood as calendar programs mean them; a file in doubt is refused."""
+"""iCalendar events are interpreted as in calendar applications, and ambiguous files are rejected."""
 
 from __future__ import annotations
 

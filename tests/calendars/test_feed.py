@@ -1,4 +1,4 @@
-"""A calendar is read again in time; its last copy counts until it is too old, and then no fault starts."""
+"""Calendar feeds are refreshed on time. A cached copy is used until it is stale, after which faults are denied."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Public holidays are those of a country by its code; a year with unknown holidays is an error."""
+"""Public holidays are looked up by country code, and a year without holiday data is an error."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What somebody types finds the right command, or help that does no harm."""
+"""Command lookup and help. A mistyped command never leads to a suggestion that injects faults."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A wait counts down on a terminal, and is one plain line in a log."""
+"""A wait shows a countdown on a terminal, and a single plain line in a log."""
 
 from __future__ import annotations
 

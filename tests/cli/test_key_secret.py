@@ -1,4 +1,4 @@
-"""``simian init --key-secret``: the watchdog of the chart makes the fleet key."""
+"""``simian init --key-secret``, with which the chart's watchdog generates the fleet key."""
 
 from __future__ import annotations
 

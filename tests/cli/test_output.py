@@ -1,4 +1,4 @@
-"""Everything that is printed fits the terminal, and a command can still be pasted."""
+"""Output fits the terminal's width, and wrapped commands can still be pasted."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The agent's image of this tree, in a cache that all checkouts share."""
+"""Build the agent's image from this source tree, using a cache that all checkouts share."""
 
 from __future__ import annotations
 

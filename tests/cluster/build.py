@@ -1,4 +1,4 @@
-"""Binaries for tests: one that cannot be built skips the test, or fails it in CI."""
+"""Build the binaries that tests need. If a build fails, the test is skipped, or fails in CI."""
 
 from __future__ import annotations
 

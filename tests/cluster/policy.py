@@ -1,4 +1,4 @@
-"""If a real part is missing, tests are skipped on a person's machine and fail in CI."""
+"""A test that lacks a real component is skipped on a developer's machine, and fails in CI."""
 
 from __future__ import annotations
 

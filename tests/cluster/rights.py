@@ -1,4 +1,4 @@
-"""Create service accounts with given rights on a real cluster."""
+"""Create service accounts with the given permissions on a real cluster."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The real controllers of Argo Rollouts and Flagger, on a real control plane."""
+"""Run the real Argo Rollouts and Flagger controllers on a real control plane."""
 
 from __future__ import annotations
 

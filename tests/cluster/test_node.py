@@ -1,4 +1,4 @@
-"""The real node serves what runs on it, has no way out, and leaves nothing on the machine."""
+"""The real node runs pods and serves their traffic, has no outside network access, and cleans up after itself."""
 
 from __future__ import annotations
 

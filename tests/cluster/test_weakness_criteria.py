@@ -1,4 +1,4 @@
-"""The weaknesses and table cells that follow from the facts of a real failure."""
+"""Deriving the expected weaknesses and table cells from the observations of a real failure."""
 
 import pytest
 from msgspec.structs import replace

@@ -1,4 +1,4 @@
-"""A configuration with every key, and what is reported if another value stands at one of them."""
+"""A configuration that sets every key, and helpers that report the errors when one value is replaced."""
 
 from __future__ import annotations
 

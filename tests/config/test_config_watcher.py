@@ -1,4 +1,4 @@
-"""A running agent takes a changed configuration, refuses a wrong one, and says which one is in force."""
+"""A running agent reloads a changed configuration, rejects an invalid one, and reports which one is active."""
 
 from __future__ import annotations
 

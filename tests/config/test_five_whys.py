@@ -1,4 +1,4 @@
-"""The file of an analysis holds one to five whys, each with its remedy and owner."""
+"""An analysis file has one to five causes, each with a remedy and an owner."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The file of a game day is read as it is meant, and each mistake has its line and what to write instead."""
+"""Parsing game day files. Each error has a line number and a suggested fix."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A configuration file is read as it is meant and saved, or refused with the line of each mistake."""
+"""Loading configuration files however they were saved, and reporting each error with its line number."""
 
 from __future__ import annotations
 

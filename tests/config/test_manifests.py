@@ -1,4 +1,4 @@
-"""Manifests are read as kubectl reads them, and each part of an object knows its line."""
+"""Manifests are parsed as kubectl parses them, and each field keeps its line number."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every mistake in simian.yaml is reported at its key, in plain words, and with what to write instead."""
+"""Every error in simian.yaml is reported with its key, a clear message and a suggested fix."""
 
 from __future__ import annotations
 

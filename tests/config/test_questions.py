@@ -1,4 +1,4 @@
-"""``simian check`` asks about what is valid but seldom meant, with the line to change, and counts no problem."""
+"""``simian check`` warns about valid but suspicious settings, with their line numbers, and does not fail."""
 
 from __future__ import annotations
 

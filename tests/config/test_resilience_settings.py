@@ -1,4 +1,4 @@
-"""The settings and options that choose the size of a burst and the length of an outage."""
+"""The settings and options for the size of a burst and the length of an outage."""
 
 import pytest
 

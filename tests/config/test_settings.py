@@ -1,4 +1,4 @@
-"""What the keys of simian.yaml mean, and what holds without them."""
+"""The meaning and default value of the keys in simian.yaml."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The fixtures of the console's tests: the shop of the stories, a console for it, and Chromium."""
+"""Fixtures for the console's tests: the embedded shop, a console for it, and Chromium."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Files of game days for the shop, and somebody who presses the buttons of the view *game day*."""
+"""Game day files for the shop, and a user who presses the buttons on the console's *Game day* page."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who may ask the console, and what it does with a name. All requests go to a console that the test has started."""
+"""The console's access control and its handling of user names. Each test starts its own console."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The coverage table on the console's first page, and the page of a workload."""
+"""The coverage table on the console's home page, and the workload page."""
 
 from __future__ import annotations
 

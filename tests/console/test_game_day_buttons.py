@@ -1,4 +1,4 @@
-"""People start a game day on the page and give it orders. Only pause and stop need no `console.start`."""
+"""Starting and controlling a game day from the console. Only pause and stop work without `console.start`."""
 
 from __future__ import annotations
 

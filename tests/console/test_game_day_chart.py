@@ -1,4 +1,4 @@
-"""The view *game day* draws steps and probes on one axis of time, from the ledger alone, and says the same in words."""
+"""The *Game day* page plots steps and probes from the ledger on one time axis, and has a text alternative."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The view *now*, and its buttons."""
+"""The console's *Now* page and its buttons."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`simian console`, and the console of `simian run`, as processes that signals end."""
+"""How `simian console` and the console in `simian run` start as processes, and stop on a signal."""
 
 from __future__ import annotations
 

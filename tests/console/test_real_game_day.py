@@ -1,4 +1,4 @@
-"""Two people run a game day in Chromium, each in a browser of their own."""
+"""Two users run a game day, each in a separate Chromium browser."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The view *was it us?*."""
+"""The console's *Was it us?* page."""
 
 from __future__ import annotations
 

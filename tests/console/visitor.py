@@ -1,4 +1,4 @@
-"""Use a console that the test has started, over HTTP, as its page does."""
+"""An HTTP client that sends the same requests to a test's console as a browser does."""
 
 from __future__ import annotations
 

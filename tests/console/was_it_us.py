@@ -1,4 +1,4 @@
-"""Ask the console "Was it us?"."""
+"""Query the console's *Was it us?* page."""
 
 from __future__ import annotations
 

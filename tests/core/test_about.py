@@ -1,4 +1,4 @@
-"""What people read on an object during a fault: that it is a test, and how to stop it."""
+"""The annotation that identifies an active fault as a test, and explains how to stop it."""
 
 from __future__ import annotations
 

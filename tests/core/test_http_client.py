@@ -1,4 +1,4 @@
-"""The HTTP client enforces its deadline and size limit, and one rule each for proxies and redirects."""
+"""The HTTP client enforces its deadline and size limit, and handles proxies and redirects consistently."""
 
 import socket
 import ssl

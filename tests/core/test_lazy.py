@@ -1,4 +1,4 @@
-"""What is made late is made once, and only if somebody looks it up."""
+"""Lazy values are computed only once, on first access."""
 
 from __future__ import annotations
 

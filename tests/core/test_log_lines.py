@@ -1,4 +1,4 @@
-"""Untrusted text starts no line of its own, and gives a CI runner no command."""
+"""Untrusted text cannot start a new log line, or inject a command into a CI runner."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A mark on a target is signed: nobody can change it, copy it to another target, or write one without the key."""
+"""Marks are signed, so they cannot be altered, copied to another target, or forged without the key."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""LabelSelector objects mean what the documentation of Kubernetes says; tests/parsers does the same for queries."""
+"""LabelSelector objects match as the Kubernetes documentation describes. tests/parsers covers selector strings."""
 
 from __future__ import annotations
 

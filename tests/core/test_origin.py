@@ -1,4 +1,4 @@
-"""A successful revert is believed only in the cluster where the fault was injected."""
+"""A successful revert counts only in the cluster where the fault was injected."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Payloads store what they are given under the released keys, and read any row."""
+"""Event payloads store their fields under the released keys, and can read any row."""
 
 import ast
 import inspect

@@ -1,4 +1,4 @@
-"""Plug-ins are found by their entry points; one that cannot be used says why."""
+"""Plug-ins are discovered through entry points, and an unusable one is reported with the reason."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""msgspec crashes the process if two threads prepare the same type at once, so what threads read has a decoder."""
+"""Decoders are created at import, because msgspec crashes if two threads prepare the same type concurrently."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Commands to paste: what tenants write stays one word in them, whatever it says."""
+"""Text from tenants always stays a single shell word in a suggested command."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Two URLs name the same server if scheme, host, port and path are the same, however they are written."""
+"""Two URLs refer to the same server if their normalised scheme, host, port and path are equal."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The clock of a server is known from the header Date of its answer, as exactly as that can be."""
+"""Estimating a server's clock from the Date header of its response."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Ctrl-C sets an event, whatever the main thread does at that moment."""
+"""Ctrl-C sets an event, regardless of what the main thread is doing."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The command that spares an object on one day, and the annotation that it writes."""
+"""The command that exempts an object from faults for one day, and the annotation that it writes."""
 
 from __future__ import annotations
 

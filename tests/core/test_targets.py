@@ -1,3 +1,5 @@
+"""Resolving the target names that users type."""
+
 import pytest
 
 from simian_army.core.model import Target

@@ -1,4 +1,4 @@
-"""Lengths of time are written in plain words, and what tenants wrote is quoted, so that it cannot pass for ours."""
+"""Formatting durations, and quoting text from tenants so that it cannot be mistaken for our own output."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How long a pod may stay on a tainted node is decided as the scheduler and the taint manager of Kubernetes do."""
+"""Tolerations decide how long a pod may stay on a tainted node, as in the Kubernetes scheduler and taint manager."""
 
 from __future__ import annotations
 

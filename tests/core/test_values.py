@@ -1,4 +1,4 @@
-"""Plug-ins handle our public values as the frozen dataclasses that they look like."""
+"""Plug-ins can use the public value types as if they were frozen dataclasses."""
 
 import dataclasses
 from pprint import pformat

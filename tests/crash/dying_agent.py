@@ -1,4 +1,4 @@
-"""An agent in a process of its own, which is killed at one step of its first fault."""
+"""An agent in a separate process, which is killed at a chosen step of its first fault."""
 
 from __future__ import annotations
 

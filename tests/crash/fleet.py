@@ -1,4 +1,4 @@
-"""One fleet in a folder: its configuration with a monkey for one fault kind, its ledger, and its watchdog's records."""
+"""A fleet in a directory, with a ledger, watchdog records and a monkey for one fault kind."""
 
 from __future__ import annotations
 

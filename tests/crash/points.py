@@ -1,4 +1,4 @@
-"""The steps of a fault at which an agent is killed, and the fault kinds that this is done with."""
+"""The steps at which the crash tests kill an agent, and the fault kinds that they cover."""
 
 from __future__ import annotations
 

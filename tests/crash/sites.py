@@ -1,4 +1,4 @@
-"""One embedded server of each platform, with targets for every fault kind that have opted in."""
+"""An embedded server for each platform, with opted-in targets for every fault kind."""
 
 from __future__ import annotations
 

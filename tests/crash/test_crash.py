@@ -1,4 +1,4 @@
-"""Wherever an agent is killed, its fault is reverted, or was done once if it cannot be reverted."""
+"""If an agent is killed at any step, its fault is reverted, and an irreversible fault is never repeated."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Wherever an agent is killed while it restarts callers, the Service is restored and no further pod is evicted."""
+"""If an agent is killed while it restarts callers, the Service is restored and no more pods are evicted."""
 
 import os
 import signal

@@ -1,4 +1,4 @@
-"""The examples of configuration in the pages load as they are."""
+"""The configuration examples in the manual load without changes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The pages are up to date: links lead somewhere, tables name what there is, and examples work."""
+"""The documentation is up to date: links resolve, tables match the code, and examples work."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The blackouts in docs/concepts/scheduling.md do what their comments say, and the limits there are those of the code."""
+"""The blackout examples in docs/concepts/scheduling.md match their comments, and its limits match the code."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The README's pictures are small drawings, which every site that shows the README lets through."""
+"""The README's images are small SVG files that any site can display."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Find the processes that work in a folder."""
+"""Find the processes that are running in a directory."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Start `simian sandbox` in one terminal, and paste what it prints into another."""
+"""Start `simian sandbox`, and run the commands that it prints as if in a second terminal."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a newcomer types first: the demo, ``init`` and ``--help``."""
+"""The first commands that a new user runs: the demo, ``init`` and ``--help``."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a real kubelet reports about evicted and crashed pods reaches the verdict."""
+"""The verdict includes the status that a real kubelet reports for evicted and crashed pods."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Runs after rollouts on a real API server with real controllers: one for each revision on which a workload rests."""
+"""With a real API server and controllers, a monkey runs once after each completed rollout."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The agent on a real kube-apiserver: the server's own audit log tells what was done."""
+"""The agent on a real kube-apiserver, whose audit log verifies what the agent did."""
 
 from __future__ import annotations
 

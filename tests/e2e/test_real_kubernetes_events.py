@@ -1,4 +1,4 @@
-"""What people on call see with kubectl during a fault, and whether the command that they read there works."""
+"""The Events that on-call engineers see with kubectl during a fault, and the stop command in them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Rollbacks on a real API server with real controllers: only what a rollout broke is undone, and its owners stay."""
+"""With a real API server and controllers, a failed rollout is rolled back once, and nothing else is changed."""
 
 from __future__ import annotations
 

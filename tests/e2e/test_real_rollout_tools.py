@@ -1,8 +1,8 @@
-"""The real controllers of Argo Rollouts and Flagger ask `simian serve`, which reads a real Prometheus.
+"""The real Argo Rollouts and Flagger controllers request verdicts from `simian serve`, which queries Prometheus.
 
-Each gets five releases, side by side in separate namespaces: a healthy one, a slow one, one that starts to fail at its
-second step, one without data, and one whose Prometheus hangs.
-The configuration is that of the docs, and the objects are those of examples/, with seconds in place of minutes.
+Each gets five concurrent releases in separate namespaces: a healthy one, a slow one, one that starts to fail at its
+second step, one without data, and one whose Prometheus hangs. Prometheus is real too. The configuration comes from the
+manual and the objects from examples/, with seconds in place of minutes.
 """
 
 from __future__ import annotations

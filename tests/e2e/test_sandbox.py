@@ -1,4 +1,4 @@
-"""A newcomer practises in `simian sandbox`: with the console, with `simian` and with kubectl."""
+"""Using `simian sandbox` through the console, `simian` and kubectl."""
 
 from __future__ import annotations
 

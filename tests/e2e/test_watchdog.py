@@ -1,4 +1,4 @@
-"""A held fault is reverted in time although processes are killed or stopped. tests/crash kills agents at every step."""
+"""A held fault is reverted on time even if processes are killed or suspended. tests/crash covers every step."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Fakes for tests of the engine: a fault kind, a ledger, a watchdog, and what a fault holder needs to run."""
+"""Fakes for the engine's tests: a fault kind, a ledger, a watchdog, and a fault holder's dependencies."""
 
 from __future__ import annotations
 

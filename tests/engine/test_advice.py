@@ -1,4 +1,4 @@
-"""For each denial, ``simian why`` says what would change it."""
+"""``simian why`` suggests a fix for each denial."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A group that opted in and had no fault for ``due_after`` is selected before all others."""
+"""An opted-in group that has had no fault for ``due_after`` is selected first."""
 
 from __future__ import annotations
 

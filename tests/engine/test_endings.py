@@ -1,4 +1,4 @@
-"""A held fault may end without the agent: the platform completes it, gives up on it, or finds the steady state broken."""
+"""The platform can end a held fault by completing it, aborting it, or reporting a violated steady state."""
 
 from __future__ import annotations
 

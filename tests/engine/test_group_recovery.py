@@ -1,4 +1,4 @@
-"""Each fault has one outcome: clean if its groups recovered within their time, bad if they did not."""
+"""Each fault has one outcome: ``clean`` if its groups recovered in time, and ``bad`` otherwise."""
 
 from __future__ import annotations
 

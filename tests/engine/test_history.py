@@ -1,4 +1,4 @@
-"""The history of a workload: which faults affected it, and what came of each."""
+"""A workload's history lists the faults that affected it, with their results."""
 
 from __future__ import annotations
 

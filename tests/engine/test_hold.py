@@ -1,4 +1,4 @@
-"""Every held fault is reverted in time, whatever breaks, and its end is recorded."""
+"""Every held fault is reverted on time despite failures, and its end is recorded."""
 
 from __future__ import annotations
 

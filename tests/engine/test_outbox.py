@@ -1,4 +1,4 @@
-"""Every event reaches the ledger once and in order, however often the ledger, the disk or the process fails."""
+"""Every event reaches the ledger exactly once and in order, despite ledger, disk and process failures."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One namespace or server that cannot be read does not keep a monkey from the others."""
+"""An unreadable namespace or server does not prevent a monkey from using the others."""
 
 from __future__ import annotations
 

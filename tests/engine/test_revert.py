@@ -1,4 +1,4 @@
-"""Faults that end together are reverted together where the kind can do that, with the same results as one by one."""
+"""Faults that end together are reverted in a batch if their kind supports it, with the same results."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A run selects as many targets as it wants, among all or in each group, and stops asking once it has them."""
+"""A run selects the requested number of targets, overall or per group, and then checks no more."""
 
 from __future__ import annotations
 

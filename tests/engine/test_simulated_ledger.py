@@ -1,4 +1,4 @@
-"""During a plan, simulated faults end and have outcomes as real ones would."""
+"""In a plan, simulated faults end and get outcomes like real ones."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The hook for Argo CD lets a sync go on only after the answer 200, and a strict cluster admits it."""
+"""The Argo CD hook lets a sync continue only after a 200 response, and passes strict admission policies."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A plug-in of somebody else works once it is installed: it is listed, and its monkey affects only who opted in to it."""
+"""An installed third-party plug-in is listed, and its monkey affects only targets that opted in to it."""
 
 from __future__ import annotations
 

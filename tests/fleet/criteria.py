@@ -1,4 +1,4 @@
-"""What `make fleet` must show. Never change a criterion to fit a measurement."""
+"""The pass criteria for `make fleet`. Never change a criterion to fit a measurement."""
 
 from __future__ import annotations
 

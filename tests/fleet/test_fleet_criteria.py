@@ -1,4 +1,4 @@
-"""The criteria of `make fleet` notice the failures that they are meant to rule out."""
+"""The criteria for `make fleet` detect the failures that they are meant to rule out."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How far a game day is, and whether a step went as expected, is read from the events of the ledger."""
+"""A game day's progress and step results are derived from the ledger's events."""
 
 from __future__ import annotations
 

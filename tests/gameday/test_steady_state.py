@@ -1,4 +1,4 @@
-"""The steady state of a game day is measured for some time after the last fault: metrics show harm late."""
+"""A game day's steady state is still measured for a while after the last fault, because metrics lag."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which steps a suggested game day begins with."""
+"""The order of the steps in a suggested game day."""
 
 from __future__ import annotations
 

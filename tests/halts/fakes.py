@@ -1,4 +1,4 @@
-"""A place where a halt can be set, which may fail or hang."""
+"""A fake halt source, which can fail or hang."""
 
 from __future__ import annotations
 

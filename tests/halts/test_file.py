@@ -1,4 +1,4 @@
-"""The fleet is halted while a certain file exists, whatever is in it."""
+"""The fleet is halted while the halt file exists, regardless of its contents."""
 
 from __future__ import annotations
 

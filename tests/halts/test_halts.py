@@ -1,4 +1,4 @@
-"""The fleet is halted if any source says so, and also while a source cannot be read."""
+"""The fleet is halted if any source reports a halt, or cannot be read."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A halt from any source reverts held faults; a source that cannot be read does so after 30 seconds."""
+"""A halt from any source reverts held faults, as does a source that is unreadable for 30 seconds."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A halt that began outside the ledger is recorded there once, and so is its end."""
+"""The start and end of a halt that is set outside the ledger are each recorded once."""
 
 from __future__ import annotations
 

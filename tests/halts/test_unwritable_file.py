@@ -1,4 +1,4 @@
-"""A halt file that cannot be written is an error, never a halt that silently did not happen."""
+"""Failing to write the halt file is reported as an error."""
 
 from __future__ import annotations
 

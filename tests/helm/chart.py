@@ -1,4 +1,4 @@
-"""What the chart renders, and what `simian rbac` prints for the configuration that it renders."""
+"""Render the chart, and run `simian rbac` on the rendered configuration."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A release of the chart with the real image on a real node, and the applications that it works on."""
+"""A Helm release with the real image on a real node, and the applications that it targets."""
 
 from __future__ import annotations
 

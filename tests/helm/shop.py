@@ -1,4 +1,4 @@
-"""A namespace of a real cluster with a target for every fault, and a release whose accounts may do what the chart grants."""
+"""A namespace on a real cluster with a target for every fault, and a release limited to the chart's permissions."""
 
 from __future__ import annotations
 

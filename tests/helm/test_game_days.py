@@ -1,4 +1,4 @@
-"""GameDay objects in the chart: what the option installs, and a team that runs one on a real control plane."""
+"""The chart's support for GameDay objects: what it installs, and a team running one on a real control plane."""
 
 from __future__ import annotations
 

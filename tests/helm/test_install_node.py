@@ -1,4 +1,4 @@
-"""The chart with the real image on a real node: one release, from its installation to the last object that it leaves."""
+"""One release of the chart with the real image on a real node, from installation to removal."""
 
 from __future__ import annotations
 

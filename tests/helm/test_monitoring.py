@@ -1,4 +1,4 @@
-"""The objects that the chart makes for the Prometheus operator and for Grafana."""
+"""The objects that the chart creates for the Prometheus Operator and Grafana."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A real Prometheus scrapes a real agent as the chart's monitor says: alerts, dashboard and examples work on it."""
+"""A real Prometheus scrapes a real agent using the chart's monitor, and the alerts, dashboard and examples work."""
 
 from __future__ import annotations
 

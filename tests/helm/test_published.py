@@ -1,4 +1,4 @@
-"""What the workflow of a release pushes to a registry is installed from there with one command."""
+"""The artifacts that the release workflow pushes to a registry can be installed with one command."""
 
 from __future__ import annotations
 

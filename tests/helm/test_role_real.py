@@ -1,4 +1,4 @@
-"""The roles of the chart on a real API server: no call of the agent is refused, and no right is left unused."""
+"""On a real API server, the chart's roles allow every request that the agent sends, and grant nothing unused."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Where Helm puts the ledger, by what the cluster has."""
+"""The chart chooses the ledger's storage according to the cluster's StorageClasses and existing claims."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An upgrade keeps the rights to revert what the release before it began, until the next upgrade, and takes its values."""
+"""An upgrade accepts the previous release's values, and keeps its revert permissions until the next upgrade."""
 
 from __future__ import annotations
 

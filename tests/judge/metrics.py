@@ -1,4 +1,4 @@
-"""Values that look measured, and a stub that answers range queries with them as Prometheus does."""
+"""Realistic metric samples, and a stub Prometheus that returns them for range queries."""
 
 from __future__ import annotations
 

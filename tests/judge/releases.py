@@ -1,4 +1,4 @@
-"""Two releases as they were measured, and a pipeline that judges one release after another."""
+"""Sample metrics for two releases, and a pipeline that judges a series of releases."""
 
 from __future__ import annotations
 

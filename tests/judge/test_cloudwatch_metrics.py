@@ -1,4 +1,4 @@
-"""Beside a fault, metrics of CloudWatch are compared by a dimension that names each member."""
+"""During a fault, CloudWatch metrics are compared by a dimension that identifies each member."""
 
 from __future__ import annotations
 

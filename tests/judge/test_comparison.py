@@ -1,4 +1,4 @@
-"""Beside a fault, the judge refuses groups that differ already, and ends the fault as soon as it does harm."""
+"""The judge denies a fault if the groups already differ, and ends it as soon as it causes harm."""
 
 from __future__ import annotations
 

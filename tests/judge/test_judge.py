@@ -1,4 +1,4 @@
-"""The judge as the engine and `simian judge` use it: members that a fault affects, and members that it does not."""
+"""The judge compares affected and unaffected members, for both the engine and `simian judge`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`simian judge` answers a pipeline: 0 if the new release is not worse, 1 if it is, 4 if that is unclear."""
+"""`simian judge` exits with 0 if the new release is no worse, 1 if it is worse, and 4 if the result is inconclusive."""
 
 from __future__ import annotations
 

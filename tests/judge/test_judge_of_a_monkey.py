@@ -1,4 +1,4 @@
-"""`simian once` with a judge: no fault if the groups differ already, and an early end if it does harm."""
+"""`simian once` with a judge denies a fault if the groups already differ, and ends a harmful one early."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The compatible mode gives the answers of Kayenta's own tests (kayenta_cases.json)."""
+"""Kayenta mode returns the results that Kayenta's own tests expect (kayenta_cases.json)."""
 
 from __future__ import annotations
 

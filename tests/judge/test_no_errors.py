@@ -1,4 +1,4 @@
-"""Without errors there is no series of them. That is no missing data: the judge compares with 0."""
+"""An error series does not exist until the first error, so the judge can treat its absence as 0."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whatever a monitoring system returns, the judge answers, and what it does not know never passes."""
+"""The judge returns a verdict for any response from a monitoring system, and never passes on missing data."""
 
 from __future__ import annotations
 

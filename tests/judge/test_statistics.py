@@ -1,4 +1,4 @@
-"""The numbers are right: against published formulas, scipy, and many simulated faults."""
+"""Check the judge's statistics against published formulas, SciPy and many simulated faults."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The fixtures ``shop``, whose folder stands for the agent's pod, and ``laptop``."""
+"""The fixtures ``shop``, whose directory represents the agent's pod, and ``laptop``."""
 
 from __future__ import annotations
 

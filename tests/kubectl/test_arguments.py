@@ -1,4 +1,4 @@
-"""The plug-in finds the files on a command line, and refuses what cannot work in the agent's pod."""
+"""The plug-in finds the file arguments in a command line, and rejects commands that cannot work in the agent's pod."""
 
 from __future__ import annotations
 

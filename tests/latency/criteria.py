@@ -1,4 +1,4 @@
-"""What `make latency` must show. Never change a criterion to fit a measurement.
+"""The pass criteria for `make latency`. Never change a criterion to fit a measurement.
 
 Response times and errors come from the benchmark's own requests. Only the start and end of the delay come from the
 ledger.

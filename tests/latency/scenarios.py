@@ -1,4 +1,4 @@
-"""The callers of `make latency`, and the faults that they meet."""
+"""The callers in `make latency`, and the faults that they are exposed to."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Each criterion of `make latency` can be missed."""
+"""Each criterion for `make latency` can fail."""
 
 from __future__ import annotations
 

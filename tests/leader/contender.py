@@ -1,7 +1,7 @@
-"""Processes that want the lease, for tests that kill and stop them.
+"""A process that competes for the lease, for tests that kill or suspend it.
 
-``python -m tests.leader.contender JSON`` writes what the lease says fifty times a second. When its input ends, it gives
-the lease back and wants it no more.
+``python -m tests.leader.contender JSON`` prints the lease's state 50 times a second. When its input ends, it releases
+the lease and stops competing.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A lease in a file: garbage in it, and a file that is deleted or replaced."""
+"""The file-based lease, with a corrupt, deleted or replaced file."""
 
 from __future__ import annotations
 

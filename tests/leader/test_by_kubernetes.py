@@ -1,4 +1,4 @@
-"""A Lease in Kubernetes: what a failing API server does to the leader, and what a standby believes."""
+"""The Kubernetes Lease: how API server failures affect the leader and a standby."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A lease in PostgreSQL: what a failing server does to the leader."""
+"""The PostgreSQL lease: how server failures affect the leader."""
 
 from __future__ import annotations
 

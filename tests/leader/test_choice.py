@@ -1,4 +1,4 @@
-"""The configuration tells where the lease of a fleet is kept, and how long it lasts."""
+"""The configuration determines where a fleet's lease is stored, and its duration."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""There is never more than one leader, wherever the lease is kept."""
+"""There is never more than one leader, whichever backend stores the lease."""
 
 from __future__ import annotations
 

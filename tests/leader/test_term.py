@@ -1,4 +1,4 @@
-"""The time of a lease runs out when it must, whatever the clocks and the store do."""
+"""A lease expires on time, despite clock jumps and backend failures."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Each test of the ledger's promises runs on both databases."""
+"""Fixtures that run the ledger's tests on both SQLite and PostgreSQL."""
 
 from __future__ import annotations
 

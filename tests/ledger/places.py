@@ -1,4 +1,4 @@
-"""Where the ledgers of these tests are: in a file or in a database on a real server. Both can be tampered with."""
+"""Ledgers for tests, in a file or on a real database server, with helpers to tamper with them."""
 
 from __future__ import annotations
 

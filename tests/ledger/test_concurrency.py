@@ -1,6 +1,6 @@
-"""Eight writers use one ledger at once: the chain stays whole, and no limit of the budget is passed.
+"""With eight concurrent writers, the ledger's hash chain stays intact and no budget limit is exceeded.
 
-Each writer is a thread with connections of its own, which the database cannot tell from a process.
+Each writer is a thread with its own connections, so the database treats it like a separate process.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Writers of one head file take turns, also with earlier releases. Other ledgers in the folder do not wait."""
+"""Writes to one head file are serialised, even with earlier releases, and do not block other ledgers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The ledger keeps every event as it was written, and finds every change."""
+"""The ledger stores every event unchanged, and detects any tampering."""
 
 from __future__ import annotations
 

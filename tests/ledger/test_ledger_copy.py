@@ -1,4 +1,4 @@
-"""A ledger is copied whole or not at all, also from the first version and into another database."""
+"""A ledger is copied completely or not at all, including from the first version and to another database."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A ledger in PostgreSQL: several machines share it, its password is shown nowhere, and calls always end in time."""
+"""A PostgreSQL ledger can be shared between machines, never reveals its password, and has a timeout on every call."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which workloads the faults and outcomes in a ledger hold back, on both databases."""
+"""Which workloads' releases are blocked by the faults and outcomes in a ledger, on both databases."""
 
 from __future__ import annotations
 

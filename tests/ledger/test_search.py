@@ -1,4 +1,4 @@
-"""Events are found by a part of their data, by their targets and by their runs, however many others there are."""
+"""Searching a large ledger for events by data, target and run."""
 
 from __future__ import annotations
 

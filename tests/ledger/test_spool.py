@@ -1,4 +1,4 @@
-"""The spool keeps events while the ledger is away. It loses nothing in a crash, and reports damage."""
+"""The spool stores events while the ledger is unavailable, survives crashes, and reports corruption."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Faults without an outcome, and groups that stay stopped after a bad outcome until it was analysed."""
+"""Faults without an outcome, and groups that stay blocked after a failure until it is analysed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A cluster to run a whole agent on, and a web hook that gets its notices."""
+"""A cluster for running a complete agent, and a webhook that receives its notifications."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A whole agent shows its state in metrics and health checks and sends notices; nothing of that can stop it."""
+"""An agent exposes metrics and health checks, sends notifications, and keeps running if any of them fails."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Health checks name what is wrong, and ``simian health`` tells it by its exit code. Agents that stand by are healthy."""
+"""Health checks name the problem, and ``simian health`` reports it in its exit code. Standby agents are healthy."""
 
 from __future__ import annotations
 

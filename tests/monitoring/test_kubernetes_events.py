@@ -1,4 +1,4 @@
-"""What Events say, and when they are written. tests/stories/test_kubernetes_events.py has them in a cluster."""
+"""The content and timing of Kubernetes Events. tests/stories/test_kubernetes_events.py tests them in a cluster."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A thread reads the ledger for metrics, health checks and notices."""
+"""The thread that reads the ledger for metrics, health checks and notifications."""
 
 from __future__ import annotations
 

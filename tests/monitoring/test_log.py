@@ -1,4 +1,4 @@
-"""The log line of a run that affected no target says why, and that of a halt who set it."""
+"""The log shows why a run affected no target, and who set a halt."""
 
 from __future__ import annotations
 

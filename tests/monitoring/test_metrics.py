@@ -1,4 +1,4 @@
-"""Metrics have the documented names and labels, the right values, and no label that grows without end."""
+"""Metrics have the documented names and labels, correct values, and bounded label cardinality."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Expressions that a ValidatingAdmissionPolicy may have, and an object for which they are true."""
+"""Valid ValidatingAdmissionPolicy expressions, and an object that satisfies them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The chaos monkey proposes for each target one of its faults, in proportion to their weights."""
+"""The chaos monkey chooses one fault for each target, in proportion to the faults' weights."""
 
 from __future__ import annotations
 

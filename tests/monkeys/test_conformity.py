@@ -1,4 +1,4 @@
-"""The conformity monkey finds workloads that a fault would hurt, and leaves out those that opted out."""
+"""The conformity monkey reports workloads that would not survive a fault, and skips those that opted out."""
 
 from __future__ import annotations
 

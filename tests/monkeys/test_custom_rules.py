@@ -1,4 +1,4 @@
-"""Rules of one's own: expressions in the configuration, and functions in packages."""
+"""Custom conformity rules: CEL expressions in the configuration, and functions in plug-ins."""
 
 from __future__ import annotations
 

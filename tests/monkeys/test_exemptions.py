@@ -1,4 +1,4 @@
-"""An owner may say why a workload breaks a rule, and until when."""
+"""An owner can exempt a workload from a rule, with a reason and an end date."""
 
 from __future__ import annotations
 

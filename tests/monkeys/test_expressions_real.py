@@ -1,4 +1,4 @@
-"""A real API server takes the same expressions as a rule of one's own, and finds the same."""
+"""A real API server accepts the same expressions as a custom rule, and gets the same results."""
 
 from __future__ import annotations
 

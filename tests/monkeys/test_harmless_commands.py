@@ -1,4 +1,4 @@
-"""The printed commands do no harm to the workload that they are for: where one could, there are only words."""
+"""Suggested commands never harm their workload. If a command might, the finding gives only advice."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Rules about past faults, and whether a fault has shown that a workload survives what it should."""
+"""Rules about past faults, and about whether a fault has proved that a workload is resilient."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The labels of kube-monkey say how often and how many pods of a workload are selected; invalid ones select none."""
+"""kube-monkey's labels set how often and how many of a workload's pods are selected. Invalid labels select none."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The latency monkey gives its fault the parameters that people write, and uses the fault of its platform."""
+"""The latency monkey passes the configured parameters to its fault, which defaults to the one for its platform."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Rules about where pods run: which loss of a node or zone leaves too few."""
+"""Rules about pod placement, which report when the loss of a node or zone would leave too few pods."""
 
 from __future__ import annotations
 

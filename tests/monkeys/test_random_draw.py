@@ -1,4 +1,4 @@
-"""A mode says how many targets are selected, and the seed which ones: all are equally likely."""
+"""The mode sets how many targets are selected, and the seed determines which. All targets are equally likely."""
 
 from __future__ import annotations
 

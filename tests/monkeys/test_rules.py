@@ -1,4 +1,4 @@
-"""What holds for every rule of the conformity monkey, whoever wrote it."""
+"""Properties that hold for every conformity rule, whether built-in or custom."""
 
 from __future__ import annotations
 

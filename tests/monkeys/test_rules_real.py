@@ -1,4 +1,4 @@
-"""Rules about running pods and budgets, broken by real objects on a real API server; their commands are pasted into a shell."""
+"""Rules about running pods and disruption budgets on a real API server. Their suggested commands run in a shell."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""`make mutants`: flip every comparison in ``safety/`` and ``scheduler/fire_times.py``, and see whether a test notices.
+"""`make mutants`: invert each comparison in ``safety/`` and ``scheduler/fire_times.py``, and check that a test fails.
 
-``make mutants MODULES="simian_army.safety.halt simian_army.safety.recovery"`` does that for some.
+``make mutants MODULES="simian_army.safety.halt simian_army.safety.recovery"`` limits the run to those modules.
 """
 
 from __future__ import annotations

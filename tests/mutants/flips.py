@@ -1,4 +1,4 @@
-"""Which comparisons a module has, and each of them the other way round."""
+"""Find the comparisons in a module, and invert each one."""
 
 from __future__ import annotations
 

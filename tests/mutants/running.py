@@ -1,4 +1,4 @@
-"""Do the tests notice a flip: each in a process of its own, in which only the flipped module is another."""
+"""Run the tests against each mutant, in a separate process in which only the mutated module is replaced."""
 
 from __future__ import annotations
 

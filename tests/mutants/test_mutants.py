@@ -1,4 +1,4 @@
-"""`make mutants` flips what it says, notices what tests notice, and every survivor is explained."""
+"""`make mutants` inverts the right comparisons, detects failing tests, and needs an explanation for each survivor."""
 
 from __future__ import annotations
 

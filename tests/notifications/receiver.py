@@ -1,4 +1,4 @@
-"""A real receiver of web hooks on loopback, which answers as it is told to: well, with an error, or never."""
+"""A webhook receiver on loopback, which can respond with success, respond with an error, or hang."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The built-in notifier sends each notice once to each URL, and never shows a URL."""
+"""The built-in notifier sends each notification once to each URL, and never reveals a URL."""
 
 from __future__ import annotations
 

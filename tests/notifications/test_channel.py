@@ -1,4 +1,4 @@
-"""Notices are sent in the background: repeated after a failure, counted, and never delaying the agent."""
+"""Notifications are sent in the background, retried after failures and counted, without delaying the agent."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A notice says what happened, where and what to do next; text of tenants stays plain text."""
+"""A notification states what happened, where, and what to do next. Text from tenants stays plain text."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The rule of the guard ``blackout``."""
+"""The reference implementation of the ``blackout`` guard."""
 
 from __future__ import annotations
 

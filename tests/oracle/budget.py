@@ -1,4 +1,4 @@
-"""The rule of the guard ``budget``."""
+"""The reference implementation of the ``budget`` guard."""
 
 from __future__ import annotations
 

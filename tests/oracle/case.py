@@ -1,4 +1,4 @@
-"""What a guard's answer may depend on, and what the documentation says of faults, patterns and places."""
+"""The inputs to a guard's verdict, and the documented behaviour of faults, patterns and locations."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Random configurations as people write them."""
+"""Generate realistic random configurations."""
 
 from __future__ import annotations
 

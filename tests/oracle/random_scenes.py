@@ -1,6 +1,6 @@
-"""Random scenes: some that all guards allow, and for each guard some that it alone denies.
+"""Generate random scenes: some that all guards allow and, for each guard, some that only it denies.
 
-A scene begins as a ``Draft`` that every guard allows. Then variations change what one guard, or several, look at.
+A scene begins as a ``Draft`` that every guard allows. Variations then change the inputs of one or more guards.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""All real guards, made from a configuration as ``simian run`` makes them, over fake systems outside."""
+"""Build the real guards from a configuration, as ``simian run`` does, with fake external systems."""
 
 from __future__ import annotations
 

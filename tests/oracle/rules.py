@@ -1,6 +1,6 @@
-"""What each guard must answer, written from the documentation alone and not from ``safety/``.
+"""Each guard's expected verdict, written from the documentation alone and not from ``safety/``.
 
-Where a case was open, the documentation was changed to say it. The budget and the blackouts have files of their own.
+Cases that were unspecified have been added to the documentation. The budget and blackouts have their own files.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""Every guard answers as the documentation says, over random configurations and scenes.
+"""Every guard returns the documented verdict for random configurations and scenes.
 
-``rules.py`` has the documentation's answer for each guard, written without looking at the guards.
+``rules.py`` has the expected verdicts, which were written without looking at the guards' code.
 """
 
 from __future__ import annotations

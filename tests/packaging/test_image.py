@@ -1,4 +1,4 @@
-"""The image is small, holds no secrets and no shell, and says what it consists of."""
+"""The image is small, contains no secrets or shell, and lists its components."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is shipped is one complete package, whatever lies beside it, and connects to nothing when it is imported."""
+"""The wheel is one complete package, works alongside similarly named ones, and opens no connection on import."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A release is complete, and its files do not depend on when and where they are built."""
+"""A release is complete, and its files are reproducible."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""While tests run, no connection leaves this machine, and the credentials of whoever runs them are hidden.
+"""Tests cannot connect to other machines, or see the credentials of the user who runs them.
 
-Nothing here names another machine to a socket: instead, not even this machine counts as local.
+These tests never pass another machine's address to a socket. Instead, they treat this machine as remote.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What GitHub runs is pinned, has few rights, and passes the usual linters."""
+"""The GitHub workflows pin their actions, have minimal permissions, and pass the usual linters."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Find every pattern in the source, and texts that would take a careless one very long."""
+"""Find every regular expression in the source, and generate inputs that would cause excessive backtracking."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Each parser reads what people write, or refuses it at once in a short sentence of our own."""
+"""Each parser either accepts its input, or rejects it quickly with a short error message."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The events of a calendar cover the days that its rules say, and a calendar that would keep us busy is refused."""
+"""Calendar events cover the days that their recurrence rules specify, and overly expensive calendars are rejected."""
 
 from __future__ import annotations
 

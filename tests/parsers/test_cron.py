@@ -1,4 +1,4 @@
-"""A cron expression fires when APScheduler says so, and a broken one is refused."""
+"""Cron expressions fire at the same times as in APScheduler, and invalid ones are rejected."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Files are read as people save them; whatever they hold, they are read or refused with the mistakes in them."""
+"""A file with any encoding or content is either parsed, or rejected with a list of errors."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""No pattern takes more than linear time, whatever somebody wrote into a label, a file or an answer."""
+"""Every regular expression runs in linear time on any label, file or response."""
 
 from __future__ import annotations
 

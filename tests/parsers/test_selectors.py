@@ -1,4 +1,4 @@
-"""A label query is read as Kubernetes reads it, however its blanks and commas stand."""
+"""Label selectors are parsed as in Kubernetes, with any placement of whitespace and commas."""
 
 from __future__ import annotations
 

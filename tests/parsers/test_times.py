@@ -1,4 +1,4 @@
-"""Times, days and amounts mean what they say, and what we print of them is read back as the same."""
+"""Parsing times, days and amounts, and round-tripping their printed forms."""
 
 from __future__ import annotations
 

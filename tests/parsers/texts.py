@@ -1,4 +1,4 @@
-"""Text as people write it: an example in which a few characters are other ones."""
+"""Generate realistic typos by changing a few characters of a valid example."""
 
 from __future__ import annotations
 

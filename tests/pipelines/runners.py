@@ -1,4 +1,4 @@
-"""Run what GitHub and GitLab run: the steps of action.yml and the jobs of .gitlab/simian-army.yml, as shell scripts."""
+"""Emulate the GitHub and GitLab runners: run action.yml and .gitlab/simian-army.yml as shell scripts."""
 
 from __future__ import annotations
 

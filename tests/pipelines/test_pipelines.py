@@ -1,4 +1,4 @@
-"""The pipelines in the manual work: each example is run, by the steps of action.yml or the jobs for GitLab."""
+"""Run each example pipeline in the manual, using action.yml or the GitLab jobs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Run a probe against a server of the test."""
+"""Run a probe against a test server."""
 
 from __future__ import annotations
 

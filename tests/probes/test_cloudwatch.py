@@ -1,4 +1,4 @@
-"""CloudWatch alarms are found by name or prefix in all configured regions, and a raised one is a problem."""
+"""CloudWatch alarms are found by name or prefix in all configured regions, and one in ALARM is unhealthy."""
 
 from __future__ import annotations
 

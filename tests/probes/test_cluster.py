@@ -1,4 +1,4 @@
-"""A target is fine while its node is ready and under no pressure."""
+"""A target is healthy while its node is ready and not under pressure."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How a health check logs in: with headers, with a signature for AWS, and with secrets that change while we run."""
+"""Probe authentication with headers, AWS signatures and secrets that are rotated at run time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A probe that reports a problem denies faults and reverts those that are held, and never delays a revert."""
+"""An unhealthy probe denies new faults and reverts held ones, and never delays a revert."""
 
 from __future__ import annotations
 

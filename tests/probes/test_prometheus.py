@@ -1,4 +1,4 @@
-"""Only one finite number of now, within its limits, is a good answer of Prometheus; of Alertmanager, an empty list."""
+"""Prometheus is healthy only with one current, finite value within the limits, and Alertmanager with no alerts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A value of a target in a query stands for itself and can never change what the query means."""
+"""A target's values are escaped in queries, so they cannot change a query's meaning."""
 
 from __future__ import annotations
 

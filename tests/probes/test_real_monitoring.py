@@ -1,4 +1,4 @@
-"""A real Prometheus and a real Alertmanager understand the queries and matchers, whatever a target is called."""
+"""A real Prometheus and a real Alertmanager accept the queries and matchers for any target name."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One request serves all who need the same answer; nobody waits long for a server that does not answer."""
+"""Callers that need the same probe share one request, and never wait long for an unresponsive server."""
 
 from __future__ import annotations
 

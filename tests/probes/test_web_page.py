@@ -1,4 +1,4 @@
-"""A health page is fine only after one complete, small answer in time, from the host in the configuration."""
+"""An HTTP probe is healthy only after a complete, small and timely response from the configured host."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every fault that only a mark on its target tells of is reverted; a mark that is not valid is reported and never obeyed."""
+"""A fault that is known only from its target's mark is reverted. An invalid mark is reported and ignored."""
 
 from __future__ import annotations
 

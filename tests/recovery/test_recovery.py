@@ -1,4 +1,4 @@
-"""After a crash, faults that the ledger or a record tells of are held for the rest of their time, or reverted."""
+"""After a crash, faults in the ledger or the watchdog's records are held until their deadline, or reverted."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``simian revert`` without a ledger: the key alone reverts everything that marks and records tell of."""
+"""Without a ledger, ``simian revert`` needs only the key to revert the faults in marks and watchdog records."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Levers that faults pull, and what a crash left of them: in the ledger, as records of the watchdog, and as marks."""
+"""Fake targets (levers), and the state that a crash leaves in the ledger, the watchdog's records and marks."""
 
 from __future__ import annotations
 

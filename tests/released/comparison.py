@@ -1,7 +1,7 @@
-"""Compare what a release offered with what today's product offers, in the form that `offered.py` describes.
+"""Compare a release's public interface with the current one, as described by `offered.py`.
 
-Each problem is one line that says what users would miss. What is new is no problem, and neither is what has another name
-now, if the older one still works: `test_older_names.py` tries each.
+Each incompatibility is reported on one line. Additions are allowed, and so are renames if the older name still
+works, which `test_older_names.py` checks.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Put back what a crashed agent of a release left; `record_crash.py` recorded it."""
+"""Restore the state that a released version's agent left after a crash, as recorded by `record_crash.py`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Describe the keys of a section with their defaults and words as JSON Schema, by which tests compare releases."""
+"""Describe a section's keys, defaults and allowed values as JSON Schema, so that tests can compare releases."""
 
 from __future__ import annotations
 

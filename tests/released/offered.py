@@ -1,7 +1,7 @@
-"""Describe what the installed product offers its users, as JSON.
+"""Describe the installed version's public interface as JSON.
 
-The tests hold every later product against the files in `descriptions/`, one for each release. To add one, check the
-released commit out into a worktree of its own, install that, and run `python -m tests.released.offered COMMIT` there.
+The tests compare the current version with the files in `descriptions/`, one for each release. To add one, check the
+released commit out into its own worktree, install it, and run `python -m tests.released.offered COMMIT` there.
 """
 
 from __future__ import annotations

@@ -1,11 +1,12 @@
-"""Record what a crashed agent leaves: its ledger, the undertaker's records, and the marked objects of its cluster.
+"""Record the state that a crashed agent leaves: its ledger, the watchdog's records and the marked objects.
 
-`python -m tests.released.record_crash OLDER` writes the folder `crashed_agent/`, which later products must be able to
-clean up after (`test_crashed_agent.py`). Run it on the released commit. OLDER is a folder with the source of an older
-version: it begins the ledger, crashes too, and the released one goes on. All is done by commands on an embedded cluster.
+`python -m tests.released.record_crash OLDER` writes `crashed_agent/`, from which later versions must be able to
+recover (`test_crashed_agent.py`). Run it on the released commit. OLDER is a directory with the source of an older
+version, which creates the ledger and also crashes before the released version takes over. Everything is done by
+commands on an embedded cluster.
 
-Run the tests a quarter of an hour later, when the faults are due: until then each revert starts an undertaker, which
-outlives the test.
+Wait 15 minutes before you run the tests, so that the faults have expired. Until then, each revert starts a watchdog
+that outlives the test.
 """
 
 from __future__ import annotations

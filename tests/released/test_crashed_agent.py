@@ -1,4 +1,4 @@
-"""What an agent of the release held when it crashed is given back by today's product, from whatever it left."""
+"""The current version reverts the faults that a released version held when it crashed, from any remaining state."""
 
 from __future__ import annotations
 

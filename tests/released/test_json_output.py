@@ -1,4 +1,4 @@
-"""Scripts that read the JSON of a release keep working: no key, type or enumerated value changes."""
+"""Scripts that read a release's JSON output keep working: no key, type or enumerated value changes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whatever a release offered, today's product still offers: users update without changing anything of theirs."""
+"""The current version supports every release's public interface, so users can upgrade without changes."""
 
 from __future__ import annotations
 

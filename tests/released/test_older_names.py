@@ -1,4 +1,4 @@
-"""Each name of an earlier release that has another one today still works, and only docs/getting-started/migrating.md shows it."""
+"""Every renamed name from an earlier release still works, and appears only in docs/getting-started/migrating.md."""
 
 from __future__ import annotations
 

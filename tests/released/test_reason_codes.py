@@ -1,4 +1,4 @@
-"""Rows that releases wrote without reason codes get the right ones. The sentences are copied from those releases."""
+"""Rows that earlier releases wrote without reason codes get the right codes. The messages come from those releases."""
 
 import json
 import sqlite3

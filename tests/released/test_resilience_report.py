@@ -1,4 +1,4 @@
-"""The resilience reports that 29576f2c and b2dfe76f (with a table) stored open whole, with the same results."""
+"""Resilience reports stored by 29576f2c and b2dfe76f (with a table) load completely, with the same results."""
 
 import json
 from pathlib import Path

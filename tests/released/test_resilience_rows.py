@@ -1,4 +1,4 @@
-"""A stored fault is a resilience test if it says so, or if an earlier release stored it as `test-pod`."""
+"""A stored fault is a resilience test if it is flagged as one, or if an earlier release stored it as `test-pod`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The rules of the XML schema for JUnit reports of Apache Ant, which is the strictest in use."""
+"""The rules of Apache Ant's XML schema for JUnit reports, which is the strictest in use."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Write to a ledger what an agent writes during a run and a game day, without an agent."""
+"""Write the events of a run or game day to a ledger, without running an agent."""
 
 from __future__ import annotations
 

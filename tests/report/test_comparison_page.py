@@ -1,4 +1,4 @@
-"""The page about a comparison of two releases: the worst first, small whatever was measured, and only text."""
+"""The report on two releases lists the worst metrics first, stays small for any input, and escapes all text."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Findings in SARIF, Code Quality and JUnit are what GitHub, GitLab and Jenkins can show."""
+"""Findings in SARIF, Code Quality and JUnit format are valid input for GitHub, GitLab and Jenkins."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The results of resilience tests lead with what is wrong, and say everything once."""
+"""The results of resilience tests begin with the weaknesses, and contain no repetition."""
 
 import re
 from datetime import date

@@ -1,4 +1,4 @@
-"""People read the pages in a browser, on a phone, in the dark, with the keyboard or by ear: in a real Chromium."""
+"""Reports in a real Chromium: on desktop and phone screens, in dark mode, and with a keyboard or screen reader."""
 
 from __future__ import annotations
 

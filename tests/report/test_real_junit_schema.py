@@ -1,4 +1,4 @@
-"""CI systems can read the reports: the schema that Jenkins publishes for JUnit files allows them."""
+"""JUnit reports are valid under the schema that Jenkins publishes."""
 
 from __future__ import annotations
 

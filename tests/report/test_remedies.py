@@ -1,4 +1,4 @@
-"""A report about a period lists the open remedies, and what came back."""
+"""A period report lists open remedies and recurring problems."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A report says what came of a run, whatever its format, and text that tenants wrote stays text."""
+"""A report shows a run's result in every format, and escapes text from tenants."""
 
 from __future__ import annotations
 

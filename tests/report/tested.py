@@ -1,4 +1,4 @@
-"""The results of resilience tests, with one of everything that their report shows."""
+"""Sample results of resilience tests, which cover everything that their report can show."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A small HTTP server that calls a store over real sockets, and makes the mistakes that a test chooses."""
+"""A small HTTP server that calls a store over real sockets, and has the bugs that a test chooses."""
 
 import asyncio
 import math

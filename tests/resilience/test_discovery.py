@@ -1,4 +1,4 @@
-"""What an attended test finds in a workload's manifest, and behind the addresses to which its pod connects."""
+"""Discovering dependencies in an attended test, from a workload's manifest and its pod's connections."""
 
 import pytest
 

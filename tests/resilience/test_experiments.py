@@ -1,4 +1,4 @@
-"""Experiments are as harsh as production, can run alone, and accuse a service only after a control."""
+"""Experiments are as harsh as production, can run alone, and report a weakness only after a control."""
 
 from datetime import timedelta
 

@@ -1,4 +1,4 @@
-"""Which workloads get a test pod, how it is isolated, and which dependencies it loses."""
+"""Which workloads get a test pod, how it is isolated, and which of its dependencies are made to fail."""
 
 from __future__ import annotations
 

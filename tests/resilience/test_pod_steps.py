@@ -1,4 +1,4 @@
-"""A step reaches the test pod although the API server's response is lost."""
+"""A step is resent to the test pod if the API server's response is lost."""
 
 from unittest.mock import Mock
 

@@ -1,4 +1,4 @@
-"""A finding's command repeats only its experiment, and such a run is never a whole pass."""
+"""The command printed with a finding repeats only its experiment, and such a run never counts as a full pass."""
 
 from datetime import UTC, datetime, timedelta
 

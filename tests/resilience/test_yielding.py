@@ -1,4 +1,4 @@
-"""When the test pod makes way for real replicas."""
+"""When the test pod yields to real replicas."""
 
 from __future__ import annotations
 

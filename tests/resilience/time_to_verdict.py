@@ -1,6 +1,6 @@
 """Measure how long `simian test` takes. The arguments select from ``MEASUREMENTS``, of which node needs root.
 
-On the node, the service is a sound Go server with one route, one dependency and probes with the default timing. The
+On the node, the service is a healthy Go server with one route, one dependency and probes with the default timing. The
 baseline runs the same experiments in virtual time on a scripted service with the same timeouts, probes and preStop
 sleep. There, computing, API requests, the kubelet and the container runtime take no time.
 """

@@ -1,4 +1,4 @@
-"""What can come of a run: the events that an agent writes then, without an agent."""
+"""The possible results of a run, and the events that an agent would write for each."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A latency run that passes says what it did not measure."""
+"""A passing latency run reports what it did not measure."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Only the same or a stricter experiment closes a weakness, in the ledger and in a published summary alike."""
+"""Only the same or a stricter experiment closes a weakness, both in the ledger and in a published summary."""
 
 from datetime import UTC, datetime, timedelta
 

@@ -1,4 +1,4 @@
-"""What came of this run? Every place that is asked gives the same answer, which is that of the table in runs.py."""
+"""Every command and output reports the same result for a run, as listed in the table in runs.py."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The summary in a workload's annotation: what it holds, how runs add up, and what a reader rejects."""
+"""The summary in a workload's annotation: its contents, how runs are merged, and which summaries are rejected."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The request rate and the rule that breaks a steady state, on a simulated clock."""
+"""The request rate, and the rule for when failed requests violate a steady state, on a simulated clock."""
 
 import threading
 from random import Random

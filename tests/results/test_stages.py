@@ -1,4 +1,4 @@
-"""A monkey with stages affects more targets after enough clean runs, and fewer after a bad one."""
+"""A monkey with stages affects more targets after enough passing runs, and fewer after a failure."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A steady state has held only if every answer says so; a missing one is no good one."""
+"""A steady state holds only if every probe result is healthy. A missing result is not a healthy one."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Results follow the code of a reason, whatever its text says."""
+"""Results depend on a reason's code, not on its text."""
 
 from datetime import UTC, datetime, timedelta
 

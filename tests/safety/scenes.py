@@ -1,4 +1,4 @@
-"""Targets and scenes to check guards with. Everything has a harmless default; a test changes what it is about."""
+"""Targets and scenes for testing guards. All defaults are harmless, so a test sets only what it needs."""
 
 from __future__ import annotations
 

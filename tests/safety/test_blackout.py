@@ -1,4 +1,4 @@
-"""No fault during a blackout, of the whole fleet or of a workload that a fault harms; the reason says when it ends."""
+"""Faults are denied during a blackout of the fleet or an affected workload, and the reason shows when it ends."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""A budget allows so many faults at once, in a time, in a group and in a place; a denial names each limit that is full.
+"""A budget limits faults by concurrency, period, group and location, and a denial names each exhausted limit.
 
-What each limit counts is compared with the documentation in ``tests/oracle``, over random scenes; here are the reasons.
+This file tests the denial reasons. ``tests/oracle`` checks each limit against the documentation, in random scenes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The ``recovery`` guard after a fault on redis that only its caller failed."""
+"""The ``recovery`` guard after a fault on redis during which only its caller failed."""
 
 from datetime import UTC, datetime
 

@@ -1,6 +1,6 @@
-"""What each guard says when it denies a fault, and when it allows one. The larger guards have files of their own.
+"""Each guard's reasons for denying or allowing a fault. The larger guards have their own test files.
 
-Which faults are denied is also compared with the documentation, in thousands of random scenes: see ``tests/oracle``.
+``tests/oracle`` also checks the verdicts against the documentation, in thousands of random scenes.
 """
 
 from __future__ import annotations

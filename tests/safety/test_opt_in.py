@@ -1,4 +1,4 @@
-"""Only targets that opted in are allowed, by a label on them or above them, and everything else that a fault harms."""
+"""A fault is allowed only if its target and blast radius have opted in, with their own or an inherited label."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The guard `myself` finds out in which task of ECS the agent runs, and spares it."""
+"""The `myself` guard detects the ECS task in which the agent runs, and protects it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The guard `policies`: which objects in policy reports belong to the workload of a target."""
+"""The `policies` guard matches the objects in policy reports to a target's workload."""
 
 from __future__ import annotations
 

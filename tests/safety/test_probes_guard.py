@@ -1,4 +1,4 @@
-"""The guard ``probes`` denies while a configured probe reports a problem, and repeats what the probe saw."""
+"""The ``probes`` guard denies faults while a configured probe is unhealthy, and includes the probe's result."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""A group is denied a fault if too few of its members would stay ready, or if it has a problem already.
+"""A fault is denied if too few of a group's members would stay ready, or if the group is already degraded.
 
-Which scenes are allowed is compared with the documentation in ``tests/oracle``, with random counts; here are the reasons.
+This file tests the denial reasons. ``tests/oracle`` checks the verdicts against the documentation, with random counts.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The guard ``spare-on``: an owner spares an object on certain days."""
+"""The ``spare-on`` guard, with which an owner exempts an object from faults on certain days."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Pods that the API server itself needs, such as those behind a webhook, are never harmed."""
+"""Pods that the API server depends on, such as those behind a webhook, are protected from faults."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A monkey fires at the same times for the same seed, inside its window, and about as often as it should."""
+"""A monkey's run times are deterministic for a seed, fall inside its window, and have the configured frequency."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A monkey is found by its name, or the message says which there are."""
+"""Looking up a monkey by an unknown name lists the available ones."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""With a pace, each group gets a fault as often as the pace says, and never sooner than its minimum."""
+"""With pacing, each group gets faults at the configured mean interval, and never sooner than the minimum."""
 
 from __future__ import annotations
 

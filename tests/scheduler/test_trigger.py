@@ -1,4 +1,4 @@
-"""The scheduler runs each monkey at its times, survives every failure, and never runs a missed time late."""
+"""The scheduler runs each monkey on time, survives failures, and skips missed runs."""
 
 from __future__ import annotations
 

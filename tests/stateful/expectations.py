@@ -1,9 +1,9 @@
-"""What must be so whatever happens: kept apart from the product, which only reports the writes that arrive.
+"""The invariants of the stateful tests, checked independently of the product from the writes that it makes.
 
 - A fault is injected once, after its intent and the watchdog's acknowledgement, and not while another holds its node.
-- A node that no fault holds has the fields that it had before, or those that others gave it.
-- A held fault ends in time, and not early without a reason.
-- A fault whose whole mark was removed keeps its effect, and is reported as stuck, never as reverted.
+- A node without an active fault has its original fields, or those that other writers set.
+- A held fault ends on time, and ends early only for a reason.
+- A fault whose mark was removed completely keeps its effect, and is reported as stuck, never as reverted.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A platform in memory: nodes that real fault kinds change, and a network that can fail in several ways."""
+"""An in-memory platform, with nodes for real fault kinds to change and a network that can fail in several ways."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""An agent and a watchdog made of their real parts, but without threads: each does its work when the test says so.
+"""An agent and a watchdog built from the real components, but stepped by the test instead of by threads.
 
-They may die before and after every write, and the ledger may be unreachable.
+They can crash before or after any write, and the ledger can be unreachable.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A platform, an agent, a watchdog and a ledger, whose time passes only when a test lets it."""
+"""A platform, an agent, a watchdog and a ledger, on a clock that the test controls."""
 
 from __future__ import annotations
 

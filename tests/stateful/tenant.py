@@ -1,4 +1,4 @@
-"""Somebody else who may write to nodes: their changes stay, and the marks that they forge have no effect."""
+"""Another user with write access to nodes, whose changes must be preserved and whose forged marks must be ignored."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The simulation notices a product that breaks a promise: each test breaks one, in this process alone."""
+"""The simulation detects violated invariants. Each test plants one bug, in this process only."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whatever happens in whatever order, every fault is recorded first, ended in time, and leaves nothing behind."""
+"""For any sequence of events, every fault is recorded first, ends on time, and leaves nothing behind."""
 
 # ruff: noqa: N805 - what happens is told with the simulation, not with the machine of Hypothesis
 

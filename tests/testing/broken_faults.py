@@ -1,4 +1,4 @@
-"""Fault kinds that each break one promise: the fault of ``examples/cut`` with one thing wrong, which its name says."""
+"""Variants of the fault in ``examples/cut``, each with the one bug that its name describes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Each check of the conformance suite fails for a fault kind that breaks its promise, and passes for a good one."""
+"""Each check in the conformance suite fails for a fault kind that violates it, and passes for a correct one."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A record of a held fault is read as it was written, and only if this fleet wrote it."""
+"""A held fault's record round-trips unchanged, and is accepted only if this fleet wrote it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The watchdog reverts what its agent does not, on time, and nothing else."""
+"""The watchdog promptly reverts the faults that its agent fails to revert, and no others."""
 
 from __future__ import annotations
 

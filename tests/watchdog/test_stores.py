@@ -1,4 +1,4 @@
-"""Where records of held faults are kept: in files, or in Secrets of the embedded and the real API server."""
+"""Storing the records of held faults in files, or in Secrets on the embedded and real API servers."""
 
 from __future__ import annotations
 

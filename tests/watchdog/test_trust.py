@@ -1,4 +1,4 @@
-"""An agent holds no fault without a watchdog that is alive and has acknowledged it."""
+"""An agent holds a fault only if a live watchdog has acknowledged it."""
 
 from __future__ import annotations
 

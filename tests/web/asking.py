@@ -1,4 +1,4 @@
-"""Ask a server of Simian Army over HTTP, and a Prometheus for it that knows some releases."""
+"""An HTTP client for Simian Army's server, and a stub Prometheus with metrics for some releases."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A rollout tool asks over HTTP whether the new release is worse than the old one."""
+"""A rollout tool requests a verdict over HTTP on whether the new release is worse than the old one."""
 
 from __future__ import annotations
 

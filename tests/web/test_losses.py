@@ -1,4 +1,4 @@
-"""The agent keeps its answers to rollout tools in the ledger, so that small losses add up."""
+"""The agent stores its canary verdicts in the ledger, so that small regressions accumulate."""
 
 from __future__ import annotations
 

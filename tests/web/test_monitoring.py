@@ -1,4 +1,4 @@
-"""The server of metrics and health checks answers correctly, whatever clients do."""
+"""The server for metrics and health checks responds correctly, even to misbehaving clients."""
 
 from __future__ import annotations
 

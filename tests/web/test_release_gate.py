@@ -1,4 +1,4 @@
-"""The agent tells a hook of Argo CD whether a workload may be released."""
+"""The agent reports to an Argo CD hook whether a workload may be released."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A file and the ledger keep the same history: bounded, and without losing anything."""
+"""A file and the ledger store the same bounded history, without losing entries."""
 
 from __future__ import annotations
 

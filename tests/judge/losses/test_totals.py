@@ -1,4 +1,4 @@
-"""Small losses add up, from the baseline along the releases that stayed."""
+"""Small regressions accumulate from the baseline, across the releases that were not rolled back."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A service with a connection pool for each Redis in its arguments. It is sound if TIMEOUT is set (in seconds).
+"""A service with a connection pool for each Redis in its arguments. It has no weakness if TIMEOUT is set (seconds).
 
 With a POOL_SIZE and no TIMEOUT, dead connections use up the pool after a failover.
 

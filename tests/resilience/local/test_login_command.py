@@ -1,4 +1,4 @@
-"""The command that `--login` names, and the options around it."""
+"""The `--login` command and its related options."""
 
 import shlex
 import sys

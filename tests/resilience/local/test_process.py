@@ -1,4 +1,4 @@
-"""No descendant outlives a command, with Linux's adoption of orphans and with the search that macOS needs."""
+"""No descendant outlives a command, whether orphans are adopted (Linux) or have to be searched for (macOS)."""
 
 import os
 import signal

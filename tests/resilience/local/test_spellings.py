@@ -1,4 +1,4 @@
-"""`simian test` accepts what people type, or prints the corrected command."""
+"""`simian test` accepts common spellings of its arguments, or prints the corrected command."""
 
 import pytest
 
