@@ -11,6 +11,7 @@ from simian_army.core.values import Value
 from simian_army.resilience.harness.messages import HTTP
 from simian_army.resilience.observations.outage import Trait
 from simian_army.resilience.planning.plan import Plan
+from simian_army.resilience.planning.software import Software
 from simian_army.resilience.procedures.failure import Failure
 from simian_army.resilience.registry import all_failures, per_route_failures
 from simian_army.resilience.workers.planning import COMMAND_CHECK, JOB, worker_seconds
@@ -25,6 +26,7 @@ _STOP = 15.0
 _RECOVERY = 6.0
 _TIMEOUTS = 13.0
 _PILING_UP = 10.0
+_DEMOTION = 12.0
 _PROBE_WINDOW = 32.0
 
 _PROBE_CHECKS = ("liveness-follows-dependency", "readiness-follows-dependency")
@@ -51,9 +53,13 @@ def event_seconds(plan: Plan) -> Mapping[str, float]:
     return {**lifecycle, **failure_seconds(plan)}
 
 
-def failures_for(plan: Plan, protocol: str) -> list[str]:
-    """Return the events of the whole test of a dependency that speaks this protocol."""
-    foreign = {name for name, failure in all_failures().items() if failure.protocol not in ("", protocol)}
+def failures_for(plan: Plan, protocol: str, written_to: Software | None) -> list[str]:
+    """Return the events of a dependency's whole test, given its protocol, and its software if a route writes to it."""
+    foreign = {
+        name
+        for name, failure in all_failures().items()
+        if not (failure.suits(protocol, written_to) and failure.can_run(plan))
+    }
     return [event for event in failure_seconds(plan) if event not in foreign]
 
 
@@ -67,7 +73,9 @@ def expected_events(plan: Plan, test: ResilienceTest) -> list[str]:
         return []
     routes = len(plan.endpoint.paths) or 1
     per_route = per_route_failures()
-    events = plan.failures or failures_for(plan, HTTP if dependency.scheme == "http" else "")
+    protocol = HTTP if dependency.scheme == "http" else ""
+    written_to = dependency.software if plan.has_writes else None
+    events = plan.failures or failures_for(plan, protocol, written_to)
     return [event for event in events for _ in range(routes if event in per_route else 1)]
 
 
@@ -105,4 +113,6 @@ def _seconds_of(failure: Failure, plan: Plan) -> float:
         return _START + _PILING_UP + max(window, _RECOVERY) + _RECOVERY
     if Trait.START in failure.traits:
         return 2 * _START + _RECOVERY
+    if Trait.READ_ONLY in failure.traits:
+        return _START + _DEMOTION
     return _START + max(window, _RECOVERY)

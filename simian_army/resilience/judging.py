@@ -38,12 +38,16 @@ _TESTS = {START: STARTUP, STOP: SHUTDOWN}
 
 
 class Outcome(Value):
-    """The verdicts on one experiment. ``problem`` says why it has not reached its end, and is empty if it has."""
+    """The verdicts on one experiment. ``problem`` says why it has not reached its end, and is empty if it has.
+
+    ``uncovered`` names the gap that it leaves in a pass if it does not apply.
+    """
 
     experiment: Experiment
     verdicts: Verdicts
     observed: Observations | None = None
     problem: str = ""
+    uncovered: str = ""
 
     @classmethod
     def unobserved(cls, experiment: Experiment, verdict: Verdict) -> Outcome:
@@ -124,20 +128,21 @@ def result_of(planned: ResilienceTest, plan: Plan, outcomes: Sequence[Outcome], 
     shown = [*found.values(), *missing] or [each for each in passes if each.is_shown] or passes or verdicts.values()
     ended = [each for each in outcomes if each.problem != UNFINISHED and not each.is_skipped]
     outages = [each.observed for each in outcomes if isinstance(each.observed, Outage)]
-    protocol = outages[0].usage.protocol if outages else ""
+    usage = outages[0].usage if outages else None
     tried = {each.experiment.event for each in outcomes if not each.is_skipped}
-    omitted = omitted_failures(plan, protocol, tried) if planned.dependency else ()
+    omitted = omitted_failures(plan, usage, tried) if planned.dependency else ()
     return replace(
         planned,
         evidence="; ".join(dict.fromkeys(each.evidence for each in shown)),
         weaknesses=tuple(_weakness(name, each, plan, outcomes) for name, each in found.items()),
         omitted=omitted,
+        uncovered=tuple(outcome.uncovered for outcome in outcomes if outcome.uncovered),
         warnings=find_warnings(outages),
         # A weakness from an earlier version has no experiment of its own, so only a whole test can close it.
         ruled_out=() if omitted else _ruled_out(verdicts),
         is_complete=not missing and bool(found or passes),
         checks=tuple(CheckResult(name, each.result, each.evidence, each.is_needed) for name, each in verdicts.items()),
-        facts=worker_facts(planned, [each.observed for each in outcomes]) if plan.jobs else _facts(outages),
+        facts=worker_facts(planned, [each.observed for each in outcomes]) if plan.jobs else _facts(plan, outcomes),
         experiments=tuple(result for each in ended for result in each.results()),
     )
 
@@ -179,16 +184,17 @@ def _server(plan: Plan, outcomes: Sequence[Outcome]) -> Software | None:
     return next((each.software for each in plan.dependencies if each.name == name), None)
 
 
-def _facts(outages: Sequence[Outage]) -> DependencyFacts | None:
+def _facts(plan: Plan, outcomes: Sequence[Outcome]) -> DependencyFacts | None:
     """Return the dependency's rows of the table, with a column for each kind of failure that applies."""
+    outages = [outcome.observed for outcome in outcomes if isinstance(outcome.observed, Outage)]
     if not outages:
         return None
     usage = outages[-1].usage
-    failures = [each for each in all_failures().values() if each.applies_to(usage)]
+    failures = [each for each in all_failures().values() if each.applies_to(usage) and each.can_run(plan)]
     columns = tuple(dict.fromkeys(each.column for each in failures if each.column))
-    cells: dict[str, dict[str, Cell | None]] = {
-        route.path: dict.fromkeys(column.key for column in columns) for route in usage.routes
-    }
+    inapplicable = [all_failures()[outcome.experiment.event].column for outcome in outcomes if outcome.uncovered]
+    empty_row = {column.key: Cell.not_applicable() if column in inapplicable else None for column in columns}
+    cells = {route.path: dict(empty_row) for route in usage.routes}
     pool = next((each.pool for each in outages if each.pool), None)
     facts = DependencyFacts(usage.name, label=usage.label, declared=usage.dependency.need, columns=columns, pool=pool)
     for outage in outages:

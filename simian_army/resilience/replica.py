@@ -43,7 +43,14 @@ class NotTested(SimianError):
 
 
 class NotApplicable(NotTested):
-    """Raised if an experiment could show nothing about this service, so that its test can pass without it."""
+    """Raised if an experiment could show nothing about this service, so that its test can pass without it.
+
+    ``uncovered`` is a phrase for the list of what a pass did not cover, if the gap belongs there.
+    """
+
+    def __init__(self, reason: str, uncovered: str = "") -> None:
+        super().__init__(reason)
+        self.uncovered = uncovered
 
 
 class WritesEnded(SimianError):

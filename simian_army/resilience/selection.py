@@ -10,6 +10,7 @@ from simian_army.core.resilience.model import ResilienceReport
 from simian_army.core.text import quoted, suggest_or_list
 from simian_army.core.values import replace
 from simian_army.resilience.estimates import expected_seconds, failure_seconds, failures_for
+from simian_army.resilience.observations.usage import Usage
 from simian_army.resilience.planning.plan import Plan
 from simian_army.resilience.registry import all_failures
 from simian_army.resilience.workers.events import DISRUPTIONS
@@ -46,8 +47,10 @@ def select_experiments(plan: Plan, report: ResilienceReport, events: Sequence[st
     )
 
 
-def omitted_failures(plan: Plan, protocol: str, tried: Collection[str]) -> tuple[str, ...]:
+def omitted_failures(plan: Plan, usage: Usage | None, tried: Collection[str]) -> tuple[str, ...]:
     """Return the events that a narrowed test has left out, including selected ones that could not be tried."""
     if not plan.failures:
         return ()
-    return tuple(event for event in failures_for(plan, protocol) if event not in tried)
+    protocol = usage.protocol if usage else ""
+    database = usage.server if usage and usage.writing_routes else None
+    return tuple(event for event in failures_for(plan, protocol, database) if event not in tried)

@@ -35,6 +35,6 @@ def test_stored_table_opens_whole():
 @pytest.mark.parametrize("form", [Format.HTML, Format.MARKDOWN], ids=str)
 def test_stored_table_keeps_its_columns(form):
     page = write(report_of(ResilienceData.from_json({"report": WITH_TABLE}).report), form).lower()
-    for words in ("if it refuses", "if it hangs", "after a failover", "keeps failing", "fails in 4.0 s"):
+    for words in ("if it refuses", "if it hangs", "after a silent failover", "keeps failing", "fails in 4.0 s"):
         assert words in page
     assert "if unreachable" not in page

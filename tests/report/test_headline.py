@@ -105,7 +105,7 @@ def test_incomplete_run_names_what_is_missing(show):
 
 def test_pass_states_its_limits(show):
     assert "no dependency was tested. Not covered: shutdown, liveness probes." in show(ran(STARTS))
-    assert "lasted 45 s. Not covered: startup, shutdown, db after a failover, more than 19" in show(ran(DB))
+    assert "lasted 45 s. Not covered: startup, shutdown, db after a silent failover, more than 19" in show(ran(DB))
 
 
 def test_inapplicable_check_says_so(show):

@@ -55,6 +55,10 @@ class App:
     retries: tuple = ()  # the pause before each one
     on_503: str = ""  # or "exits" or "gives up"
 
+    commands: object = lambda _path: b"ping"  # what it sends to a store that does not speak HTTP
+    on_read_only: str = "closes"  # the connection; or "keeps", "ignores", "buries", "abandons" or "exits"
+    lifetime: float = NEVER  # of a connection
+
 
 class Process:
     """One run of the application. ``exit`` is a future with its exit code."""
@@ -112,7 +116,7 @@ class Process:
                 return 503
             await asyncio.sleep(app.slow if path == "/slow" else 0.01)
             is_cold = self.loop.time() < self.began + app.warm_after
-            if is_cold or (path in app.uses_store and not await self._call_store() and not app.has_fallback):
+            if is_cold or (path in app.uses_store and not await self._call_store(path) and not app.has_fallback):
                 return app.failure_status
             if app.closes_pool_first and self.is_terminating:
                 return 500
@@ -169,12 +173,12 @@ class Process:
                     break
         self.writers.discard(writer)
 
-    async def _call_store(self):
+    async def _call_store(self, path=""):
         if not self.store_port:
             return True
         needs_validation = self.loop.time() - self.last_call > self.app.validates_after
         self.last_call = self.loop.time()
-        if not self.is_broken and await self._ping_with_retries(1 if needs_validation else self.app.timeout):
+        if not self.is_broken and await self._ping_with_retries(path, 1 if needs_validation else self.app.timeout):
             self.failures = 0
             return True
         self.failures = self.failures + 1
@@ -184,14 +188,14 @@ class Process:
             self.end(1)
         return False
 
-    async def _ping_with_retries(self, limit):
+    async def _ping_with_retries(self, path, limit):
         for pause in self.app.retries:
-            if await self._ping(limit):
+            if await self._ping(path, limit):
                 return True
             await asyncio.sleep(pause)
-        return await self._ping(limit)
+        return await self._ping(path, limit)
 
-    async def _ping(self, timeout):  # noqa: ASYNC109 - the subject of the tests
+    async def _ping(self, path, timeout):  # noqa: ASYNC109 - the subject of the tests
         limit = None if timeout == NEVER else timeout
         try:
             async with asyncio.timeout(limit):
@@ -200,9 +204,10 @@ class Process:
             return False
         frees_slot = True
         try:
-            if not (connection := self.pool.pop() if self.pool else await self._connect(limit)):
+            idle = self.pool.pop() if self.pool else None
+            if not (connection := idle or await self._connect(limit)):
                 return False
-            return await self._query(connection, limit)
+            return await self._query(connection, path, limit)
         except TimeoutError:
             frees_slot = not self.app.leaks_timed_out
             if self.app.exits_after_timeout != NEVER:
@@ -223,25 +228,44 @@ class Process:
             self.refusals += not isinstance(error, TimeoutError)
             return None
 
-    async def _query(self, connection, limit):
+    async def _query(self, connection, path, limit):
         reader, writer = connection
+        if writer not in self.writers and self.app.lifetime != NEVER:
+            self.loop.call_later(self.app.lifetime, writer.close)
         self.writers.add(writer)
-        writer.write(self.app.http_call if self.app.store_speaks_http else b"ping")
+        writer.write(self.app.http_call if self.app.store_speaks_http else self.app.commands(path))
+        reply = b""
         is_usable = False
         try:
             async with asyncio.timeout(limit):
-                is_usable = self._accepts(await reader.read(1000))
+                reply = await reader.read(1000)
+                is_usable = self._accepts(reply)
         except TimeoutError:
             is_usable = not self.app.drops_timed_out
             raise
         except OSError:
             pass
         finally:
-            if is_usable:
+            is_rejected = b"-READONLY" in reply
+            if is_rejected:
+                self._handle_read_only(connection)
+            elif is_usable:
                 self.pool.append(connection)
             else:
                 writer.close()
-        return is_usable
+        return self.app.on_read_only == "ignores" if is_rejected else is_usable
+
+    def _handle_read_only(self, connection):
+        _, writer = connection
+        match self.app.on_read_only:
+            case "closes":
+                writer.close()
+            case "keeps" | "ignores":
+                self.pool.append(connection)
+            case "buries":  # under a free slot, so that only concurrent requests reach it again
+                self.pool = [connection, *self.pool, None]
+            case "exits":
+                self.end(1)
 
     def _accepts(self, reply):
         if not reply.startswith(b"HTTP/1.1 503"):

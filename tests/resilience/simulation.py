@@ -14,6 +14,7 @@ from simian_army.core import values
 from simian_army.core.resilience.model import ResilienceReport, ResilienceSettings, VerifiedPatch
 from simian_army.resilience import fixes
 from simian_army.resilience.harness import clock
+from simian_army.resilience.harness.databases.tap import Taps
 from simian_army.resilience.harness.harness import Harness
 from simian_army.resilience.harness.messages import Forward, encode
 from simian_army.resilience.observations.lifecycle import HookFailure, Lifecycle, Termination
@@ -83,6 +84,8 @@ class SimulatedReplica(Replica):
         endpoint = values.replace(plan.endpoint, port=world.port)
         spec = harness_spec(endpoint, plan.settings, HOST, {}, forwards, secret_headers=world.secret_headers)
         self.harness = Harness(HOST, spec, lambda: encode(self.step), self.log.append, self)
+        if not plan.has_manifest:
+            self.harness.proxy.taps = Taps()
         if not world.can_fail_over:
             self.harness.unsupported = ["fail over", "unreachable"]
         self.measuring = world.loop.create_task(self.harness.run())
@@ -313,12 +316,17 @@ class World:
     def store_delay(self):
         return 0
 
+    def store_reply(self, data):
+        return data
+
     async def _echo(self, reader, writer):
         with closing(writer), suppress(OSError, asyncio.CancelledError):
             while data := await reader.read(100):
                 if delay := self.store_delay():
                     await asyncio.sleep(delay)
-                writer.write(b"HTTP/1.1 204 No Content\r\n\r\n" if self.app.store_speaks_http else data)
+                writer.write(
+                    b"HTTP/1.1 204 No Content\r\n\r\n" if self.app.store_speaks_http else self.store_reply(data)
+                )
 
     def _now(self):
         return self.loop.unix_time()

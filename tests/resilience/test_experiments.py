@@ -34,7 +34,7 @@ def most_concurrent(world):
 # Experiments and timelines
 
 
-@pytest.mark.parametrize("failure", all_failures())
+@pytest.mark.parametrize("failure", [name for name, failure in all_failures().items() if failure.runs_in_cluster])
 def test_any_experiment_runs_alone(failure):
     test = World(App(store_speaks_http=True), **QUICK).fail(failure)
     (result,) = test.experiments

@@ -36,7 +36,7 @@ from simian_army.resilience.harness.messages import (
     encode,
 )
 from simian_army.resilience.harness.proxy import Proxy, unsupported_modes
-from simian_army.resilience.replicas.harness_command import harness_command
+from simian_army.resilience.replicas.harness_command import COMPOSE_MODULES, harness_command
 from tests.cluster.policy import needs
 from tools.cluster.trust import Authority
 
@@ -97,7 +97,7 @@ async def error_of(port, **options):
 
 
 def test_program_runs_on_a_stock_image():
-    source = "\n".join(harness_command("prober", "attached")[4::2])
+    source = "\n".join(harness_command(*COMPOSE_MODULES)[4::2])
     nodes = list(ast.walk(ast.parse(source, feature_version=(3, 9))))
     modules = [alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names]
     modules += [node.module for node in nodes if isinstance(node, ast.ImportFrom)]

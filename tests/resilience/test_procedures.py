@@ -92,7 +92,7 @@ def test_sound_service_rules_out_every_weakness():
     assert [test.result for test in tests] == ["passed"] * 3
     assert {weakness for test in tests for weakness in test.ruled_out} == {
         check.id for check in all_checks().values() if not check.is_for_workers
-    }
+    } - {"stays-on-old-primary"}  # a test pod gets no demotion
 
 
 SOUND = {

@@ -178,6 +178,11 @@ class Cell(Value):
     outcome: str
     seconds: float
 
+    @classmethod
+    def not_applicable(cls) -> Cell:
+        """Return the cell of a failure that could show nothing about the route."""
+        return cls("n/a", 0.0)
+
 
 class Column(Value, array_like=True):
     """One kind of failure in the dependency table.
@@ -190,11 +195,9 @@ class Column(Value, array_like=True):
     is_recovery: bool = False
 
 
-ORIGINAL_COLUMNS = (
-    Column("refused", "IF IT REFUSES"),
-    Column("hang", "IF IT HANGS"),
-    Column("failover", "AFTER A FAILOVER", is_recovery=True),
-)
+SILENT_FAILOVER = Column("failover", "AFTER A SILENT FAILOVER", is_recovery=True)
+
+ORIGINAL_COLUMNS = (Column("refused", "IF IT REFUSES"), Column("hang", "IF IT HANGS"), SILENT_FAILOVER)
 """The columns of a stored table that lists none. Their cells are stored as fields of ``RouteFacts``."""
 
 
@@ -294,6 +297,7 @@ class ResilienceTest(Value, omit_defaults=True):
     - ``is_service``: ``dependency`` is known to name a Service, as ``NAME`` or ``NAME.NAMESPACE``, and not a domain.
     - ``experiments``: the experiments that have finished. Earlier versions stored none.
     - ``omitted``: the failures that ``--experiment`` left out. If there are any, a pass does not count as coverage.
+    - ``uncovered``: a phrase for each failure that could not be simulated, with the remedy if there is one.
     - ``label``: the dependency as people name it, such as ``Redis at cache:6379``; empty if its software is unknown.
     - ``is_cut_short``: ``--fail-fast`` ended the run before this test had finished, so it replaces no stored result.
     """
@@ -314,6 +318,7 @@ class ResilienceTest(Value, omit_defaults=True):
     omitted: tuple[str, ...] = ()
     warnings: tuple[ResilienceWarning, ...] = ()
     is_cut_short: bool = False
+    uncovered: tuple[str, ...] = ()
 
     @property
     def title(self) -> str:

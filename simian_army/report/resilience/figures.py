@@ -35,6 +35,9 @@ _MARKS = {
     "probe": "restarted",
 }
 _LOCAL_MARKS = {kind: name for kind, name in _MARKS.items() if kind != "drained"} | {"deletion": "stop signal"}
+_SWITCHES = ("failover", "demotion")
+"""The stages in which new connections work, so that there is no outage to shade."""
+
 _HARMFUL = frozenset({"kill", "unready", "crash", "probe"})
 
 _HEIGHTS = {"ok": 5, "early": 5, "slow": 7.5, "lost": 10}
@@ -221,7 +224,7 @@ def _marks(plot: Plot, axis: _Axis, names: Mapping[str, str]) -> Iterator[Label]
     for mark in plot.marks:
         if mark.kind not in names or (mark.kind, plot.stage) == ("outage", "cold_start"):  # that outage began earlier
             continue
-        name = "failover" if (mark.kind, plot.stage) == ("outage", "failover") else names[mark.kind]
+        name = plot.stage if mark.kind == "outage" and plot.stage in _SWITCHES else names[mark.kind]
         text = f"{name} at {_seconds(mark.at)}" if mark.at else name
         x = axis.x(mark.at)
         width = _LETTER * (len(text) + 1)
@@ -235,7 +238,7 @@ def _marks(plot: Plot, axis: _Axis, names: Mapping[str, str]) -> Iterator[Label]
 
 
 def _outage(plot: Plot, axis: _Axis) -> tuple[float, float] | None:
-    if (began := plot.time_of("outage")) is None or plot.stage == "failover":  # new connections work in a failover
+    if (began := plot.time_of("outage")) is None or plot.stage in _SWITCHES:
         return None
     ended = plot.time_of("return") or plot.begin + plot.step * max(len(route.ok) for route in plot.lanes)
     return axis.x(began), round(axis.x(ended) - axis.x(began), 2)

@@ -42,7 +42,7 @@ CHECK = Check(
     why="All pods exit together, including for requests that do not need the dependency, and the restart back-off "
     "prolongs the outage by up to five minutes.",
     evidence="The process exits during or after any failure of the dependency",
-    needs=Trait.RUNNING,
+    needs=Trait.RUNNING | Trait.READ_ONLY,
     verdict=verdict,
     advice="Handle connection errors and error responses: fail the request, keep running, and reconnect.",
     settings=(Setting("node-postgres", "a listener for the pool's `error` event", ("Node.js",), (POSTGRESQL,)),),

@@ -71,7 +71,7 @@ def _explain(outage: Outage, recovery: Period) -> Verdict:
 CHECK = Check(
     id="needs-dependency-to-start",
     test=DEPENDENCY,
-    order=9,
+    order=10,
     goal="Starts during an outage, unless it is required",
     title="Cannot start while {dependency} is down",
     shown_by=("cold_start",),

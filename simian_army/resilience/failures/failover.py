@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.core.resilience.model import Cell, Column
+from simian_army.core.resilience.model import SILENT_FAILOVER, Cell
 from simian_army.resilience.harness.messages import FAIL_OVER
 from simian_army.resilience.observations.outage import Outage, Trait
 from simian_army.resilience.observations.timeline import Period
@@ -18,8 +18,7 @@ def observe(attempt: ExperimentAttempt) -> Outage:
     routes = attempt.usage.used_routes
     began = attempt.begin(attempt.traffic(routes, PATIENCE))
     # Each dead connection may cost a request. The time that the test takes to send those is not the service's.
-    interval = max(1 / attempt.settings.rate, min(route.latency for route in routes))
-    limit = attempt.reconnect_limit + interval * (attempt.pool.connections if attempt.pool else 1)
+    limit = attempt.reconnect_limit + attempt.interval(routes) * (attempt.pool.connections if attempt.pool else 1)
     period = attempt.watch(began, limit, lambda each: each.opened and each.serves(routes))
     period = attempt.wait_for_readiness(period, routes)
     return attempt.observed(period, cells={route: cell(period, route, attempt.hang_limit) for route in routes})
@@ -46,5 +45,5 @@ FAILURE = Failure(
     caption="After a silent failover of {}",
     explanation="Open connections go silent permanently, while new ones work.",
     observe=observe,
-    column=Column("failover", "AFTER A FAILOVER", is_recovery=True),
+    column=SILENT_FAILOVER,
 )

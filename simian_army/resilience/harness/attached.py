@@ -14,6 +14,7 @@ import threading
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from simian_army.resilience.harness.databases.tap import Taps
 from simian_army.resilience.harness.harness import Harness
 from simian_army.resilience.harness.kernel_tables import KernelTables
 from simian_army.resilience.harness.main import adjust_limits
@@ -81,6 +82,7 @@ async def _run() -> None:
         sys.stdout.flush()
 
     harness = Harness(host, spec, lambda: instructions.step, emit, KernelTables(served=[spec.port]))
+    harness.proxy.taps = Taps()
     await asyncio.gather(harness.run(), *([_probe(prober, instructions)] if spec.port else []))
 
 

@@ -43,6 +43,7 @@ class Attempt:
         self._http_calls_before = proxy.traffic.http_calls
         self._opened_before = proxy.opened
         self._posts_before = proxy.traffic.unkeyed_posts
+        self._database_writes_before = proxy.database_writes
         self._written = 0.0
         self._ends: tuple[tuple[str, int], tuple[str, int]] | None = None
         self._server_end = ""
@@ -80,6 +81,7 @@ class Attempt:
             http_calls=self._proxy.traffic.http_calls - self._http_calls_before,
             written_after=round((self._written or end) - self.start, 3),
             server_end=self._server_end,
+            database_writes=self._proxy.database_writes - self._database_writes_before,
         )
 
 

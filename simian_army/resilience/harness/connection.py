@@ -11,10 +11,14 @@ import socket
 import struct
 import termios
 from collections import deque
+from typing import TYPE_CHECKING
 
 from simian_army.resilience.harness import clock
 from simian_army.resilience.harness.dead_host import drop_packets
 from simian_army.resilience.harness.messages import BUSY_WINDOW, HTTP
+
+if TYPE_CHECKING:  # a test pod does not have this module
+    from simian_army.resilience.harness.databases.tap import Tap
 
 _CHUNK = 65_536
 _MAX_HELD = 65_536
@@ -56,10 +60,11 @@ class Traffic:
 
 
 class Connection:
-    """A connection that the proxy has accepted. Whatever it carries is counted in ``traffic``."""
+    """A connection that the proxy has accepted. Its data is counted in ``traffic``, and passes any ``tap``."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, traffic: Traffic) -> None:
         self.replies = DelayLine(writer)
+        self.tap: Tap | None = None
         self._reader = reader
         self._writer = writer
         self._socket = writer.get_extra_info("socket")
@@ -73,7 +78,10 @@ class Connection:
 
     async def relay(self, replies: asyncio.StreamReader, dependency: asyncio.StreamWriter) -> None:
         """Copy data in both directions until both have ended. If cancelled, close only the dependency's side."""
-        copies = [asyncio.create_task(self._copy_calls(dependency)), asyncio.create_task(self._copy_replies(replies))]
+        copies = [
+            asyncio.create_task(self._copy_calls(dependency)),
+            asyncio.create_task(self._copy_replies(replies, dependency)),
+        ]
         try:
             await asyncio.gather(*copies)
         except BaseException:
@@ -161,23 +169,35 @@ class Connection:
     async def _copy_calls(self, dependency: asyncio.StreamWriter) -> None:
         while data := await self._reader.read(_CHUNK):
             self._note_call(data)
-            dependency.write(data)
+            dependency.write(self.tap.call(data) if self.tap else data)
             await dependency.drain()
+        if self.tap:
+            dependency.write(self.tap.call(b""))
         dependency.write_eof()
 
-    async def _copy_replies(self, replies: asyncio.StreamReader) -> None:
+    def _tapped_reply(self, data: bytes, dependency: asyncio.StreamWriter) -> bytes:
+        if not self.tap:
+            return data
+        data = self.tap.reply(data)
+        if (own_calls := self.tap.take_own_calls()) and not self._reader.at_eof():
+            dependency.write(own_calls)
+        return data
+
+    async def _copy_replies(self, replies: asyncio.StreamReader, dependency: asyncio.StreamWriter) -> None:
         is_backlog = False
         while data := await replies.read(_CHUNK):
             self._note_reply(data)
             # The rest of a large reply has already waited in the kernel, and must not be delayed a second time.
             is_backlog = is_backlog and not self._awaits_reply
             self._awaits_reply = False
-            self.replies.add(data, arrived=0.0 if is_backlog else self._last_data)
+            self.replies.add(self._tapped_reply(data, dependency), arrived=0.0 if is_backlog else self._last_data)
             if self.replies.size >= _MAX_HELD:
                 is_backlog = True
                 await self.replies.wait_until_empty()
             await self._writer.drain()
         self._awaits_reply = False
+        if incomplete := self._tapped_reply(b"", dependency):
+            self.replies.add(incomplete, arrived=0.0)
         await self.replies.wait_until_empty()
         self._writer.write_eof()
 

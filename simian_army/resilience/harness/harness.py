@@ -17,6 +17,7 @@ from simian_army.resilience.harness.messages import (
     REFUSE,
     TICK,
     WAITING,
+    Database,
     Network,
     Spec,
     Step,
@@ -209,4 +210,5 @@ class Harness:
             proxied_ports=sorted(proxy.proxied_ports),
             writes=client.outgoing.count(is_idle=is_idle),
             protocol=proxy.traffic.protocol,
+            database=proxy.taps.evidence.report() if proxy.taps else Database(),
         )

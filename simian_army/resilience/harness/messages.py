@@ -33,10 +33,21 @@ HANG = "hang"
 FAIL_OVER = "fail over"
 UNREACHABLE = "unreachable"
 REJECT = "reject"
+DEMOTE = "demote"
 """The proxy's modes. ``proxy.BEHAVIOURS`` defines them."""
 
 HTTP = "HTTP/1"
 """A protocol that the proxy recognises, unless it is encrypted."""
+
+POSTGRESQL = "PostgreSQL"
+MYSQL = "MySQL"
+REDIS = "Redis"
+"""The protocols of the databases that can be demoted."""
+
+ENCRYPTED = "encrypted"
+POOLED = "pooled"
+UNSUPPORTED = "unsupported"
+"""The reasons why a connection to a database cannot be made read-only."""
 
 CONNECT = -1
 """The route of a connection that is only opened and closed."""
@@ -154,6 +165,7 @@ class Request(NamedTuple):
     - ``unkeyed_posts``: how many of those were POSTs without an idempotency key.
     - ``written_after``: how long it took to connect and write the request; all of its time if that never happened.
     - ``server_end``: ``ACCEPTED`` or ``IN_BACKLOG``, as last seen; empty if the kernel does not report it.
+    - ``database_writes``: how many statements or commands that may write the application sent to its database.
     """
 
     start: float
@@ -171,6 +183,7 @@ class Request(NamedTuple):
     unkeyed_posts: int = 0
     written_after: float = 0.0
     server_end: str = ""
+    database_writes: int = 0
 
     @property
     def written(self) -> float:
@@ -229,6 +242,26 @@ class Writes(NamedTuple):
     is_exhausted: bool = False
 
 
+class Database(NamedTuple):
+    """What the proxy has seen of a database. The counts are about the connections that a demotion made read-only.
+
+    - ``protocol``, ``obstacle``: the database's protocol, and why it cannot be demoted; empty if unknown.
+    - ``demoted``, ``open``: how many such connections there have been, and how many are left.
+    - ``rejecting``: how many of the open ones have rejected a write.
+    - ``attempted``, ``rejected``: how many possible writes they have carried, and how many the server has rejected.
+    - ``asks_role``: the application has used one to ask for the server's role, and was told that it is the primary.
+    """
+
+    protocol: str = ""
+    obstacle: str = ""
+    demoted: int = 0
+    open: int = 0
+    rejecting: int = 0
+    attempted: int = 0
+    rejected: int = 0
+    asks_role: bool = False
+
+
 class Tick(NamedTuple):
     """One periodic report, with the requests that have finished since the previous one, and those in flight.
 
@@ -264,6 +297,7 @@ class Tick(NamedTuple):
     proxied_ports: Sequence[int] = ()
     writes: Writes = Writes()
     protocol: str = ""
+    database: Database = Database()
 
 
 def encode(message: Spec | Step) -> str:

@@ -7,13 +7,14 @@ import functools
 import ipaddress
 import socket
 from collections.abc import Callable, Sequence
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from simian_army.resilience.harness import clock
 from simian_army.resilience.harness.connection import Connection, Traffic
 from simian_army.resilience.harness.dead_host import can_silence_connection, can_silence_listener, drop_packets
 from simian_army.resilience.harness.messages import (
     CONNECT_TIMEOUT,
+    DEMOTE,
     FAIL_OVER,
     FORWARD,
     HANG,
@@ -22,6 +23,9 @@ from simian_army.resilience.harness.messages import (
     UNREACHABLE,
     Forward,
 )
+
+if TYPE_CHECKING:  # a test pod does not have this module
+    from simian_army.resilience.harness.databases.tap import Taps
 
 MAX_HALF_CLOSED = 64
 """How many frozen connections stay open after the application has closed its side.
@@ -53,6 +57,7 @@ BEHAVIOURS = {
     FORWARD: Behaviour(),
     REFUSE: Behaviour(old=Connection.reset, new=Connection.reset, listener=_CLOSED),
     REJECT: Behaviour(old=Connection.reject, new=Connection.reject),
+    DEMOTE: Behaviour(old=Connection.reset),  # the taps of new connections make them read-only
     HANG: Behaviour(old=Connection.freeze, new=Connection.freeze),
     FAIL_OVER: Behaviour(old=Connection.silence, self_tests=[can_silence_connection]),
     UNREACHABLE: Behaviour(
@@ -80,12 +85,14 @@ class Proxy:
     - ``opened``, ``unreachable``, ``proxied_ports``: see ``Tick``.
     - ``working``, ``peak``: the connections that are being relayed, and their highest number.
     - ``own_ports``, ``failed_attempts``: the local ports of the proxy's attempts to connect, and how many have failed.
+    - ``taps``: if set, they watch the traffic to a database, and carry out a demotion.
     """
 
     def __init__(self, forwards: Sequence[Forward]) -> None:
         self.forwards = forwards
         self.mode = REFUSE
         self.traffic = Traffic()
+        self.taps: Taps | None = None
         self.opened = self.unreachable = self.failed_attempts = self.peak = 0
         self.working: dict[Connection, asyncio.Task[None]] = {}
         self.broken: list[Connection] = []
@@ -98,6 +105,11 @@ class Proxy:
     def calls(self) -> int:
         """How often the application has connected or written to the dependency."""
         return self.opened + self.traffic.writes
+
+    @property
+    def database_writes(self) -> int:
+        """How many statements or commands that may write the application has sent to its database."""
+        return self.taps.evidence.possible_writes if self.taps else 0
 
     async def switch(self, mode: str) -> None:
         """Change how connections are handled. Those that the previous mode broke are reset."""
@@ -164,6 +176,8 @@ class Proxy:
             break_connection(connection)
             self.broken.append(connection)
         else:
+            if self.taps:
+                connection.tap = self.taps.open(is_demoted=self.mode == DEMOTE)
             connection.replies.set_delay(self._delay)
             self.working[connection] = asyncio.create_task(self._relay(connection, forward))
             self.peak = max(self.peak, len(self.working))
@@ -184,6 +198,8 @@ class Proxy:
             raise
         finally:
             self.working.pop(connection, None)
+            if connection.tap:
+                connection.tap.close()
 
     async def _connect(self, forward: Forward) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         """Connect to the first of the dependency's addresses that accepts the connection."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from enum import Flag, auto
 
 from simian_army.core.resilience.experiments import Experiment
@@ -10,6 +10,7 @@ from simian_army.core.resilience.model import AtStart, Cell, Measurement, Pool
 from simian_army.core.resilience.nouns import Nouns
 from simian_army.core.values import Value
 from simian_army.resilience.fixes import TcpProbe
+from simian_army.resilience.harness.messages import Database
 from simian_army.resilience.observations.lifecycle import Lifecycle
 from simian_army.resilience.observations.timeline import Period
 from simian_army.resilience.observations.traffic import Route
@@ -30,6 +31,9 @@ class Trait(Flag):
 
     DEAD_CONNECTIONS = auto()
     """The open connections stop working permanently, while new ones work."""
+
+    READ_ONLY = auto()
+    """The connections that are opened first reject writes permanently, while later ones work."""
 
     START = auto()
     """The replica starts during the failure."""
@@ -74,6 +78,35 @@ class ColdStart(Value):
     ready: float = 0.0
 
 
+class Demotion(Value):
+    """The proxy's final evidence about a demoted ``database``.
+
+    - ``recovery``: the time from when new connections reached the new primary, until the final burst.
+    - ``is_stuck``: True if a write was rejected after the time for the recovery was up.
+    """
+
+    database: Database
+    recovery: Period
+    is_stuck: bool = False
+
+    @property
+    def has_left(self) -> bool:
+        """True if the replica gave up each connection that rejected a write, or closed them all before writing."""
+        database = self.database
+        if self.is_stuck or not database.demoted:
+            return False
+        if database.rejected:
+            return not database.rejecting
+        return not (database.open or database.attempted)
+
+    def stuck_routes(self, writing: Sequence[Route]) -> Sequence[Route]:
+        """Return the routes whose writes keep failing. If no response shows that, it may be any of them."""
+        if not self.is_stuck:
+            return ()
+        failing = [route for route in writing if not all(map(route.works, self.recovery.late_requests(route)))]
+        return failing or writing
+
+
 class Outage(Value):
     """The ``period`` in which the dependency failed, and the ``recovery`` after it returned, if it did.
 
@@ -102,6 +135,7 @@ class Outage(Value):
     repeated_posts: Mapping[Route, float] = {}
     pool: Pool | None = None
     start: ColdStart | None = None
+    demotion: Demotion | None = None
     is_probe_removed: bool = False
     probe_restart: ProbeRestart | None = None
     unready_without_requests: bool | None = None

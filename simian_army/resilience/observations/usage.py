@@ -6,11 +6,18 @@ from collections.abc import Sequence
 
 from simian_army.core.resilience.nouns import POD, Nouns
 from simian_army.core.values import Value, replace
-from simian_army.resilience.harness.messages import HTTP
+from simian_army.resilience.harness.messages import HTTP, MYSQL, POSTGRESQL, REDIS, Database
 from simian_army.resilience.observations.timeline import STALLED, Period
 from simian_army.resilience.observations.traffic import Route, describe_missing_path, finished
 from simian_army.resilience.planning import software
 from simian_army.resilience.planning.plan import Dependency
+
+_SERVERS = {
+    POSTGRESQL: (software.POSTGRESQL,),
+    MYSQL: (software.MYSQL, software.MARIADB),
+    REDIS: (software.REDIS, software.VALKEY),
+}
+"""The servers that speak each protocol. The first is assumed, unless the dependency's URL names another."""
 
 
 class Usage(Value):
@@ -24,6 +31,8 @@ class Usage(Value):
     - ``suffering``, ``coping``: the routes that failed, and those that worked, while connections were refused.
     - ``attempts``: how many connection attempts were refused then, apart from those that fail anyway.
     - ``protocol``: the dependency's protocol, if the proxy has recognised it.
+    - ``database``: what the proxy has seen of a database's protocol; None in a cluster, where it does not look.
+    - ``writing``: the routes during whose requests the application may have written to that database.
     """
 
     dependency: Dependency
@@ -38,6 +47,8 @@ class Usage(Value):
     attempts: int = 0
     protocol: str = ""
     nouns: Nouns = POD
+    database: Database | None = None
+    writing: frozenset[int] = frozenset()
 
     @property
     def name(self) -> str:
@@ -52,7 +63,12 @@ class Usage(Value):
     @property
     def server(self) -> software.Software | None:
         """The kind of server, if its traffic, scheme or port shows it."""
-        return software.HTTP if self.protocol == HTTP else self.dependency.software
+        if self.protocol == HTTP:
+            return software.HTTP
+        named = self.dependency.software
+        if self.database and (servers := _SERVERS.get(self.database.protocol)):
+            return named if named in servers else servers[0]
+        return named
 
     @property
     def affected_routes(self) -> list[Route]:
@@ -63,6 +79,11 @@ class Usage(Value):
     def used_routes(self) -> list[Route]:
         """The affected routes that show how the service's real requests fare, which a probe's path does not."""
         return [route for route in self.affected_routes if not route.is_probe]
+
+    @property
+    def writing_routes(self) -> list[Route]:
+        """The used routes that may write to the database, whatever their method."""
+        return [route for route in self.used_routes if route.index in self.writing]
 
     @property
     def no_route(self) -> str:

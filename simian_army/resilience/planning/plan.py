@@ -35,6 +35,7 @@ _EXPECTED = {STARTUP: 15, SHUTDOWN: 15, DEPENDENCY: 215}
 """Without the outage, and with probes that have the default timing."""
 
 _EXPECTED_PER_ROUTE = 85
+_EXPECTED_DEMOTION = 20
 _EXPECTED_SEARCH = 15
 _MAX_CANDIDATES = 4
 _LONGEST_LIMIT = 4 * 3600
@@ -225,7 +226,8 @@ class Plan(Value):
         """Return how long one test usually takes on a sound service that starts quickly."""
         if name != DEPENDENCY:
             return _EXPECTED[name]
-        return _EXPECTED[name] + self._outage + len(self.endpoint.paths[1:]) * _EXPECTED_PER_ROUTE
+        demotion = _EXPECTED_DEMOTION if self._may_demote else 0
+        return _EXPECTED[name] + demotion + self._outage + len(self.endpoint.paths[1:]) * _EXPECTED_PER_ROUTE
 
     @property
     def expected(self) -> int:
@@ -292,9 +294,14 @@ class Plan(Value):
         reconnect = self.settings.reconnect.total_seconds()
         routes = len(self.endpoint.paths or self.endpoint.candidates[:1])
         # Each route may wait in two failures, three kinds of recovery may fail, and a new pod may wait out an outage.
-        # Doubling that leaves time for the controls.
-        longest = self.expected_for(DEPENDENCY) + 2 * routes * hang + 4 * reconnect + self._outage
+        # A demotion adds a recovery. Doubling that leaves time for the controls.
+        waits = 5 if self._may_demote else 4
+        longest = self.expected_for(DEPENDENCY) + 2 * routes * hang + waits * reconnect + self._outage
         return min(max(SHORTEST_TIME_LIMIT.total_seconds(), 600 + 2 * longest * dependencies), _LONGEST_LIMIT)
+
+    @property
+    def _may_demote(self) -> bool:
+        return not (self.has_manifest or self.jobs)
 
     @property
     def _outage(self) -> int:

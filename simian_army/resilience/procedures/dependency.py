@@ -93,7 +93,9 @@ class DependencyProcedure(Struct):
             yield failure.observe(ExperimentAttempt(self.context, failure, experiment, self.usage, replica))
             return
         attempt, outage = yield from self._attempt(experiment, known)
-        if (restart := outage.last_period.restart) and restart.cause == "probe" and not self.changes:
+        restart = outage.last_period.restart
+        # A probe may fail on purpose once the server is read-only, so that a restart replaces the connections.
+        if restart and restart.cause == "probe" and failure.traits & Trait.RUNNING and not self.changes:
             period = replace(outage.period, ended=outage.last_period.ended, restart=restart)
             first = replace(outage, probe_restart=explain_restart(attempt, period, restart.container))
             yield first
@@ -104,7 +106,8 @@ class DependencyProcedure(Struct):
         if outage.recovery and not failure.fills_pool and attempt.has_recovered(outage.recovery):
             self.context.offer(attempt.replica)
             self.survived += (outage,)
-        if outage.period.unready and not outage.period.restart and self.usage.is_dispensable:
+        has_turned_unready = outage.period.unready and not outage.period.restart
+        if has_turned_unready and failure.traits & Trait.RUNNING and self.usage.is_dispensable:
             if not (is_shared or outage.period.has_occupied_workers):
                 outage = replace(outage, unready_without_requests=True)
             elif "readiness-follows-dependency" not in known:
@@ -132,6 +135,8 @@ class DependencyProcedure(Struct):
             raise NotApplicable(f"the kernel does not let the {usage.nouns.proxy} imitate a dead host")
         if failure.fills_pool and usage.no_route:
             raise NotApplicable(usage.no_route)
+        if failure.obstacle and (obstacle := failure.obstacle(usage)):
+            raise obstacle
         # Without a route that uses the dependency, one experiment still shows how the probes react.
         useful = {route.path for route in usage.used_routes or usage.routes[:1]}
         if experiment.routes and useful.isdisjoint(experiment.routes):
@@ -190,7 +195,7 @@ class DependencyProcedure(Struct):
 def _applicable(failures: Mapping[str, Failure], usage: Usage) -> Mapping[str, Failure]:
     if applicable := {name: each for name, each in failures.items() if each.applies_to(usage)}:
         return applicable
-    needs = ", ".join(f"{each.name} needs plain {each.protocol}" for each in failures.values())
+    needs = ", ".join(f"{each.name} needs {each.requirement}" for each in failures.values())
     raise NotTested(f"{needs}, which {usage.label} was not seen to speak")
 
 
@@ -208,6 +213,8 @@ def _refuse_briefly(replica: Replica, usage: Usage, plan: Plan) -> Period:
 
 def needs_refusal(failure: Failure, usage: Usage, plan: Plan) -> bool:
     """Return whether a failure's verdicts depend on which routes work while connections are refused."""
+    if Trait.READ_ONLY in failure.traits:  # it judges only the routes that were seen to write
+        return False
     may_use_more = any(route.index not in usage.calling for route in usage.routes)
     judges_readiness = "readiness-follows-dependency" not in plan.unobservable
     return may_use_more or Trait.START in failure.traits or (judges_readiness and not usage.dependency.need)

@@ -22,15 +22,17 @@ from simian_army.resilience.observations.timeline import SLOW, Period
 from simian_army.resilience.observations.traffic import ENOUGH, Route, finished
 from simian_army.resilience.observations.usage import Usage
 from simian_army.resilience.planning.options import Need
+from simian_army.resilience.planning.plan import Plan
+from simian_army.resilience.planning.software import Software
 from simian_army.resilience.procedures.context import ExperimentContext, traffic
 from simian_army.resilience.procedures.periods import LONGEST_WINDOW, SETTLE, Condition, hold, watch
 from simian_army.resilience.procedures.survey import CONNECT_LIMIT
-from simian_army.resilience.replica import NotTested, Replica
+from simian_army.resilience.replica import NotApplicable, NotTested, Replica
 
 _OUTAGE_STEP = 15
 """An outage that outlasts the probes is rounded up to this, so that each run of a workload gets the same length."""
 
-_FILLS_POOL = Trait.QUEUE | Trait.DEAD_CONNECTIONS
+_FILLS_POOL = Trait.QUEUE | Trait.DEAD_CONNECTIONS | Trait.READ_ONLY
 
 
 class Unhealthy(NotTested):
@@ -48,7 +50,9 @@ class Failure(Value):
     - ``observe``: begins and watches the failure. If the dependency is down then, a recovery follows.
     - ``column``: where its cells appear in the dependency table. ``add_facts`` adds any other facts.
     - ``explanation``: a sentence about its column, for the table's legend.
-    - ``protocol``: the protocol that a dependency must speak to fail in this way; empty for any.
+    - ``protocol``, ``servers``: what a dependency must speak, or be, to fail in this way; empty for any.
+    - ``obstacle``: returns why the experiment does not apply to such a dependency after all, if it does not.
+    - ``runs_in_cluster``: False if a test pod must not try it.
     """
 
     name: str
@@ -64,6 +68,9 @@ class Failure(Value):
     plot: str = ""
     explanation: str = ""
     protocol: str = ""
+    servers: tuple[Software, ...] = ()
+    obstacle: Callable[[Usage], NotApplicable | None] | None = None
+    runs_in_cluster: bool = True
 
     @property
     def stage(self) -> str:
@@ -90,9 +97,23 @@ class Failure(Value):
         """True if each route gets its own experiment, so that no request queues behind another."""
         return Trait.SILENCE in self.traits
 
+    @property
+    def requirement(self) -> str:
+        """What a dependency must speak to fail in this way."""
+        names = ", ".join(server.name for server in self.servers)
+        return f"a database's protocol ({names})" if names else f"plain {self.protocol}"
+
     def applies_to(self, usage: Usage) -> bool:
         """Return whether a dependency can fail in this way. If not, it gets neither an experiment nor a column."""
-        return self.protocol in ("", usage.protocol)
+        return self.suits(usage.protocol, usage.server)
+
+    def suits(self, protocol: str, server: Software | None) -> bool:
+        """Return whether this failure exists for a protocol and a kind of server."""
+        return self.protocol in ("", protocol) and (not self.servers or server in self.servers)
+
+    def can_run(self, plan: Plan) -> bool:
+        """Return whether a plan's kind of replica can be exposed to this failure."""
+        return self.runs_in_cluster or not plan.has_manifest
 
     def conditions(self, settings: ResilienceSettings, declared: Need) -> Conditions:
         """Return the conditions that affect this failure."""
@@ -157,9 +178,12 @@ class ExperimentAttempt(Struct):
 
     @property
     def quick_routes(self) -> list[Route]:
-        """The quickest routes that use the dependency. Many requests to a slow one would overload a healthy replica."""
-        used = self.usage.used_routes
-        return [route for route in used if route.latency < min(each.latency for each in used) + SLOW / 2]
+        """The quickest routes that use the dependency."""
+        return quickest(self.usage.used_routes)
+
+    def interval(self, routes: Sequence[Route]) -> float:
+        """Return the time from one of the test's requests to these routes until the next."""
+        return max(1 / self.settings.rate, min(route.latency for route in routes))
 
     def traffic(self, routes: Sequence[Route], patience: float | None = None) -> Step:
         """Return a step that requests these routes during the failure, each one request at a time.
@@ -254,6 +278,13 @@ class ExperimentAttempt(Struct):
         is_calling = all(route.own(with_calls) for route in callers)
         return not period.restart and period.serves(self.usage.routes) and is_calling
 
+    def send_burst(self, routes: Sequence[Route], size: int) -> Period:
+        """Send concurrent requests while the dependency's replies are delayed, and wait until they have finished."""
+        replica = self.replica
+        step = traffic(routes, self.settings.rate)
+        step = step._replace(burst=size, burst_rate=self.settings.burst_rate or 0.0, delay=BURST_DELAY)
+        return hold(replica, step, size + self.settings.request_timeout, lambda _: replica.tick.burst.is_over)
+
     def note_conditions(self, **actual: float) -> None:
         """Record conditions that differ from the planned ones."""
         self.experiment = replace(self.experiment, conditions=replace(self.experiment.conditions, **actual))
@@ -296,9 +327,7 @@ class ExperimentAttempt(Struct):
     def _fill_pool(self, routes: Sequence[Route]) -> None:
         replica = self.replica
         size = self.experiment.conditions.burst or 0
-        step = traffic(routes, self.settings.rate)
-        step = step._replace(burst=size, burst_rate=self.settings.burst_rate or 0.0, delay=BURST_DELAY)
-        period = hold(replica, step, size + self.settings.request_timeout, lambda _: replica.tick.burst.is_over)
+        period = self.send_burst(routes, size)
         burst = replica.tick.burst
         if period.restart:
             raise NotTested(
@@ -312,6 +341,12 @@ class ExperimentAttempt(Struct):
         connections = replica.tick.open
         was_limited = bool(burst.failed or self.settings.burst_rate)
         self.pool = Pool(connections, burst.sent, may_be_larger=was_limited or connections >= burst.concurrent)
+
+
+def quickest(routes: Sequence[Route]) -> list[Route]:
+    """Return the quickest of these routes. Many requests to a slow one would overload a healthy replica."""
+    shortest = min((route.latency for route in routes), default=0.0)
+    return [route for route in routes if route.latency < shortest + SLOW / 2]
 
 
 def _is_in(route: int, step: Step) -> bool:

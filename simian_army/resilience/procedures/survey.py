@@ -38,18 +38,19 @@ def survey(context: ExperimentContext, replica: Replica, dependency: Dependency)
     seconds = max(after.time - before.time, 1)
     idle_calls = (after.calls - before.calls) / seconds
     rate = context.plan.settings.rate
+    calling = frozenset(each.index for each in context.routes if each.path and _calls(replica, each, rate, idle_calls))
     return Usage(
         dependency,
         context.routes,
-        calling=frozenset(
-            each.index for each in context.routes if each.path and _calls(replica, each, rate, idle_calls)
-        ),
+        calling=calling,
         is_bypassed=any(_may_be(dependency, *peer) for peer in replica.tick.network.peers),
         idle_refusals=max(0, after.network.refusals - before.network.refusals) / seconds,
         startup=startup,
         lacks_path=context.lacks_path,
         protocol=replica.tick.protocol,
         nouns=context.nouns,
+        database=None if context.plan.has_manifest else replica.tick.database,
+        writing=frozenset(request.route for request in replica.requests() if request.database_writes),
     )
 
 

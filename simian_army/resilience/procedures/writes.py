@@ -89,6 +89,8 @@ class WriteBudget(Struct):
         """Raise ``WritesEnded`` if the service keeps rejecting a write although its dependencies are healthy."""
         if not self._replica or self._replica.mode != FORWARD:
             return
+        if self._replica.tick.database.demoted:  # its read-only connections can cause any status
+            return
         requests = self._replica.requests()
         for route in (each for each in routes if each.is_write):
             latest = [each.status for each in route.own(requests) if each.status][-CONSTANT:]

@@ -23,6 +23,18 @@ _MODULES = (
 )
 """Each module comes after those that it imports."""
 
+COMPOSE_MODULES = (
+    "databases.session",
+    "databases.sql",
+    "databases.postgresql",
+    "databases.mysql",
+    "databases.redis",
+    "databases.tap",
+    "prober",
+    "attached",
+)
+"""The further modules of a Compose sidecar, which also runs the probes and can demote a database."""
+
 _LOADER = f"""import sys, types
 package = sys.modules["{_PACKAGE}"] = types.ModuleType("{_PACKAGE}")
 for name, source in zip(sys.argv[1::2], sys.argv[2::2]):
@@ -40,5 +52,6 @@ def harness_command(*more: str) -> list[str]:
     """
     command = [*PYTHON, _LOADER]
     for name in (*_MODULES, *more):
-        command += [name, files(_PACKAGE).joinpath(f"{name}.py").read_text("utf-8")]
+        source = files(_PACKAGE).joinpath(f"{name.replace('.', '/')}.py")
+        command += [name, source.read_text("utf-8")]
     return command

@@ -88,7 +88,7 @@ def run_experiment(
         if confirms and any(each.needs_repeat for each in outcome.verdicts.values()):
             outcome = _with_control(outcome, _control(procedure, experiment, outcome, known), context.nouns)
     except NotApplicable as reason:
-        outcome = Outcome.unobserved(experiment, not_applicable(str(reason)))
+        outcome = replace(Outcome.unobserved(experiment, not_applicable(str(reason))), uncovered=reason.uncovered)
     except CANNOT_TEST as error:
         outcome = outcome.interrupted(str(error))
     yield outcome

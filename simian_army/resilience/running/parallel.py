@@ -34,8 +34,8 @@ from simian_army.resilience.running.reporting import with_plots, with_test
 MAX_REPLICAS = 16
 """Each replica opens its own pool, and PostgreSQL allows only 100 connections by default."""
 
-_NOT_FROM_LOAD = frozenset({"no-timeout"})
-"""A busy machine delays a response by seconds, but cannot delay a timeout by a minute."""
+_NOT_FROM_LOAD = frozenset({"no-timeout", "stays-on-old-primary"})
+"""A busy machine delays a response by seconds. It cannot delay a timeout by a minute, or keep a connection in use."""
 
 
 class ParallelResults(Value):

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from simian_army.core.resilience.experiments import STOP_BUSY
-from simian_army.core.resilience.model import DEPENDENCY, SHUTDOWN, Column
+from simian_army.core.resilience.model import DEPENDENCY, SHUTDOWN, SILENT_FAILOVER, Column
 from simian_army.core.values import Value
 from simian_army.resilience.harness.messages import FAIL_OVER, REFUSE
 
@@ -39,7 +39,7 @@ DISRUPTIONS: Mapping[str, Disruption] = {
     for name, mode, key, heading, seconds in (
         ("short_outage", REFUSE, "short_outage", AFTER_SHORT_OUTAGE, SHORT_OUTAGE),
         ("outage", REFUSE, "refused", AFTER_FULL_OUTAGE, None),
-        ("failover", FAIL_OVER, "failover", "AFTER A FAILOVER", None),
+        ("failover", FAIL_OVER, SILENT_FAILOVER.key, SILENT_FAILOVER.heading, None),
     )
     for state in (IDLE, BUSY)
 }

@@ -7,7 +7,14 @@ from typing import Any
 
 from msgspec import structs, to_builtins
 
-from simian_army.core.resilience.model import Cell, Column, DependencyFacts, ResilienceReport, RouteFacts
+from simian_army.core.resilience.model import (
+    SILENT_FAILOVER,
+    Cell,
+    Column,
+    DependencyFacts,
+    ResilienceReport,
+    RouteFacts,
+)
 from simian_army.core.text import counted
 from simian_army.core.values import Value
 from simian_army.resilience.planning.routes import route_json
@@ -47,7 +54,10 @@ def measured_dependencies(report: ResilienceReport) -> list[DependencyFacts]:
 def merge_columns(tables: Iterable[Sequence[Column]]) -> list[Column]:
     """Return each column that any of the tables has. The widest table decides their order."""
     widest_first = sorted(tables, key=len, reverse=True)
-    return list({column.key: column for columns in widest_first for column in columns}.values())
+    merged = {column.key: column for columns in widest_first for column in columns}
+    if SILENT_FAILOVER.key in merged:  # earlier versions stored a heading that suggests any failover
+        merged[SILENT_FAILOVER.key] = SILENT_FAILOVER
+    return list(merged.values())
 
 
 def heads(dependencies: Sequence[DependencyFacts]) -> tuple[str, ...]:
@@ -130,6 +140,8 @@ def _cells(route: RouteFacts, columns: Sequence[Column]) -> Iterator[tuple[str, 
 def _entry(cell: Cell | None, *, is_recovery: bool = False) -> Entry:
     if cell is None:
         return Entry(NOT_MEASURED)
+    if cell == Cell.not_applicable():
+        return Entry(cell.outcome)
     kind = _KINDS.get(cell.outcome, "suffers" if is_recovery else "fails")
     if is_recovery and cell.outcome == "fails":
         return Entry("keeps failing", kind)

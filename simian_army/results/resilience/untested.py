@@ -8,6 +8,7 @@ from simian_army.core.resilience.model import (
     DEPENDENCY,
     SHUTDOWN,
     STARTUP,
+    Cell,
     CheckResult,
     DependencyFacts,
     ResilienceReport,
@@ -62,12 +63,13 @@ def not_covered(report: ResilienceReport) -> Iterator[str]:
     yield from untested_unnamed(report)
     passed = [test for test in report.tests if test.result == "passed"]
     yield from _unchecked(passed)
+    yield from (gap for test in passed for gap in test.uncovered)
     if omitted := dict.fromkeys(event for test in passed for event in test.omitted):
         yield f"the other experiments ({', '.join(omitted)})"
     for facts in (test.facts for test in passed if test.facts and not test.omitted):
         yield from _unmeasured_on_worker(facts) if facts.is_worker else _unmeasured(facts)
     if dependencies := [test.facts for test in passed if test.dependency]:
-        yield "other error replies" if all(each and each.protocol for each in dependencies) else "error replies"
+        yield "other error replies" if all(map(_has_sent_errors, dependencies)) else "error replies"
         yield from _NEVER_COVERED_ON_WORKER if report.is_worker else _NEVER_COVERED
 
 
@@ -80,6 +82,14 @@ def _is_missing(test: ResilienceTest) -> bool:
     applies = not test.checks or any(check.applies for check in test.checks)
     is_narrowed = bool(test.omitted)  # its checks then show only that the selected experiments do not apply
     return (applies or is_narrowed) and test.result == "not tested"
+
+
+def _has_sent_errors(facts: DependencyFacts | None) -> bool:
+    """Return whether a dependency has responded with HTTP 503, or as a read-only database."""
+    if facts is None:
+        return False
+    demotions = {route.cells.get("demotion") for route in facts.routes}
+    return bool(facts.protocol or demotions - {None, Cell.not_applicable()})
 
 
 def _unchecked(tests: Sequence[ResilienceTest]) -> Iterator[str]:

@@ -12,7 +12,7 @@ from simian_army.core.resilience.model import TEST_VARIABLE
 from simian_army.core.values import Value
 from simian_army.resilience.replicas.compose.dependencies import Redirect
 from simian_army.resilience.replicas.compose.service import Service
-from simian_army.resilience.replicas.harness_command import harness_command
+from simian_army.resilience.replicas.harness_command import COMPOSE_MODULES, harness_command
 from simian_army.resilience.replicas.local.addresses import LOOPBACK
 
 LABEL = "simian-army.io/test"
@@ -52,7 +52,7 @@ class Documents(Value):
         settings = {
             **{key: self._original[key] for key in _FOR_SIDECAR if key in self._original},
             "image": image,
-            "entrypoint": harness_command("prober", "attached"),
+            "entrypoint": harness_command(*COMPOSE_MODULES),
             "networks": list(networks),
             "extra_hosts": [f"{name}:{address}" for name, address in self._hosts(redirect)],
             "sysctls": self._sysctls(for_network=True),

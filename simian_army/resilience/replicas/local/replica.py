@@ -22,6 +22,7 @@ from simian_army.core.resilience.nouns import PROCESS
 from simian_army.core.threads import in_background
 from simian_army.core.values import Value, replace
 from simian_army.resilience.fixes import NoLivenessProbes, StartupProbe
+from simian_army.resilience.harness.databases.tap import Taps
 from simian_army.resilience.harness.harness import Harness
 from simian_army.resilience.harness.messages import FORWARD, TICK, Headers, Network, Spec, Step, encode
 from simian_army.resilience.harness.prober import Prober
@@ -88,6 +89,7 @@ class RunningProcess(Replica):
         self._is_stopping = self._has_seen_failure = False
         self._write_step(setup.step)
         self._harness = Harness(LOOPBACK, self._spec(), lambda: self._step_json, self._lines.append)
+        self._harness.proxy.taps = Taps()
         self._has_proxy = threading.Event()
         self._thread = in_background(lambda: asyncio.run(self._measure()))
 
