@@ -12,9 +12,10 @@ from msgspec import field
 from simian_army.core.errors import CalendarError
 from simian_army.core.model import Fix, Target, Verdict
 from simian_army.core.protocols import Scene
-from simian_army.core.targets import CALENDAR, is_harmed
+from simian_army.core.targets import CALENDAR
 from simian_army.core.text import maybe_quoted, suggest
 from simian_army.core.values import Value
+from simian_army.safety.blast_radius import harmed_targets
 from simian_army.scheduler.calendars.blackout_windows import (
     LOOK_AHEAD,
     BlackoutWindow,
@@ -48,17 +49,22 @@ class BlackoutGuard(Value):
         If the blackout is fleet-wide, the denial is final, which means that no other target is tried. A missing or
         unreadable calendar counts as a blackout.
         """
-        fleet = tuple(window for window in self.windows if window.applies_to(scene.entry))
-        verdict = self._check(scene.now, fleet)
+        fleet_windows = tuple(window for window in self.windows if window.applies_to(scene.entry))
+        verdict = self._check(scene.now, fleet_windows)
         if not verdict.allowed:
             return verdict
-        chosen = {name: place for target in _harmed(scene) for name, place in _chosen_calendars(target)}
+
+        chosen: dict[str, str] = {}  # {calendar name: object that has the label}
+        for target in harmed_targets(scene):
+            chosen.update(_chosen_calendars(target))
         if not chosen:
             return verdict
-        unknown = next((name for name in chosen if name not in self.calendars), None)
-        if unknown is not None:
-            return self._unknown_calendar(unknown, chosen[unknown])
-        return self._check(scene.now, [*fleet, *(self.calendars[name] for name in chosen)], chosen)
+
+        for name, labelled_object in chosen.items():
+            if name not in self.calendars:
+                return self._unknown_calendar(name, labelled_object)
+        calendars = [self.calendars[name] for name in chosen]
+        return self._check(scene.now, [*fleet_windows, *calendars], chosen)
 
     def _check(
         self, now: datetime, windows: Sequence[BlackoutWindow | NamedCalendar], chosen: Mapping[str, str] | None = None
@@ -70,27 +76,28 @@ class BlackoutGuard(Value):
         """
         if not windows:
             return Verdict(self.name, allowed=True, reason="not applicable: no blackouts are configured")
-        local = f"{now.astimezone(self.zone):%a %Y-%m-%d %H:%M} {self.zone}"
+
+        local_time = f"{now.astimezone(self.zone):%a %Y-%m-%d %H:%M} {self.zone}"
         final = chosen is None  # only fleet-wide windows are involved, so every target gets the same verdict
         blackouts = covering_windows(windows, now, self.zone)
         if blackouts:
-            listed = " and ".join(
-                f"[{window.describe(now, self.zone)}]{_chosen_by(window, chosen)}" for window in blackouts
-            )
+            described = [f"[{window.describe(now, self.zone)}]{_chosen_by(window, chosen)}" for window in blackouts]
+            listed = " and ".join(described)
             end, until = self._end(now, windows)
-            reason = f"{local} falls within the blackout {listed}, so faults are denied until {until}"
-            text = f"wait until {until}" if end else "the blackout has no known end date: shorten or remove it"
-            fix = Fix("wait", text, "safety.blackouts", until=end)
-            keys = (f"calendars.{w.name}" if isinstance(w, NamedCalendar) else "safety.blackouts" for w in blackouts)
-            key = ", ".join(dict.fromkeys(keys))
-            return Verdict(self.name, allowed=False, reason=reason, final=final, fix=fix, key=key)
+            reason = f"{local_time} falls within the blackout {listed}, so faults are denied until {until}"
+            advice = f"wait until {until}" if end else "the blackout has no known end date: shorten or remove it"
+            fix = Fix("wait", advice, "safety.blackouts", until=end)
+            keys = dict.fromkeys(_configuration_key(window) for window in blackouts)
+            return Verdict(self.name, allowed=False, reason=reason, final=final, fix=fix, key=", ".join(keys))
+
         try:
-            any_covers(windows, now, self.zone)
+            any_covers(windows, now, self.zone)  # raises for the unreadable calendars that `covering_windows` skips
         except CalendarError as error:
-            reason = f"cannot determine whether {local} falls within a blackout: {error}"
+            reason = f"cannot determine whether {local_time} falls within a blackout: {error}"
             return Verdict(self.name, allowed=False, reason=reason, final=final, fix=UNREADABLE)
+
         listed = " and ".join(f"[{window}]{_chosen_by(window, chosen)}" for window in windows)
-        return Verdict(self.name, allowed=True, reason=f"{local} is outside all blackout windows: {listed}")
+        return Verdict(self.name, allowed=True, reason=f"{local_time} is outside all blackout windows: {listed}")
 
     def _end(self, now: datetime, windows: Sequence[BlackoutWindow | NamedCalendar]) -> tuple[datetime | None, str]:
         """Return the end of the blackout, both as a datetime (None if unknown) and as text for messages.
@@ -98,36 +105,35 @@ class BlackoutGuard(Value):
         Overlapping windows count as one continuous blackout.
         """
         try:
-            moment = free_from_all(windows, now, self.zone)
+            end = free_from_all(windows, now, self.zone)
         except CalendarError as error:
             return None, f"an unknown time: {error}"
-        if moment is None:
+        if end is None:
             return None, f"more than {LOOK_AHEAD.days} days from now"
-        local = moment.astimezone(self.zone)
+
+        local_end = end.astimezone(self.zone)
+        text = f"{local_end:%a %Y-%m-%d %H:%M}"
         # An hour repeats when daylight saving time ends, so add the UTC offset to disambiguate it.
-        comes_twice = local.utcoffset() != local.replace(fold=1 - local.fold).utcoffset()
-        return moment, f"{local:%a %Y-%m-%d %H:%M}" + (f"{local:%z}" if comes_twice else "")
+        other_occurrence = local_end.replace(fold=1 - local_end.fold)
+        if local_end.utcoffset() != other_occurrence.utcoffset():
+            text += f"{local_end:%z}"
+        return end, text
 
     def _unknown_calendar(self, name: str, place: str) -> Verdict:
         known = ", ".join(sorted(self.calendars)) or "none"
         reason = f"{CALENDAR}={maybe_quoted(name)} on {place} refers to an unknown calendar (available: {known})"
-        hint = suggest(name, self.calendars)
-        fix = Fix("other", f"correct or remove the label {CALENDAR} on {place}{f': {hint}' if hint else ''}")
-        return Verdict(self.name, allowed=False, reason=reason, fix=fix)
+        advice = f"correct or remove the label {CALENDAR} on {place}"
+        if hint := suggest(name, self.calendars):
+            advice += f": {hint}"
+        return Verdict(self.name, allowed=False, reason=reason, fix=Fix("other", advice))
 
 
 def _chosen_by(window: BlackoutWindow | NamedCalendar, chosen: Mapping[str, str] | None) -> str:
     return f" chosen by {chosen[window.name]}" if chosen and isinstance(window, NamedCalendar) else ""
 
 
-def _harmed(scene: Scene) -> Iterator[Target]:
-    """Yield the fault's target, followed by the objects that the fault affects indirectly.
-
-    If those objects are unknown, only the target is yielded. This is safe, because the ``blast-radius`` guard denies
-    the fault in that case.
-    """
-    yield scene.fault.target
-    yield from (other for other in scene.blast_radius or () if is_harmed(other))
+def _configuration_key(window: BlackoutWindow | NamedCalendar) -> str:
+    return f"calendars.{window.name}" if isinstance(window, NamedCalendar) else "safety.blackouts"
 
 
 def _chosen_calendars(target: Target) -> Iterator[tuple[str, str]]:

@@ -45,42 +45,61 @@ class BlastRadiusGuard(Value):
         Deny the fault if its blast radius is unknown.
         """
         if scene.blast_radius is None:
-            fix = Fix(
-                "command", "grant the agent permission to list the pods that the fault may affect", value=simian("rbac")
-            )
+            advice = "grant the agent permission to list the pods that the fault may affect"
+            fix = Fix("command", advice, value=simian("rbac"))
             return Verdict(self.name, allowed=False, reason="the fault's blast radius is unknown", fix=fix)
+
         harmed = [other for other in scene.blast_radius if is_harmed(other)]
         if not harmed:
-            unaffected = (
-                f" (ignoring {counted(len(scene.blast_radius), 'DaemonSet, static or finished pod')})"
-                if scene.blast_radius
-                else ""
-            )
-            return Verdict(
-                self.name, allowed=True, reason=f"not applicable: the fault affects no other targets{unaffected}"
-            )
-        verdicts = ((other, self._consent(scene, other)) for other in harmed)
-        refusals = [(other, verdict) for other, verdict in verdicts if not verdict.allowed]
-        if not refusals:
-            return Verdict(self.name, allowed=True, reason=f"all other affected targets ({len(harmed)}) have opted in")
-        refusals.sort(key=lambda refusal: refusal[1].guard != "protected")  # protected first: no label can fix that
-        first, verdict = refusals[0]
-        rest = [other for other, _ in refusals[1:]]
-        count = (
-            f"the fault also affects {counted(len(harmed), 'other target')}, {len(refusals)} of which did not opt in"
-        )
-        reason = f"{count}, namely {first}: {verdict.reason}{f'; and {_summary(rest)}' if rest else ''}"
-        fix = CHOOSE_ANOTHER if verdict.guard == "protected" else _fix_for(scene.fault.target, refusals)
-        return Verdict(self.name, allowed=False, reason=reason, fix=fix)
+            reason = "not applicable: the fault affects no other targets"
+            if scene.blast_radius:
+                reason += f" (ignoring {counted(len(scene.blast_radius), 'DaemonSet, static or finished pod')})"
+            return Verdict(self.name, allowed=True, reason=reason)
+
+        refusals = []
+        for other in harmed:
+            verdict = self._consent(scene, other)
+            if not verdict.allowed:
+                refusals.append((other, verdict))
+        if refusals:
+            return self._denial(scene.fault.target, len(harmed), refusals)
+        return Verdict(self.name, allowed=True, reason=f"all other affected targets ({len(harmed)}) have opted in")
 
     def _consent(self, scene: Scene, other: Target) -> Verdict:
-        protected = protection(self.protected, other.scope if other.platform == "kubernetes" else "")
+        """Check that an indirectly affected target is outside the protected namespaces, and has opted in."""
+        namespace = other.scope if other.platform == "kubernetes" else ""
+        namespace_verdict = protection(self.protected, namespace)
+        if not namespace_verdict.allowed:
+            return namespace_verdict
+
         kind = scene.fault.kind
-        return (
-            consent(scene.use, kind, other, self.also, own=self.own.get(kind, False))
-            if protected.allowed
-            else protected
+        return consent(scene.use, kind, other, self.also, own=self.own.get(kind, False))
+
+    def _denial(self, target: Target, harmed_count: int, refusals: Sequence[tuple[Target, Verdict]]) -> Verdict:
+        """Return a denial that explains one refusal in full, and summarises the rest."""
+        # Protected targets come first, because no label can fix those.
+        refusals = sorted(refusals, key=lambda refusal: refusal[1].guard != "protected")
+        first, verdict = refusals[0]
+        rest = [other for other, _ in refusals[1:]]
+
+        reason = (
+            f"the fault also affects {counted(harmed_count, 'other target')}, {len(refusals)} of which did not opt in, "
+            f"namely {first}: {verdict.reason}"
         )
+        if rest:
+            reason += f"; and {_summary(rest)}"
+        fix = CHOOSE_ANOTHER if verdict.guard == "protected" else _fix_for(target, refusals)
+        return Verdict(self.name, allowed=False, reason=reason, fix=fix)
+
+
+def harmed_targets(scene: Scene) -> list[Target]:
+    """Return the fault's target, followed by the objects that the fault harms indirectly.
+
+    If those objects are unknown, only the target is returned. This is safe, because the ``blast-radius`` guard denies
+    the fault in that case.
+    """
+    others = scene.blast_radius or ()
+    return [scene.fault.target, *filter(is_harmed, others)]
 
 
 def _fix_for(target: Target, refusals: Sequence[tuple[Target, Verdict]]) -> Fix:
@@ -91,23 +110,41 @@ def _fix_for(target: Target, refusals: Sequence[tuple[Target, Verdict]]) -> Fix:
     """
     fixes = {verdict.fix for _, verdict in refusals}
     workloads = {(other.scope, other.group) for other, _ in refusals}
-    scope, group = next(iter(workloads))
-    fix = next(iter(fixes))
+    if len(fixes) > 1 or len(workloads) > 1:
+        return ALL_OPT_IN
+
+    fix = fixes.pop()
+    if not fix or fix.change != "label":
+        return ALL_OPT_IN
+
+    scope, group = workloads.pop()
     kind, _, name = group.removeprefix(f"{scope}/").partition("/")
-    if target.platform == "aws" and kind != "AutoScalingGroup" and fix:  # only an ASG can be tagged by group name
-        other, _ = refusals[0]
-        is_instance = refusals[0][0].kind == "instance"
-        own = (other.kind, other.name if is_instance else other.id)
-        is_level = any(fix.place == (level.kind, level.name) for level in other.levels)
-        is_alone = len(refusals) == 1 and fix.change == "label"
-        return replace(fix, place=fix.place if is_level else own) if is_alone else ALL_OPT_IN
-    is_one = len(workloads) == len(fixes) == 1 and name and scope == target.scope
-    return replace(fix, place=(kind, name)) if is_one and fix and fix.change == "label" else ALL_OPT_IN
+    if target.platform == "aws" and kind != "AutoScalingGroup":  # only an ASG can be tagged by group name
+        return _fix_for_aws_resource(fix, refusals)
+    if name and scope == target.scope:
+        return replace(fix, place=(kind, name))
+    return ALL_OPT_IN
+
+
+def _fix_for_aws_resource(fix: Fix, refusals: Sequence[tuple[Target, Verdict]]) -> Fix:
+    """Suggest tagging the only AWS resource that has not opted in, or asking the owners if there are several."""
+    if len(refusals) > 1:
+        return ALL_OPT_IN
+
+    resource, _ = refusals[0]
+    taggable_levels = {(level.kind, level.name) for level in resource.levels}
+    if fix.place in taggable_levels:
+        return fix
+
+    identifier = resource.name if resource.kind == "instance" else resource.id
+    return replace(fix, place=(resource.kind, identifier))
 
 
 def _summary(others: Sequence[Target]) -> str:
     """Summarise the targets that a fault affects indirectly, as in ``6 more, from shop/Deployment/cart``."""
     workloads = list(dict.fromkeys(other.group or str(other) for other in others))
-    unnamed = len(workloads) - LISTED
-    named = ", ".join(workloads[:LISTED]) + (f" and {counted(unnamed, 'other workload')}" if unnamed > 0 else "")
-    return f"{len(others)} more, from {named}"
+    listed = ", ".join(workloads[:LISTED])
+    unlisted_count = len(workloads) - LISTED
+    if unlisted_count > 0:
+        listed += f" and {counted(unlisted_count, 'other workload')}"
+    return f"{len(others)} more, from {listed}"

@@ -65,16 +65,22 @@ class BudgetGuard(Value):
         If a limit blocks every target, the denial is final, which means that no other target is tried.
         """
         counts = tuple(self._counts(scene))
-        keys = ", ".join(dict.fromkeys(count.key for count in counts if not count.room))
-        full = [count for count in counts if not count.room]
-        reason = "; ".join(count.words for count in full or counts) or "not applicable: no limit is set"
-        fix = join_fixes([*(count.fix for count in full if count.fix), *_wait_for_room(full)])
-        return Verdict(self.name, not full, reason, final=any(count.final for count in full), fix=fix, key=keys)
+        reached = [count for count in counts if not count.room]
+        reported = reached or counts  # an allowed fault reports every limit
+        reason = "; ".join(count.words for count in reported) or "not applicable: no limit is set"
+
+        own_fixes = [count.fix for count in reached if count.fix]
+        fix = join_fixes([*own_fixes, *_wait_for_room(reached)])
+        keys = dict.fromkeys(count.key for count in reached)
+        final = any(count.final for count in reached)
+        return Verdict(self.name, allowed=not reached, reason=reason, final=final, fix=fix, key=", ".join(keys))
 
     def looks_back_to(self, now: datetime) -> datetime:
         """Return how far back the fault history must go for this guard to check its limits."""
-        budgets = (self.fleet, *self.monkeys.values())
-        return min((start for limits in budgets for start in limits.since(now, self.week)), default=now)
+        window_starts: list[datetime] = []
+        for limits in (self.fleet, *self.monkeys.values()):
+            window_starts.extend(limits.since(now, self.week))
+        return min(window_starts, default=now)
 
     def _counts(self, scene: Scene) -> Iterator[Count]:
         if scene.fault.is_test:
@@ -90,25 +96,26 @@ class BudgetGuard(Value):
             yield from BudgetCounter(own_limits, scene, own, self.week, f"{scene.entry}: ").counts()
 
     def _count_tests(self, scene: Scene) -> Count:
-        running = sum(attempt.open and attempt.is_test for attempt in scene.recent)
         key = "resilience.concurrent"
+        running = sum(attempt.open and attempt.is_test for attempt in scene.recent)
         has_room = running < self.tests
-        words = f"{counted(running, 'test')} running; {key} allows {self.tests}"
-        return Count(
-            has_room, words, not has_room, Fix("setting", f"wait for a test to finish, or raise {key}", key), key
-        )
+        text = f"{counted(running, 'test')} running; {key} allows {self.tests}"
+        fix = Fix("setting", f"wait for a test to finish, or raise {key}", key)
+        return Count(room=has_room, words=text, final=not has_room, fix=fix, name=key)
 
 
-def _wait_for_room(full: Sequence[Count]) -> Iterator[Fix]:
-    """Suggest waiting for an active fault to end, or raising the limits that have been reached.
+def _wait_for_room(reached: Sequence[Count]) -> Iterator[Fix]:
+    """Suggest waiting for an active fault to end, or raising the limits that have been ``reached``.
 
-    ``full`` lists those limits. A limit that already has a suggested fix is skipped. If any remaining limit is per
-    workload (``per_group`` or ``max_percent``), the only suggestion is to wait.
+    A limit that already has a suggested fix is skipped. If any remaining limit is per workload (``per_group`` or
+    ``max_percent``), the only suggestion is to wait.
     """
-    names = list(dict.fromkeys(count.name for count in full if count.fix is None))
-    if names and not {"per_group", "max_percent"}.isdisjoint(names):
+    names = list(dict.fromkeys(count.name for count in reached if count.fix is None))
+    if not names:
+        return
+    if "per_group" in names or "max_percent" in names:
         yield Fix("wait", "wait until an active fault ends", names[0])
-    elif names:
+    else:
         yield Fix("setting", f"wait until an active fault ends, or raise {' and '.join(names)}", names[0])
 
 
@@ -244,9 +251,8 @@ class BudgetCounter(Value):
     def _count_open(self, name: str, where: str, faults: Sequence[Attempt], limit: int) -> Count:
         verb = "is" if len(faults) == 1 else "are"
         text = f"{counted(len(faults), 'fault')} {verb} active{where}, and the limit is {limit}"
-        return self._result(
-            name, text, room=len(faults) < limit, fix="" if limit else f"raise {name}: a limit of 0 allows no faults"
-        )
+        fix = "" if limit else f"raise {name}: a limit of 0 allows no faults"
+        return self._result(name, text, room=len(faults) < limit, fix=fix)
 
     def _count_begun(self, name: str, rate: Rate, period: str) -> Count:
         window = rate.period - late_start(rate.period)
@@ -272,50 +278,71 @@ class BudgetCounter(Value):
         name = f"per_{kind}"
         places = places_of(target.facts).get(kind)
         if places is None:
-            fix = f"remove {name}"
-            if target.platform == "kubernetes" and kind in LABELS:
-                fix = (
-                    f"add the label {LABELS[kind]} to the target's node and grant the agent permission to list nodes, "
-                    f"or {fix}"
-                )
-            return self._result(name, f"the {kind} of {target} is unknown", room=False, fix=fix)
+            return self._unknown_place(name, kind)
         if not places:
             return self._not_applicable(name, kind)
-        faults = {
-            place: [attempt for attempt in self._open if place in attempt.places.get(kind, (place,))]
-            for place in places
-        }
-        fullest = max(places, key=lambda place: len(faults[place]))
-        unknown = sum(kind not in attempt.places for attempt in faults[fullest])
-        where = f" in {kind} {fullest}" + (f", including {unknown} whose {kind} is unknown" if unknown else "")
-        return self._count_open(name, where, faults[fullest], limit)
+
+        faults_by_place = {place: self._open_in(kind, place) for place in places}
+        fullest = max(places, key=lambda place: len(faults_by_place[place]))
+        faults = faults_by_place[fullest]
+
+        where = f" in {kind} {fullest}"
+        unplaced_count = sum(kind not in attempt.places for attempt in faults)
+        if unplaced_count:
+            where += f", including {unplaced_count} whose {kind} is unknown"
+        return self._count_open(name, where, faults, limit)
+
+    def _open_in(self, kind: str, place: str) -> list[Attempt]:
+        """Return the active faults in one node, zone or region, including those whose location is unknown."""
+        return [attempt for attempt in self._open if kind not in attempt.places or place in attempt.places[kind]]
+
+    def _unknown_place(self, name: str, kind: str) -> Count:
+        target = self.scene.fault.target
+        fix = f"remove {name}"
+        if target.platform == "kubernetes" and kind in LABELS:
+            fix = (
+                f"add the label {LABELS[kind]} to the target's node and grant the agent permission to list nodes, "
+                f"or {fix}"
+            )
+        return self._result(name, f"the {kind} of {target} is unknown", room=False, fix=fix)
 
     def _count_share(self, name: str, percent: int, faults: Sequence[Attempt], where: Place, size: int) -> Count:
+        """Check that a fault on one more of ``size`` members stays within ``percent``, given the active ``faults``."""
         if not size:
             return self._unknown_size(name, where)
+
         # Count targets rather than faults: a member is unavailable only once, however many faults it has.
-        others = {attempt.target for attempt in faults} - {self.scene.fault.target.id}
-        most = size * percent // 100
-        share = f"the limit is {counted(most, 'fault')} at a time ({percent}% of {self._members(size, where)})"
-        text = f"{share}, and {_others(len(others))} active" if most else share
-        count = self._result(name, text, room=len(others) < most)
-        return count if most else count._replace(fix=self._share_fix(name, percent, size))
+        other_targets = {attempt.target for attempt in faults} - {self.scene.fault.target.id}
+        limit = size * percent // 100
+        text = f"the limit is {counted(limit, 'fault')} at a time ({percent}% of {self._members(size, where)})"
+        if not limit:
+            return self._result(name, text, room=False)._replace(fix=self._share_fix(name, percent, size))
+
+        text += f", and {_others(len(other_targets))} active"
+        return self._result(name, text, room=len(other_targets) < limit)
 
     def _count_group_share(self, percent: int) -> Count:
-        """Check the ``max_percent`` limit for the target's group.
-
-        If the fault targets a whole workload, every pod that it stops counts towards the limit.
-        ``scene.most_unavailable`` holds the number of those pods, or None if the fault stops all of them.
-        """
+        """Check the ``max_percent`` limit for the target's group."""
         scene = self.scene
-        target = self.scene.fault.target
+        target = scene.fault.target
         name = "max_percent"
         faults = in_group(scene, self._open)
         where = in_place(target)
-        if why := _why_no_share_on_aws(scene, percent):
-            return self._result(name, f"not applicable: {why}", room=True)
-        if not is_whole_group(target):
-            return self._count_share(name, percent, faults, where, len(scene.peers))
+        if exemption := _why_no_share_on_aws(scene, percent):
+            return self._result(name, f"not applicable: {exemption}", room=True)
+        if is_whole_group(target):
+            return self._count_workload_share(percent, faults, where)
+        return self._count_share(name, percent, faults, where, len(scene.peers))
+
+    def _count_workload_share(self, percent: int, faults: Sequence[Attempt], where: Place) -> Count:
+        """Check ``max_percent`` for a fault that targets a whole workload, given that workload's active ``faults``.
+
+        Every pod that the fault stops counts towards the limit. ``scene.most_unavailable`` holds the number of those
+        pods, or None if the fault stops all of them.
+        """
+        scene = self.scene
+        target = scene.fault.target
+        name = "max_percent"
         health = (scene.group_health or {}).get(target.group)
         if health is None and not _stops_own_members(scene):
             return self._result(name, f"not applicable: the fault does not stop any pods {where}", room=True)
@@ -323,15 +350,24 @@ class BudgetCounter(Value):
             return self._unknown_size(name, where)
         if not health.wanted:
             return self._result(name, f"not applicable: the desired number of pods {where} is 0", room=True)
-        affected = health.wanted if scene.most_unavailable is None else scene.most_unavailable
-        others = {attempt.target for attempt in faults} - {target.id}
-        most = health.wanted * percent // 100
-        members = self._members(health.wanted, where)
-        text = f"at most {most} of {members} may be stopped at a time ({percent}%); this fault would stop {affected}"
-        count = self._result(name, f"{text}, and {_others(len(others))} active", room=len(others) + affected <= most)
-        fewer = Fix("other", f"configure the fault to stop at most {self._members(most, where)} at a time")
-        fix = fewer if most else self._share_fix(name, percent, health.wanted)
-        return count if affected <= most else count._replace(fix=fix)
+
+        stopped = health.wanted if scene.most_unavailable is None else scene.most_unavailable
+        other_targets = {attempt.target for attempt in faults} - {target.id}
+        limit = health.wanted * percent // 100
+        text = (
+            f"at most {limit} of {self._members(health.wanted, where)} may be stopped at a time ({percent}%); "
+            f"this fault would stop {stopped}, and {_others(len(other_targets))} active"
+        )
+        count = self._result(name, text, room=len(other_targets) + stopped <= limit)
+        if stopped <= limit:
+            return count
+
+        # This fault alone exceeds the limit, so waiting for the others would not help.
+        if limit:
+            fix = Fix("other", f"configure the fault to stop at most {self._members(limit, where)} at a time")
+        else:
+            fix = self._share_fix(name, percent, health.wanted)
+        return count._replace(fix=fix)
 
     @property
     def _kind(self) -> str:
@@ -369,7 +405,10 @@ class BudgetCounter(Value):
         groups = _stopped_groups(self.scene)
         if not groups or percent == 100:
             return
-        refusals = [refusal for group in sorted(groups) for refusal in self._refuse(group, groups[group], percent)]
+
+        refusals: list[Refusal] = []
+        for group in sorted(groups):
+            refusals.extend(self._refuse(group, groups[group], percent))
         reasons = [refusal.reason for refusal in refusals]
         text = join_first(reasons, LISTED, "; ") or f"each affected group stays within the {percent}% limit"
         count = self._result("max_percent", text, room=not refusals)
@@ -384,28 +423,41 @@ class BudgetCounter(Value):
         to zero, and a node that runs either replica could never be drained.
         """
         scene = self.scene
-        health = (self.scene.group_health or {}).get(group)
-        size = None if health is None or health.whole is None else health.wanted
+        health = (scene.group_health or {}).get(group)
+        size = None if health is None or health.whole is None else health.wanted  # None means unknown
         stopped = len(members) if scene.most_unavailable is None else min(scene.most_unavailable, len(members))
-        others = len({attempt.target for attempt in self._open if attempt.group == group} - members.keys())
-        most = max((size or 0) * percent // 100, min(percent, 1))
-        if size == 0 or not stopped or stopped + others <= most:
+        already_faulted = {attempt.target for attempt in self._open if attempt.group == group}
+        other_count = len(already_faulted - members.keys())
+
+        smallest_limit = min(percent, 1)
+        limit = max((size or 0) * percent // 100, smallest_limit)
+        if size == 0 or not stopped or stopped + other_count <= limit:
             return
-        noun = plural(next(iter(members.values())).kind)
-        spread = f"spread the {noun} of {group} over more nodes or zones: only {most} may be stopped at a time"
-        if scene.fault.target.platform == "aws":
-            spread = f"configure the fault to stop fewer {noun} at a time: max_percent allows at most {most} in {group}"
-        fix = Fix("other", spread) if stopped > most else OTHERS_OPEN
+
+        any_member = next(iter(members.values()))
+        noun = plural(any_member.kind)
+        fix = self._stop_fewer(group, noun, limit) if stopped > limit else OTHERS_OPEN
         if size is None:
-            yield Refusal(
+            reason = (
                 f"this fault would stop {stopped} {noun} in {group}, but the budget cannot be checked because the "
-                "group's size is unknown",
-                fix,
+                "group's size is unknown"
             )
         else:
-            open_faults = f" while {_others(others)} active there" if others else ""
-            stops = f"this fault would stop {stopped} of {size} {noun} in {group}"
-            yield Refusal(f"{stops}{open_faults}, but the {percent}% limit allows only {most}", fix)
+            reason = f"this fault would stop {stopped} of {size} {noun} in {group}"
+            if other_count:
+                reason += f" while {_others(other_count)} active there"
+            reason += f", but the {percent}% limit allows only {limit}"
+        yield Refusal(reason, fix)
+
+    def _stop_fewer(self, group: str, noun: str, limit: int) -> Fix:
+        """Suggest how the fault could stop at most ``limit`` members of an indirectly affected group."""
+        if self.scene.fault.target.platform == "aws":
+            advice = (
+                f"configure the fault to stop fewer {noun} at a time: max_percent allows at most {limit} in {group}"
+            )
+        else:
+            advice = f"spread the {noun} of {group} over more nodes or zones: only {limit} may be stopped at a time"
+        return Fix("other", advice)
 
     def _count_namespace_share(self, percent: int) -> Count:
         target = self.scene.fault.target
@@ -418,23 +470,29 @@ class BudgetCounter(Value):
         return self._count_share(name, percent, in_scope, where, size)
 
     def _check_cooldown(self, cooldown: Gap) -> Count:
-        target = self.scene.fault.target
+        """Check that the cooldown has passed since the last fault in the target's group started."""
         now = self.scene.now
         faults = in_group(self.scene, self.spent)
-        if own_run := self.scene.fault.restart_for:
+        if own_run := self.scene.fault.restart_for:  # a run's earlier restarts must not block its later ones
             faults = [attempt for attempt in faults if attempt.run != own_run]
-        where = in_place(target)
+        where = in_place(self.scene.fault.target)
         length = span(cooldown) if isinstance(cooldown, timedelta) else str(cooldown)
         if not faults:
             text = f"there was no recent fault {where}, so the cooldown of {length} does not apply"
             return self._result("cooldown", text, room=True)
-        last = max(map(self._counted_from, faults))
-        end = self.week.end_of_gap(last, cooldown)
-        text = f"the last fault {where} started {span(now - last)} ago, and the cooldown is {length}"
-        early = timedelta(0) if isinstance(cooldown, WholeDays) or end is None else late_start(end - last)
-        if end is not None and now >= end - early:
-            return self._result("cooldown", text, room=True)
-        until = f"until {end.astimezone(self.week.zone):%a %Y-%m-%d %H:%M %Z}" if end else "until the next working day"
+
+        last_start = max(map(self._counted_from, faults))
+        end = self.week.end_of_gap(last_start, cooldown)
+        text = f"the last fault {where} started {span(now - last_start)} ago, and the cooldown is {length}"
+        if end is None:  # no later working day was found
+            until = "until the next working day"
+        else:
+            # Whole days end at midnight, however late the last fault started, so they need no tolerance.
+            tolerance = timedelta(0) if isinstance(cooldown, WholeDays) else late_start(end - last_start)
+            if now >= end - tolerance:
+                return self._result("cooldown", text, room=True)
+            until = f"until {end.astimezone(self.week.zone):%a %Y-%m-%d %H:%M %Z}"
+
         fix = Fix("wait", f"wait {until}", "cooldown", until=end)
         return self._result("cooldown", f"{text}, {until}", room=False)._replace(fix=fix)
 
@@ -457,7 +515,7 @@ def late_start(period: timedelta) -> timedelta:
 
     Without it, a run that starts slightly late could cause the next run to be denied for starting too soon.
     """
-    return min(LATE_START, period / 20)
+    return min(LATE_START, period / 20)  # at most 5%, so that the tolerance does not cancel a short period
 
 
 def in_group(scene: Scene, spent: Sequence[Attempt]) -> list[Attempt]:
@@ -520,10 +578,14 @@ def _why_no_share_on_aws(scene: Scene, percent: int) -> str:
         return ""
     if target.kind in FAIL_OVER and percent:  # like any group, it may always lose one member
         return f"a {target.kind} failover affects only the primary"
-    is_group = target.kind != "instance" and target.group.endswith(f"/{target.name}")
-    stops_others = scene.group_health is not None and not _stops_own_members(scene)
-    stops_nobody = is_group and scene.health is None and scene.group_health is None
-    return f"the fault does not stop any resources {in_place(target)}" if stops_others or stops_nobody else ""
+
+    # A scene includes health only for the groups in which the fault stops something.
+    targets_group = target.kind != "instance" and target.group.endswith(f"/{target.name}")
+    stops_only_other_groups = scene.group_health is not None and not _stops_own_members(scene)
+    stops_nothing = targets_group and scene.health is None and scene.group_health is None
+    if stops_only_other_groups or stops_nothing:
+        return f"the fault does not stop any resources {in_place(target)}"
+    return ""
 
 
 def _has_group(target: Target) -> bool:

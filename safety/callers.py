@@ -52,8 +52,11 @@ class CallersGuard(Value):
         for member in members:
             if opt_out := find_opt_out(member):
                 return replace(opt_out, fix=ASK_OWNERS)
-        verdicts = (self.spare_on.check([(str(member), member)], now) for member in members)
-        return next((verdict for verdict in verdicts if not verdict.allowed), None)
+        for member in members:
+            verdict = self.spare_on.check([(str(member), member)], now)
+            if not verdict.allowed:
+                return verdict
+        return None
 
     def _denial(self, objections: dict[Caller, Verdict]) -> Verdict:
         reason = f"these callers do not allow faults: {name_callers(objections)}"

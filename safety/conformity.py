@@ -9,9 +9,10 @@ from typing import ClassVar
 from simian_army.core.errors import PlatformError
 from simian_army.core.model import Finding, Fix, Selector, Target, Verdict
 from simian_army.core.protocols import Scene
-from simian_army.core.targets import KINDS_OF_GROUPS, is_harmed
+from simian_army.core.targets import KINDS_OF_GROUPS
 from simian_army.core.text import join_first
 from simian_army.core.values import Value
+from simian_army.safety.blast_radius import harmed_targets
 
 LISTED = 5
 """The maximum number of problems listed in a denial message. The rest appear as a count."""
@@ -45,23 +46,24 @@ class ConformityGuard(Value):
 
     def __call__(self, scene: Scene) -> Verdict:
         """Deny the fault if any workload that it affects, directly or indirectly, violates a required rule."""
-        target = scene.fault.target
-        checker = self.checkers.get(target.platform)
-        harmed = [target, *(other for other in scene.blast_radius or () if is_harmed(other))]
-        groups = dict.fromkeys(member.group for member in harmed if member.group)
+        checker = self.checkers.get(scene.fault.target.platform)
+        groups = dict.fromkeys(target.group for target in harmed_targets(scene) if target.group)
         if checker is None or not groups:
             return Verdict(self.name, allowed=True, reason="not applicable: no workload is affected")
+
         try:
             problems = list(_problems(checker, groups))
         except PlatformError as error:
             return Verdict(self.name, allowed=False, reason=f"the workload cannot be read: {error}")
         if not problems:
-            return Verdict(
-                self.name, allowed=True, reason=f"{join_first(list(groups), LISTED)}: all conformity rules pass"
-            )
-        reasons, remedies = zip(*problems, strict=True)
-        remedy = next(filter(None, remedies), "")
-        fix = Fix("command", "fix the finding", value=remedy) if remedy else Fix("other", "fix the reported problem")
+            reason = f"{join_first(list(groups), LISTED)}: all conformity rules pass"
+            return Verdict(self.name, allowed=True, reason=reason)
+
+        reasons = [reason for reason, _ in problems]
+        remedies = [remedy for _, remedy in problems if remedy]
+        fix = Fix("other", "fix the reported problem")
+        if remedies:
+            fix = Fix("command", "fix the finding", value=remedies[0])
         return Verdict(self.name, allowed=False, reason=join_first(reasons, LISTED, "; "), fix=fix)
 
 
@@ -73,17 +75,24 @@ def _problems(checker: RuleChecker, groups: Mapping[str, None]) -> Iterator[tupl
     Raises:
         PlatformError: a workload could not be read.
     """
-    names: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
-    for group in groups:
-        *place, kind, name = group.split("/", 3)  # an AWS scope has two parts, and the name may contain slashes
-        scope = "/".join(place)
-        names[KINDS_OF_GROUPS.get(kind, kind.lower()), scope].append(name)
-    for (kind, scope), wanted in names.items():
+    for (kind, scope), names in _names_by_kind_and_scope(groups).items():
         if kind not in checker.kinds:
             continue
-        found = checker.read(Selector(kind, (scope,), names=tuple(wanted), facts=checker.facts))
-        missing = set(wanted) - {workload.name for workload in found}
-        yield from ((f"{kind} {scope}/{name} cannot be read", "") for name in sorted(missing))
-        for finding in checker.check(found):
+        workloads = checker.read(Selector(kind, (scope,), names=tuple(names), facts=checker.facts))
+        missing = set(names) - {workload.name for workload in workloads}
+        for name in sorted(missing):
+            yield f"{kind} {scope}/{name} cannot be read", ""
+        for finding in checker.check(workloads):
             if finding.state == "fix":
                 yield f"{finding.rule}: {finding.target}: {finding.detail}", finding.remedy
+
+
+def _names_by_kind_and_scope(groups: Mapping[str, None]) -> Mapping[tuple[str, str], list[str]]:
+    """Sort the workloads into batches that one request can read, as in ``{("deployment", "shop"): ["web"]}``."""
+    names: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
+    for group in groups:
+        *scope_parts, kind, name = group.split("/", 3)  # an AWS scope has two parts, and the name may contain slashes
+        scope = "/".join(scope_parts)
+        target_kind = KINDS_OF_GROUPS.get(kind, kind.lower())
+        names[target_kind, scope].append(name)
+    return names

@@ -7,8 +7,8 @@ from typing import ClassVar
 from simian_army.core.model import Fix, Halt, Verdict
 from simian_army.core.protocols import Scene
 from simian_army.core.reasons import Code
-from simian_army.core.targets import is_harmed
 from simian_army.core.values import Value
+from simian_army.safety.blast_radius import harmed_targets
 
 NOT_HALTED = Verdict("halt", allowed=True, reason="no halt is in effect")
 
@@ -47,5 +47,5 @@ def _namespace_halt(scene: Scene) -> Halt | None:
     """Return the first halt that is set on a namespace that the fault would affect, or None."""
     if not scene.scope_halts:
         return None
-    namespaces = {scene.fault.target.scope, *(other.scope for other in scene.blast_radius or () if is_harmed(other))}
+    namespaces = {target.scope for target in harmed_targets(scene)}
     return next((halt for halt in scene.scope_halts if halt.scope in namespaces), None)

@@ -26,7 +26,9 @@ def setting_for(platform: str, *names: str) -> str:
     For example: ``cluster_uid: 5f1c0a52``.
     """
     key = KEYS.get(platform, "id")
-    return f"{key}: {json.dumps(names) if key.endswith('s') else names[0]}"
+    is_list = key.endswith("s")  # `accounts` and `endpoints`
+    value = json.dumps(names) if is_list else names[0]
+    return f"{key}: {value}"
 
 
 class IdentityGuard(Value):
@@ -86,17 +88,20 @@ class IdentityGuard(Value):
         return Verdict(self.name, allowed=False, reason=reason, fix=fix)
 
     def _check_id(self, identity: Identity, platform: str) -> Verdict:
-        known = self.known.get(platform, frozenset())
+        known_ids = self.known.get(platform, frozenset())
         key = f"platforms.{platform}.{KEYS.get(platform, 'id')}"
-        if identity.id in known:
-            return Verdict(
-                self.name, allowed=True, reason=f"{identity.endpoint} has ID {identity.id}, which matches {key}"
-            )
-        configured = f"is {', '.join(sorted(known))}" if known else "is not set"
-        reason = f"the ID of {identity.endpoint} is {identity.id or 'unknown'}, but {key} {configured}"
+        if identity.id in known_ids:
+            reason = f"{identity.endpoint} has ID {identity.id}, which matches {key}"
+            return Verdict(self.name, allowed=True, reason=reason)
+
+        configured = ", ".join(sorted(known_ids)) if known_ids else "not set"
+        reason = f"the ID of {identity.endpoint} is {identity.id or 'unknown'}, but {key} is {configured}"
+        if not identity.id:
+            return self._denied(reason)
+
         setting = setting_for(platform, identity.id)
-        text = f"add {setting} to platforms.{platform} if this is the right {PLACES.get(platform, 'place')}"
-        return self._denied(reason, Fix("setting", text, key, identity.id) if identity.id else None)
+        advice = f"add {setting} to platforms.{platform} if this is the right {PLACES.get(platform, 'place')}"
+        return self._denied(reason, Fix("setting", advice, key, identity.id))
 
     def _denied(self, reason: str, fix: Fix | None = None) -> Verdict:
         return Verdict(self.name, allowed=False, reason=reason, final=True, fix=fix)

@@ -50,20 +50,25 @@ class IrreversibleGuard(Value):
         reversibility = self.kinds.get(kind)
         if reversibility is None:
             return Verdict(self.name, allowed=False, reason=f"cannot determine whether {kind} is reversible")
-        because = reversibility.because and reversibility.because(replace(scene.fault, others=scene.blast_radius or ()))
-        if reversibility.reversible and not because:
+
+        # A particular fault can be irreversible even if most faults of its kind are not.
+        why_irreversible = ""
+        if reversibility.because:
+            why_irreversible = reversibility.because(replace(scene.fault, others=scene.blast_radius or ()))
+        if reversibility.reversible and not why_irreversible:
             return Verdict(self.name, allowed=True, reason=f"not applicable: {kind} is reversible")
         is_replaced = reversibility.target_replaces or (reversibility.replaces and scene.fault.target.replaced)
-        if is_replaced and not because:
-            return Verdict(
-                self.name,
-                allowed=True,
-                reason=f"not applicable: anything that {kind} destroys is replaced automatically",
-            )
+        if is_replaced and not why_irreversible:
+            reason = f"not applicable: anything that {kind} destroys is replaced automatically"
+            return Verdict(self.name, allowed=True, reason=reason)
+
         allowed_kinds = ", ".join(sorted(self.allow)) or "empty"
         if kind in self.allow:
             return Verdict(self.name, allowed=True, reason=f"{kind} is in {KEY} ({allowed_kinds})")
-        effect = "permanently destroys the target" if reversibility.replaces else "cannot be undone"
-        reason = f"{kind} {effect} and is not listed in {KEY} (current value: {allowed_kinds})"
-        reason = f"{because}, and {kind} is not listed in {KEY} ({allowed_kinds})" if because else reason
+
+        if why_irreversible:
+            reason = f"{why_irreversible}, and {kind} is not listed in {KEY} ({allowed_kinds})"
+        else:
+            effect = "permanently destroys the target" if reversibility.replaces else "cannot be undone"
+            reason = f"{kind} {effect} and is not listed in {KEY} (current value: {allowed_kinds})"
         return Verdict(self.name, allowed=False, reason=reason, fix=Fix("setting", f"add {kind} to {KEY}", KEY, kind))

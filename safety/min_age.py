@@ -38,8 +38,8 @@ class MinAgeGuard(Value):
         created = scene.fault.target.created
         if created is None:
             return _unknown_age(scene.fault.target.kind, self.minimum)
-        old = scene.now - created
-        return _verdict(old >= self.minimum, age(old), self.minimum)
+        target_age = scene.now - created
+        return _verdict(target_age >= self.minimum, age(target_age), self.minimum)
 
     def differs(self, target: Target, now: datetime) -> bool:
         """Return True if the target must be checked individually, because it is too young or its age is unknown.
@@ -50,8 +50,10 @@ class MinAgeGuard(Value):
 
     def changes(self, target: Target, now: datetime) -> datetime | None:
         """Return the time when the target reaches the minimum age, or None if it already has or its age is unknown."""
-        old_enough = target.created + self.minimum if target.created and self.minimum > ZERO else now
-        return old_enough if old_enough > now else None
+        if not target.created or self.minimum <= ZERO:
+            return None
+        old_enough_at = target.created + self.minimum
+        return old_enough_at if old_enough_at > now else None
 
 
 @lru_cache(maxsize=64)
@@ -67,6 +69,6 @@ def _unknown_age(kind: str, minimum: timedelta) -> Verdict:
 
 
 @lru_cache(maxsize=1024)
-def _verdict(allowed: bool, old: str, minimum: timedelta) -> Verdict:  # noqa: FBT001 - positional, as a cache key
-    reason = f"the target is {old} old; the minimum age (safety.min_age) is {span(minimum)}"
+def _verdict(allowed: bool, age_text: str, minimum: timedelta) -> Verdict:  # noqa: FBT001 - positional, as a cache key
+    reason = f"the target is {age_text} old; the minimum age (safety.min_age) is {span(minimum)}"
     return Verdict("min-age", allowed, reason, fix=None if allowed else FIX)

@@ -24,8 +24,13 @@ OTHER = Verdict("myself", allowed=True, reason="the target is not part of Simian
 FIX = Fix("other", "choose another target: Simian Army never injects a fault into itself")
 NAME_TASK = Fix("other", "set the environment variable SIMIAN_TASK to the ARN or ID of the agent's own task")
 
+TASK_ID_LENGTH = 32  # hexadecimal digits
+
 ASK_AGAIN = 60.0
-"""Seconds to wait after a failure before querying the ECS metadata endpoint again."""
+"""Seconds to wait after a failure before querying the ECS metadata endpoint again.
+
+Otherwise the check of every candidate task would wait for its own failing request.
+"""
 
 
 class OwnTask(Struct):
@@ -45,44 +50,50 @@ class OwnTask(Struct):
         Raises:
             PlatformError: the agent runs in ECS, but its task cannot be determined.
         """
-        if self._id is None:
-            if self._failure and self.clock.monotonic() < self._failure[0]:
-                raise PlatformError(self._failure[1])
-            try:
-                self._id = self._find().rpartition("/")[2]
-            except PlatformError as error:
-                self._failure = (self.clock.monotonic() + ASK_AGAIN, str(error))
-                raise
+        if self._id is not None:
+            return self._id
+
+        if self._failure:
+            retry_at, message = self._failure
+            if self.clock.monotonic() < retry_at:
+                raise PlatformError(message)
+        try:
+            self._id = self._find().rpartition("/")[2]  # an ARN ends with the ID
+        except PlatformError as error:
+            self._failure = (self.clock.monotonic() + ASK_AGAIN, str(error))
+            raise
         return self._id
 
     def _find(self) -> str:
         """Return the task's ARN or ID, trying the environment and the metadata file before making a request."""
-        get = self.environment.get
-        file = get("ECS_CONTAINER_METADATA_FILE")
-        url = get("ECS_CONTAINER_METADATA_URI_V4")
-        url = url or get("ECS_CONTAINER_METADATA_URI") or ""
-        if known := get("SIMIAN_TASK", "").strip() or _task_in_url(url) or _task_in_file(file):
-            return known
+        environment = self.environment
+        file = environment.get("ECS_CONTAINER_METADATA_FILE")
+        url = environment.get("ECS_CONTAINER_METADATA_URI_V4") or environment.get("ECS_CONTAINER_METADATA_URI") or ""
+        task = environment.get("SIMIAN_TASK", "").strip() or _task_in_url(url) or _task_in_file(file)
+        if task:
+            return task
         if url:
-            return self._ask(url)
-        if file or get("AWS_EXECUTION_ENV", "").startswith("AWS_ECS"):
+            return self._request_arn(url)
+
+        runs_in_ecs = file or environment.get("AWS_EXECUTION_ENV", "").startswith("AWS_ECS")
+        if runs_in_ecs:
             raise PlatformError("the ECS task metadata cannot be read")
         return ""
 
-    def _ask(self, url: str) -> str:
+    def _request_arn(self, url: str) -> str:
         try:
-            reply = ProbeServer(url, self.clock).get("/task")
+            response = ProbeServer(url, self.clock).get("/task")
         except (PlatformError, ValueError) as error:
             raise PlatformError(f"the request to the task metadata endpoint failed: {error}") from error
-        if arn := _task_in(reply.body):
+        if arn := _task_in(response.body):
             return arn
-        raise PlatformError(f"the task metadata endpoint's response (HTTP {reply.status}) has no TaskARN")
+        raise PlatformError(f"the task metadata endpoint's response (HTTP {response.status}) has no TaskARN")
 
 
 def _task_in_url(url: str) -> str:
     """Extract the task ID from a Fargate metadata URL, which ends with the container ID, ``<task ID>-<number>``."""
     task, _, number = url.rpartition("/")[2].partition("-")
-    return task if len(task) == 32 and number.isdigit() else ""
+    return task if len(task) == TASK_ID_LENGTH and number.isdigit() else ""
 
 
 def _task_in_file(file: str | None) -> str:
@@ -120,12 +131,13 @@ class MyselfGuard(Value):
     def __call__(self, scene: Scene) -> Verdict:
         """Deny faults that would harm a Simian Army component, naming the component in the denial."""
         target = scene.fault.target
+        others = scene.blast_radius or ()
         try:
-            part = self._own_part(target) or self._harmed_part(target, scene.blast_radius or ()) or self._beside(scene)
+            reason = self._own_part(target) or self._harmed_part(target, others) or self._own_service(scene)
         except PlatformError as error:
             reason = f"the agent runs in ECS but cannot identify its own task: {error}"
             return Verdict(self.name, allowed=False, reason=reason, fix=NAME_TASK)
-        return Verdict(self.name, allowed=False, reason=part, fix=FIX) if part else OTHER
+        return Verdict(self.name, allowed=False, reason=reason, fix=FIX) if reason else OTHER
 
     def differs(self, target: Target, now: datetime) -> bool:
         """Return True if the target is part of Simian Army, and so must be checked individually.
@@ -138,7 +150,7 @@ class MyselfGuard(Value):
         except PlatformError:
             return False  # every task gets the same denial
 
-    def _beside(self, scene: Scene) -> str:
+    def _own_service(self, scene: Scene) -> str:
         """Return a denial reason if the target is a task in the agent's own ECS service, or else an empty string.
 
         The other tasks in that service are also agents, and one of them may need to take over as leader.
@@ -151,16 +163,21 @@ class MyselfGuard(Value):
     def _is_own_task(self, target: Target) -> bool:
         return self.task is not None and target.kind == "task" and target.id.rpartition("/")[2] == self.task.id()
 
-    def _harmed_part(self, target: Target, reach: Sequence[Target]) -> str:
-        parts = ((other, self._own_part(other)) for other in reach if is_harmed(other))
-        return next((f"a fault on {target} affects {other}: {part}" for other, part in parts if part), "")
+    def _harmed_part(self, target: Target, blast_radius: Sequence[Target]) -> str:
+        """Return a denial reason if the fault indirectly harms a part of Simian Army, or else an empty string."""
+        for other in filter(is_harmed, blast_radius):
+            if reason := self._own_part(other):
+                return f"a fault on {target} affects {other}: {reason}"
+        return ""
 
     def _own_part(self, target: Target) -> str:
+        """Return a denial reason if the target is or hosts a part of Simian Army, or else an empty string."""
         if self.uid and target.id == self.uid:
             return f"{target} is the agent's own pod"
         if target.labels.get(APP) == OURS:
             return f"{target} is part of Simian Army: it has the label {APP}={OURS}"
-        if self.namespace and self.namespace == (target.name if target.kind == "namespace" else target.scope):
+        namespace = target.name if target.kind == "namespace" else target.scope
+        if self.namespace and self.namespace == namespace:
             return f"{self.namespace} is the agent's own namespace"
         if self.instance and target.kind == "instance" and target.id.endswith(f"/{self.instance}"):
             return f"the agent runs on instance {self.instance}"

@@ -43,7 +43,13 @@ _OURS = re.compile(r"(?:annotation:)?simian[-_. ]?army(?:\.(?:io|com|org|dev))?[
 It also matches annotations, which are stored among a target's labels with the prefix ``annotation:``.
 """
 _FORBIDS = re.compile(r"optout|exclude|ignore|^halt")
-SIMILAR = 0.8  # minimum similarity (1 is identical) at which a name counts as a misspelling
+SIMILAR = 0.8
+"""The minimum similarity (1 is identical) at which a name counts as a misspelling.
+
+A misspelling denies the fault, so this is stricter than difflib's default of 0.6.
+"""
+_HARMLESS_VALUES = {OPT_OUT: "false", CALENDAR: None, SPARE_ON: None}
+"""For each label, the value that forbids nothing, or None if every value does. For opt-in labels, it is ``enabled``."""
 
 OTHER_USE = {"simian-army/chaos": "monkeys with `use: chaos`", "simian-army/latency": "monkeys with `use: latency`"}
 """Maps each opt-in label to a description of the monkeys that it enables.
@@ -112,10 +118,15 @@ def consent(use: str, fault: str, target: Target, also: tuple[ForeignLabel, ...]
     A node needs no label, because its pods must opt in instead. ``also`` lists other tools' opt-in labels. If ``own``
     is true, the opt-in label must name the fault, as in ``simian-army/<use>.<fault>``.
     """
-    if later := target.facts.get(LABELS_LATER):
-        return Verdict(GUARD, allowed=False, reason=str(later), fix=Fix("wait", "wait until the target is available"))
-    verdict = _consent_by_labels(_consent_keys(use, fault, target.platform, also, own=own), target)
-    return (_find_objection(use, fault, target) or verdict) if verdict.allowed else verdict
+    if why_unavailable := target.facts.get(LABELS_LATER):
+        fix = Fix("wait", "wait until the target is available")
+        return Verdict(GUARD, allowed=False, reason=str(why_unavailable), fix=fix)
+
+    keys = _consent_keys(use, fault, target.platform, also, own=own)
+    verdict = _consent_by_labels(keys, target)
+    if not verdict.allowed:
+        return verdict
+    return _find_objection(use, fault, target) or verdict
 
 
 def find_opt_out(target: Target) -> Verdict | None:
@@ -135,26 +146,42 @@ def find_opt_out(target: Target) -> Verdict | None:
 
 
 def _consent_by_labels(keys: ConsentKeys, target: Target) -> Verdict:
+    """Return the verdict of the nearest level with a relevant label, unless any level opts out or is unreadable."""
     if target.labels.get(OPT_OUT, "false") != "false":
         return _opted_out(target.labels[OPT_OUT], target.kind, "")
+
     decision = _decide(target.labels, keys, keys.anywhere)
     place = (target.kind, "")
-    for level in target.levels:
+    for level in target.levels:  # continue after a decision, because a higher level may opt out
         labels = level.labels
         if labels is None:
             return _unreadable(level.kind, level.name)
         if labels.get(OPT_OUT, "false") != "false":
             return _opted_out(labels[OPT_OUT], level.kind, level.name)
         if decision is None:
-            decision = _decide(labels, keys, keys.anywhere if level.kind in NO_WORKLOAD else keys.others)
+            foreign_labels = keys.anywhere if level.kind in NO_WORKLOAD else keys.others
+            decision = _decide(labels, keys, foreign_labels)
             place = (level.kind, level.name)
-    if decision is not None:
-        return _decision_verdict(_only_own(decision, keys.fault) if keys.own else decision, place)
+
+    if decision is None:
+        return _verdict_without_label(keys, target)
+    if keys.own:
+        decision = _only_own(decision, keys.fault)
+    return _decision_verdict(decision, place)
+
+
+def _verdict_without_label(keys: ConsentKeys, target: Target) -> Verdict:
+    """Return the verdict for a target that has no relevant label at any level."""
     if target.kind in NEEDS_NO_LABEL:
         return _no_label_needed(target.kind)
-    found = {key for labels in (target.labels, *[level.labels or {} for level in target.levels]) for key in labels}
-    other = next((label for label in OTHER_USE if label != keys.use and label in found), "")
-    return _no_label(keys.names, keys.workload_names, (target.kind, *[level.kind for level in target.levels]), other)
+
+    kinds = [target.kind]
+    present_keys = set(target.labels)
+    for level in target.levels:
+        kinds.append(level.kind)
+        present_keys.update(level.labels or ())
+    other_use = next((key for key in OTHER_USE if key != keys.use and key in present_keys), "")
+    return _no_label(keys.names, keys.workload_names, tuple(kinds), other_use)
 
 
 def _find_objection(use: str, fault: str, target: Target) -> Verdict | None:
@@ -164,24 +191,31 @@ def _find_objection(use: str, fault: str, target: Target) -> Verdict | None:
     """
     for level in (Level(target.kind, "", target.labels), *target.levels):
         for key, value in (level.labels or {}).items():
-            meant = _label_meant(key, use, fault) if _short_name(key) else ""
-            if not meant or value == {OPT_OUT: "false", CALENDAR: None, SPARE_ON: None}.get(meant, "enabled"):
+            if not _short_name(key):
+                continue  # not a Simian Army label
+            meant = _label_meant(key, use, fault)
+            if not meant or value == _HARMLESS_VALUES.get(meant, "enabled"):
                 continue
             if key == annotation_key(HALT) and level.kind.lower() == "namespace":
                 continue  # valid on a namespace, where the `halt` guard handles it
-            plain = key.removeprefix("annotation:")
-            place = _where(level.kind, level.name)
-            name = f"{'annotation ' if plain != key else ''}{maybe_quoted(plain)}"
-            reason = f"{name}={maybe_quoted(value)} on {place} counts as {meant}"
-            fix = _ask_owner(f"remove {name} from", level.kind, level.name)
-            if meant == CALENDAR:
-                reason = (
-                    f"{name}={maybe_quoted(value)} on {place} cannot be used to select a blackout calendar; "
-                    f"only the label {CALENDAR} is supported"
-                )
-                fix = Fix("other", f"use the label {CALENDAR} instead")
-            return Verdict(GUARD, allowed=False, reason=reason, fix=fix)
+            return _mistaken_label(key, value, meant, level)
     return None
+
+
+def _mistaken_label(key: str, value: str, meant: str, level: Level) -> Verdict:
+    """Return the denial for the label or annotation ``key``, which was probably intended as the label ``meant``."""
+    name = maybe_quoted(key.removeprefix("annotation:"))
+    if key.startswith("annotation:"):
+        name = f"annotation {name}"
+    written = f"{name}={maybe_quoted(value)} on {_where(level.kind, level.name)}"
+
+    if meant == CALENDAR:
+        reason = f"{written} cannot be used to select a blackout calendar; only the label {CALENDAR} is supported"
+        fix = Fix("other", f"use the label {CALENDAR} instead")
+    else:
+        reason = f"{written} counts as {meant}"
+        fix = _ask_owner(f"remove {name} from", level.kind, level.name)
+    return Verdict(GUARD, allowed=False, reason=reason, fix=fix)
 
 
 @lru_cache(maxsize=4096)
@@ -190,23 +224,30 @@ def _short_name(key: str) -> str:
 
     Return an empty string if the key is not a Simian Army label.
     """
-    found = _OURS.fullmatch(key)
-    return re.sub(r"[-_. ]", "", found[1]).lower() if found else ""
+    match = _OURS.fullmatch(key)
+    return re.sub(r"[-_. ]", "", match[1]).lower() if match else ""
 
 
 @lru_cache(maxsize=4096)
 def _label_meant(key: str, use: str, fault: str) -> str:
     """If ``key`` looks like a misspelled Simian Army label, return the correct label; otherwise an empty string."""
     labels = (CALENDAR, SPARE_ON, f"simian-army/{use}", f"simian-army/{use}.{fault}")
-    name = _short_name(key)
-    if key in (OPT_OUT, annotation_key(SPARE_ON)) or key in labels:
+    is_correct = key in (OPT_OUT, annotation_key(SPARE_ON)) or key in labels
+    if is_correct:
         return ""
+
+    name = _short_name(key)
     if _FORBIDS.search(name):
         return OPT_OUT
-    names = {_short_name(label): label for label in labels}
-    close = get_close_matches(name, names, n=1, cutoff=SIMILAR)
+
+    labels_by_name = {_short_name(label): label for label in labels}
+    matches = get_close_matches(name, labels_by_name, n=1, cutoff=SIMILAR)
+    if not matches:
+        return ""
+    closest = matches[0]
     # A known name with a suffix, such as chaos2, may refer to another monkey, so it is not a misspelling.
-    return names[close[0]] if close and (name == close[0] or not name.startswith(close[0])) else ""
+    has_suffix = name != closest and name.startswith(closest)
+    return "" if has_suffix else labels_by_name[closest]
 
 
 def _decide(labels: Mapping[str, str], keys: ConsentKeys, others: Mapping[str, ForeignLabel]) -> LevelConsent | None:
@@ -214,18 +255,18 @@ def _decide(labels: Mapping[str, str], keys: ConsentKeys, others: Mapping[str, F
 
     The opt-out label is ignored here. Return None if no label applies.
     """
-    value = labels.get(keys.use)
-    if value is not None and value != "enabled":
-        return LevelConsent(False, keys.use, value, _explain_value(value), keys.use)  # noqa: FBT003 - built 10,000 times a run
-    exact = labels.get(keys.fault)
-    if exact is not None:
-        return LevelConsent(exact == "enabled", keys.fault, exact, _explain_value(exact), keys.fault)
+    use_value = labels.get(keys.use)
+    if use_value is not None and use_value != "enabled":
+        return LevelConsent(False, keys.use, use_value, _explain_value(use_value), keys.use)  # noqa: FBT003 - built 10,000 times a run
+    fault_value = labels.get(keys.fault)
+    if fault_value is not None:
+        return LevelConsent(fault_value == "enabled", keys.fault, fault_value, _explain_value(fault_value), keys.fault)
     for label in labels:
         if label.startswith(keys.any_fault):
             why = f" opts in only to specific faults, and the label for this fault ({keys.fault}) is not set"
             return LevelConsent(False, maybe_quoted(label), labels[label], why, keys.fault)  # noqa: FBT003
-    if value is not None:
-        return LevelConsent(True, keys.use, value, "")  # noqa: FBT003
+    if use_value is not None:
+        return LevelConsent(True, keys.use, use_value, "")  # noqa: FBT003
     return _decide_by_others(labels, others) if others else None
 
 
@@ -242,12 +283,16 @@ def _decide_by_others(labels: Mapping[str, str], others: Mapping[str, ForeignLab
 
     If the object has several of these labels, all of them must allow the fault.
     """
-    found = [(other, labels[key]) for key, other in others.items() if key in labels]
-    for other, value in found:
+    present = [(other, labels[key]) for key, other in others.items() if key in labels]
+    if not present:
+        return None
+
+    for other, value in present:
         if value != other.value:
             why = f", which is not {other.value}"
             return LevelConsent(allowed=False, label=_label_name(other), value=value, why=why)
-    return LevelConsent(allowed=True, label=_label_name(found[0][0]), value=found[0][1], why="") if found else None
+    first, value = present[0]
+    return LevelConsent(allowed=True, label=_label_name(first), value=value, why="")
 
 
 def _explain_value(value: str) -> str:
@@ -260,21 +305,38 @@ def _label_name(other: ForeignLabel) -> str:
 
 @lru_cache(maxsize=256)
 def _consent_keys(use: str, fault: str, platform: str, also: tuple[ForeignLabel, ...], *, own: bool) -> ConsentKeys:
-    relevant = [other for other in also if fault in other.faults and (platform == "kubernetes" or not other.annotation)]
-    others = {annotation_key(other.key) if other.annotation else other.key: other for other in relevant}
+    """Return the labels that can opt a target in to this fault: ours, and those in ``also`` that apply to it."""
+    others = {}
+    for other in also:
+        is_supported = platform == "kubernetes" or not other.annotation  # only Kubernetes has annotations
+        if fault in other.faults and is_supported:
+            key = annotation_key(other.key) if other.annotation else other.key
+            others[key] = other
     anywhere = {key: other for key, other in others.items() if not other.on_workload}
-    word = "tag" if platform == "aws" else "label"
-    key = f"simian-army/{use}"
 
-    def name(other: ForeignLabel) -> str:
-        return f"{other.key} {'annotation' if other.annotation else word}"
+    use_key = f"simian-army/{use}"
+    fault_key = f"{use_key}.{fault}"
+    noun = "tag" if platform == "aws" else "label"
 
-    names = (f"{key} {word}", *map(name, anywhere.values()))
-    workload_names = tuple(name(other) for other in others.values() if other.on_workload)
+    def describe(other: ForeignLabel) -> str:
+        return f"{other.key} {'annotation' if other.annotation else noun}"
+
     if own:
-        names = (f"{key}.{fault} {word}",)
-        workload_names = ()
-    return ConsentKeys(key, f"{key}.{fault}", f"{key}.", others, anywhere, names, workload_names, own)
+        names = [f"{fault_key} {noun}"]
+        workload_names = []
+    else:
+        names = [f"{use_key} {noun}", *map(describe, anywhere.values())]
+        workload_names = [describe(other) for other in others.values() if other.on_workload]
+    return ConsentKeys(
+        use=use_key,
+        fault=fault_key,
+        any_fault=f"{use_key}.",
+        others=others,
+        anywhere=anywhere,
+        names=tuple(names),
+        workload_names=tuple(workload_names),
+        own=own,
+    )
 
 
 @lru_cache(maxsize=4096)
@@ -282,11 +344,13 @@ def _decision_verdict(decision: LevelConsent, place: tuple[str, str]) -> Verdict
     reason = f"{decision.label}={maybe_quoted(decision.value)} on {_where(*place)}{decision.why}"
     if decision.allowed:
         return Verdict(GUARD, allowed=True, reason=reason)
-    fix = Fix("label", key=decision.key, value="enabled", place=place)
-    if decision.key and decision.value == "disabled":
-        fix = _ask_owner(f"set {decision.key}=enabled on", *place)
-    if not decision.key:
+
+    if not decision.key:  # another tool's label denied the fault
         fix = Fix("other", f"ask the target's owner to opt in by changing the value of {decision.label}")
+    elif decision.value == "disabled":
+        fix = _ask_owner(f"set {decision.key}=enabled on", *place)
+    else:
+        fix = Fix("label", key=decision.key, value="enabled", place=place)
     return Verdict(GUARD, allowed=False, reason=reason, fix=fix)
 
 
@@ -323,15 +387,29 @@ def _no_label_needed(kind: str) -> Verdict:
 
 
 @lru_cache(maxsize=4096)
-def _no_label(names: tuple[str, ...], workload_names: tuple[str, ...], kinds: tuple[str, ...], other: str) -> Verdict:
-    places = (kinds[0], *(f"its {kind}" for kind in kinds[1:]))
-    where = " or ".join(filter(None, (", ".join(places[:-1]), places[-1])))
-    missing = f"no {' and no '.join(names)} on the {where}"
-    workloads = " or ".join(f"its {kind}" for kind in kinds[1:] if kind not in NO_WORKLOAD) or "a workload that owns it"
-    more = f", and no {' and no '.join(workload_names)} on {workloads}" if workload_names else ""
-    fix = Fix("label", key=names[0].partition(" ")[0], value="enabled")
-    there = f"; {other} is set, but applies only to {OTHER_USE[other]}" if other else ""
-    return Verdict(GUARD, allowed=False, reason=f"{missing}{more}{there}", fix=fix)
+def _no_label(
+    names: tuple[str, ...], workload_names: tuple[str, ...], kinds: tuple[str, ...], other_use: str
+) -> Verdict:
+    """Return a denial such as ``no simian-army/chaos label on the pod, its Deployment or its Namespace``.
+
+    ``names`` and ``workload_names`` are the missing labels, as in ``ConsentKeys``. ``kinds`` holds the kinds of the
+    target and of the levels above it. ``other_use`` is an opt-in label that is set for another kind of monkey, if any.
+    """
+    target_kind, *level_kinds = kinds
+    places = [target_kind, *(f"its {kind}" for kind in level_kinds)]
+    where = places[-1]
+    if earlier_places := ", ".join(places[:-1]):
+        where = f"{earlier_places} or {where}"
+
+    reason = f"no {' and no '.join(names)} on the {where}"
+    if workload_names:
+        workloads = " or ".join(f"its {kind}" for kind in level_kinds if kind not in NO_WORKLOAD)
+        reason += f", and no {' and no '.join(workload_names)} on {workloads or 'a workload that owns it'}"
+    if other_use:
+        reason += f"; {other_use} is set, but applies only to {OTHER_USE[other_use]}"
+
+    own_key = names[0].partition(" ")[0]  # the first name is ours, such as "simian-army/chaos label"
+    return Verdict(GUARD, allowed=False, reason=reason, fix=Fix("label", key=own_key, value="enabled"))
 
 
 class OptInGuard(Value):
@@ -386,16 +464,20 @@ def _consent_to_tests(kind: str, workload: Target) -> Verdict:
 
 @lru_cache(maxsize=4096)
 def _consent_by_name(platform: str, name: str, patterns: tuple[str, ...], *, own: bool) -> Verdict:
+    """Check the target's name against the platform's ``opt_in`` patterns. With ``own``, it must be listed exactly."""
     key = f"platforms.{platform}.opt_in"
     fix = Fix("setting", f"add {name} to {key}", key, name)
-    excluding = next((pattern for pattern in patterns if pattern[:1] == "!" and fnmatchcase(name, pattern[1:])), "")
-    if excluding:
-        return Verdict(GUARD, allowed=False, reason=f"{name} is excluded by the pattern {excluding} in {key}", fix=fix)
-    matching = next((pattern for pattern in patterns if pattern[:1] != "!" and fnmatchcase(name, pattern)), "")
-    if matching and own and name not in patterns:
+    for pattern in patterns:
+        if pattern.startswith("!") and fnmatchcase(name, pattern[1:]):
+            reason = f"{name} is excluded by the pattern {pattern} in {key}"
+            return Verdict(GUARD, allowed=False, reason=reason, fix=fix)
+
+    inclusions = [pattern for pattern in patterns if not pattern.startswith("!")]
+    matching = next((pattern for pattern in inclusions if fnmatchcase(name, pattern)), "")
+    if not matching:
+        listed = ", ".join(patterns) or "empty"
+        return Verdict(GUARD, allowed=False, reason=f"{name} matches nothing in {key} ({listed})", fix=fix)
+    if own and name not in patterns:
         reason = f"{name} matches the pattern {matching}, but this fault requires the target's exact name in {key}"
         return Verdict(GUARD, allowed=False, reason=reason, fix=fix)
-    if matching:
-        return Verdict(GUARD, allowed=True, reason=f"{name} matches {matching} in {key}")
-    listed = ", ".join(patterns) or "empty"
-    return Verdict(GUARD, allowed=False, reason=f"{name} matches nothing in {key} ({listed})", fix=fix)
+    return Verdict(GUARD, allowed=True, reason=f"{name} matches {matching} in {key}")

@@ -10,9 +10,9 @@ from simian_army.core.errors import PlatformError
 from simian_army.core.model import Fix, Target, Verdict
 from simian_army.core.ports.kubernetes import PolicyViolation
 from simian_army.core.protocols import Scene
-from simian_army.core.targets import is_harmed
 from simian_army.core.text import join_first, maybe_quoted, quoted
 from simian_army.core.values import Value
+from simian_army.safety.blast_radius import harmed_targets
 
 if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.policy_violations import PolicyResults
@@ -24,6 +24,7 @@ GENERATED = re.compile(r"(.+)-(?:\d+|[bcdfghjklmnpqrstvwxz2456789]{4,10})")
 """Matches a generated pod, ReplicaSet or Job name: the owner's name, then a number or a vowel-free random suffix."""
 
 MADE = ("pod", "replicaset", "job")
+"""The kinds of object that a controller creates, with a generated name."""
 
 FIX = Fix("other", "fix the policy violation")
 UNREADABLE = Fix("other", "make sure that the agent can read policy reports, or remove safety.policies")
@@ -42,20 +43,24 @@ class PoliciesGuard(Value):
 
     def __call__(self, scene: Scene) -> Verdict:
         """Deny the fault if a policy violation is reported for its target or any other object it would harm."""
-        target = scene.fault.target
-        if target.platform != "kubernetes":
+        if scene.fault.target.platform != "kubernetes":
             return Verdict(self.name, allowed=True, reason="not applicable: only Kubernetes has policy reports")
-        harmed = [target, *(other for other in scene.blast_radius or () if is_harmed(other))]
-        namespaces = dict.fromkeys(member.scope for member in harmed if member.scope)
+
+        harmed = harmed_targets(scene)
+        namespaces = dict.fromkeys(target.scope for target in harmed if target.scope)
+        reported: list[PolicyViolation] = []
         try:
-            found = dict.fromkeys(violation for name in namespaces for violation in self.port.violations(name))
+            for namespace in namespaces:
+                reported.extend(self.port.violations(namespace))
         except PlatformError as error:
             return Verdict(self.name, allowed=False, reason=f"policy reports cannot be read: {error}", fix=UNREADABLE)
-        broken = [_describe(violation) for violation in _about(harmed, list(found))]
-        if not broken:
+
+        distinct = list(dict.fromkeys(reported))
+        problems = [_describe(violation) for violation in _about(harmed, distinct)]
+        if not problems:
             reason = "no violations are reported for the policies listed in safety.policies"
             return Verdict(self.name, allowed=True, reason=reason)
-        return Verdict(self.name, allowed=False, reason=join_first(broken, LISTED, "; "), fix=FIX)
+        return Verdict(self.name, allowed=False, reason=join_first(problems, LISTED, "; "), fix=FIX)
 
 
 def _about(harmed: Sequence[Target], violations: Sequence[PolicyViolation]) -> Iterator[PolicyViolation]:
@@ -63,19 +68,20 @@ def _about(harmed: Sequence[Target], violations: Sequence[PolicyViolation]) -> I
 
     A violation that names no object applies to its whole namespace.
     """
-    objects = {(target.scope, kind, name) for target in harmed for kind, name in _with_owners(target)}
+    objects: set[tuple[str, str, str]] = set()
+    for target in harmed:
+        objects.update((target.scope, kind, name) for kind, name in _with_owners(target))
     workloads = {(scope, name) for scope, kind, name in objects if kind not in MADE}
     scopes = {target.scope for target in harmed}
+
     for violation in violations:
         scope = violation.scope
         kind = violation.kind.lower()
-        name = violation.name
-        makers = _possible_makers(name) if kind in MADE else ()
-        if (
-            (scope, kind, name) in objects
-            or any((scope, maker) in workloads for maker in makers)
-            or (not name and scope in scopes)
-        ):
+        owners = _possible_owners(violation.name) if kind in MADE else ()
+        is_on_harmed_object = (scope, kind, violation.name) in objects
+        is_in_harmed_workload = any((scope, owner) in workloads for owner in owners)
+        is_on_namespace = not violation.name and scope in scopes
+        if is_on_harmed_object or is_in_harmed_workload or is_on_namespace:
             yield violation
 
 
@@ -87,13 +93,13 @@ def _with_owners(target: Target) -> Iterator[tuple[str, str]]:
         yield kind.lower(), name
 
 
-def _possible_makers(name: str) -> Iterator[str]:
+def _possible_owners(name: str) -> Iterator[str]:
     """Yield the names of an object's possible owners, based on its generated name.
 
     For the pod ``web-5d9f7c-x2k4z``, these are ``web-5d9f7c`` and ``web``.
     """
-    while found := GENERATED.fullmatch(name):
-        name = found[1]
+    while match := GENERATED.fullmatch(name):
+        name = match[1]
         yield name
 
 

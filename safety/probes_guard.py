@@ -50,15 +50,24 @@ class ProbesGuard(Value):
         """
         if problem := self.cannot_compare(scene):
             return Verdict(self.name, allowed=False, reason=problem, fix=FIX_JUDGE)
-        probes = [probe for probe in self.probes if probe.concerns(scene.entry) and (probe.held or not scene.held)]
+
+        probes = [probe for probe in self.probes if probe.concerns(scene.entry)]
+        if scene.held:  # the fault is already active
+            probes = [probe for probe in probes if probe.held]
         if not probes:
             reason = "no probe applies to this monkey" if self.probes else "safety.probes is empty"
             return Verdict(self.name, allowed=True, reason=f"not applicable: {reason}")
-        results = list(zip(probes, self._run(probes, scene.fault.target, held=scene.held), strict=True))
-        problems = [(probe, result) for probe, result in results if not result.fine]
-        reason = "; ".join(f"{result.words} ({probe.name})" for probe, result in problems or results)
-        final = any(configured.probe.same_for_all for configured, _ in problems)
-        return Verdict(self.name, not problems, reason, final=final, fix=FIX if problems else None)
+
+        results = self._run(probes, scene.fault.target, held=scene.held)
+        outcomes = list(zip(probes, results, strict=True))
+        failures = [(probe, result) for probe, result in outcomes if not result.fine]
+        reported = failures or outcomes  # an allowed fault reports every probe
+        reason = "; ".join(f"{result.words} ({probe.name})" for probe, result in reported)
+        if not failures:
+            return Verdict(self.name, allowed=True, reason=reason)
+
+        final = any(configured.probe.same_for_all for configured, _ in failures)
+        return Verdict(self.name, allowed=False, reason=reason, final=final, fix=FIX)
 
     def cannot_compare(self, scene: Scene) -> str:
         """Explain why the targets that this fault affects cannot be compared with a control group.
@@ -66,8 +75,13 @@ class ProbesGuard(Value):
         Return an empty string if they can be compared, the fault is already active, or the monkey has no ``judge``
         section.
         """
-        compare = None if scene.held else self.judges.get(scene.entry)
-        return compare(replace(scene.fault, others=scene.blast_radius or ()), scene.peers) if compare else ""
+        if scene.held:
+            return ""
+        compare = self.judges.get(scene.entry)
+        if not compare:
+            return ""
+        fault = replace(scene.fault, others=scene.blast_radius or ())
+        return compare(fault, scene.peers)
 
     def survey(self) -> list[tuple[ConfiguredProbe, ProbeResult]]:
         """Run the probes that do not depend on a target, and return each with its result."""
@@ -81,7 +95,9 @@ class ProbesGuard(Value):
         The call takes as long as the slowest request. If ``held`` is True (the fault is already active), a cached
         result may be returned while it is refreshed in the background.
         """
-        prepared = [configured.probe.check_for(target) for configured in probes]
-        requests = [item for item in prepared if isinstance(item, ProbeRequest)]
-        answers = iter((self.prober.latest if held else self.prober.now)(requests))
-        return [next(answers) if isinstance(item, ProbeRequest) else item for item in prepared]
+        # Each check is either a request to run, or a result that needed no request.
+        checks = [configured.probe.check_for(target) for configured in probes]
+        requests = [check for check in checks if isinstance(check, ProbeRequest)]
+        run_requests = self.prober.latest if held else self.prober.now
+        results = iter(run_requests(requests))
+        return [next(results) if isinstance(check, ProbeRequest) else check for check in checks]

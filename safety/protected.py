@@ -67,5 +67,8 @@ def protection(patterns: tuple[str, ...], namespace: str) -> Verdict:
 def _requires_configuration(target: Target) -> bool:
     """Return True if the target's namespace has the annotation, or a label in its place, with any value but false."""
     keys = (annotation_key(REQUIRE_CONFIGURATION), REQUIRE_CONFIGURATION)
-    namespaces = (level.labels or {} for level in target.levels if level.kind == "Namespace")
-    return any(labels.get(key, "false") != "false" for labels in namespaces for key in keys)
+    for level in target.levels:
+        labels = level.labels or {}
+        if level.kind == "Namespace" and any(labels.get(key, "false") != "false" for key in keys):
+            return True
+    return False

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
+from math import ceil
 from typing import ClassVar, Self
 
 from msgspec import field
@@ -111,8 +112,14 @@ class _Group(Value):
     @classmethod
     def of(cls, target: Target, name: str) -> Self:
         """Create a ``_Group`` for the workload ``name``, which is affected by a fault on ``target``."""
-        noun = "pods" if target.platform == "kubernetes" else "tasks" if target.kind == "task" else "instances"
-        return cls(name, noun, is_whole_group(target) and target.group == name)
+        if target.platform == "kubernetes":
+            noun = "pods"
+        elif target.kind == "task":
+            noun = "tasks"
+        else:
+            noun = "instances"
+        is_target = is_whole_group(target) and target.group == name
+        return cls(name, noun, is_target)
 
     def fewer_at_once(self, count: int) -> Fix:
         """Suggest a fix for a fault that would stop too many pods or instances (``count``) at the same time."""
@@ -158,30 +165,39 @@ class QuorumGuard(Value):
         The denial lists each violated rule, with the actual count and the limit.
         """
         kind = scene.fault.kind
-        target = scene.fault.target
         stops_by = self.stops_by.get(kind)
-        stopped = stops_by(scene.fault) if stops_by else self.stops.get(kind)
-        if stopped == NOBODY:
+        unavailable = stops_by(scene.fault) if stops_by else self.stops.get(kind)
+        if unavailable == NOBODY:
             return self._verdict(f"not applicable: {kind} does not reduce the number of ready replicas")
-        if stopped == BLAST_RADIUS:
+        if unavailable == BLAST_RADIUS:
             return self._check_reach(scene)
-        if stopped != TARGET:
-            reason = (
-                f"cannot determine what the {kind} fault would make unavailable "
-                f"(its `unavailable` option is {stopped or 'not set'})"
-            )
-            return self._verdict("", [Refusal(reason, Fix("other", f"set `unavailable` in the {kind} plug-in"))])
-        spared = self.spared.why(target, scene.health)
-        refusals = [Refusal(spared, SPARED)] if spared else []
+        if unavailable == TARGET:
+            return self._check_target(scene)
+
+        reason = (
+            f"cannot determine what the {kind} fault would make unavailable "
+            f"(its `unavailable` option is {unavailable or 'not set'})"
+        )
+        fix = Fix("other", f"set `unavailable` in the {kind} plug-in")
+        return self._verdict("", [Refusal(reason, fix)])
+
+    def _check_target(self, scene: Scene) -> Verdict:
+        """Check a fault that stops only its target, such as a pod eviction."""
+        target = scene.fault.target
+        refusals = []
+        if why_spared := self.spared.why(target, scene.health):
+            refusals.append(Refusal(why_spared, SPARED))
         if not target.group:
             return self._verdict("not applicable: the target is not part of a group of replicas", refusals)
         if scene.health is None:
-            return self._verdict("", [*refusals, Refusal(f"the state of {target.group} is unknown", WAIT)])
+            refusals.append(Refusal(f"the state of {target.group} is unknown", WAIT))
+            return self._verdict("", refusals)
+
         refusals += self._just_begun(scene)
-        count = MemberCount(scene.health, self._open_faults(scene, target.group), frozenset({target.id}))
-        return self._verdict(
-            self._describe(count), [*refusals, *self._refusals(_Group.of(target, target.group), count)]
-        )
+        count = MemberCount(scene.health, ours=self._open_faults(scene, target.group), going=frozenset({target.id}))
+        allowed_reason = self._describe(count)
+        refusals += self._refusals(_Group.of(target, target.group), count)
+        return self._verdict(allowed_reason, refusals)
 
     def _check_reach(self, scene: Scene) -> Verdict:
         """Check a fault that stops pods or instances indirectly, such as a node drain.
@@ -190,18 +206,20 @@ class QuorumGuard(Value):
         """
         if scene.blast_radius is None or scene.group_health is None:
             return self._verdict("", [Refusal("the state of the affected workloads is unknown", WAIT)])
-        going: dict[str, set[str]] = {}
+
         refusals = self._just_begun(scene)
-        for other in scene.blast_radius:
-            if not goes(other):
-                continue
-            going.setdefault(other.group, set()).add(other.id)
-            if spared := self.spared.why(other, (scene.group_health or {}).get(other.group)):
-                refusals.append(Refusal(spared, SPARED))
-        for group, members in sorted(going.items()):
+        stopped_by_group: dict[str, set[str]] = {}
+        for other in filter(goes, scene.blast_radius):
+            stopped_by_group.setdefault(other.group, set()).add(other.id)
+            if why_spared := self.spared.why(other, scene.group_health.get(other.group)):
+                refusals.append(Refusal(why_spared, SPARED))
+        for group, members in sorted(stopped_by_group.items()):
             refusals += self._check_group(scene, group, frozenset(members))
-        reason = f"every affected workload ({len(going)} in total) would still have enough ready replicas"
-        return self._verdict(reason, refusals)
+
+        allowed_reason = (
+            f"every affected workload ({len(stopped_by_group)} in total) would still have enough ready replicas"
+        )
+        return self._verdict(allowed_reason, refusals)
 
     def _check_group(self, scene: Scene, group: str, members: frozenset[str]) -> list[Refusal]:
         health = (scene.group_health or {}).get(group)
@@ -219,9 +237,12 @@ class QuorumGuard(Value):
         A fault of an unknown kind is assumed to stop its target. Faults that stop pods only indirectly, such as a node
         drain, are ignored.
         """
-        faults = [each for each in scene.recent if each.open and each.group == group and not each.is_test]
-        stopped = ((attempt.target, self.stops.get(attempt.kind, TARGET)) for attempt in faults)
-        return frozenset(target for target, what in stopped if what not in (NOBODY, BLAST_RADIUS))
+        stopped = set()
+        for attempt in scene.recent:
+            is_active_in_group = attempt.open and attempt.group == group and not attempt.is_test
+            if is_active_in_group and self.stops.get(attempt.kind, TARGET) not in (NOBODY, BLAST_RADIUS):
+                stopped.add(attempt.target)
+        return frozenset(stopped)
 
     def _just_begun(self, scene: Scene) -> list[Refusal]:
         """Return a refusal for each wide-reaching fault, such as a node drain, that is still being injected.
@@ -229,22 +250,23 @@ class QuorumGuard(Value):
         Such a fault stops pods or instances indirectly. The workloads' ready counts do not reflect this yet, so they
         cannot show whether another fault is safe.
         """
-        return [
-            Refusal(
-                f"{fault.kind} on {fault.name or fault.target} is still being injected, so more replicas may go down",
-                WAIT,
-                Code.FAULT_BEGINNING,
-            )
-            for fault in scene.recent
-            if fault.open and fault.phase is Phase.INTENDED and self.stops.get(fault.kind) == BLAST_RADIUS
-        ]
+        refusals = []
+        for fault in scene.recent:
+            is_being_injected = fault.open and fault.phase is Phase.INTENDED
+            if is_being_injected and self.stops.get(fault.kind) == BLAST_RADIUS:
+                target = fault.name or fault.target
+                reason = f"{fault.kind} on {target} is still being injected, so more replicas may go down"
+                refusals.append(Refusal(reason, WAIT, Code.FAULT_BEGINNING))
+        return refusals
 
     def _refusals(self, group: _Group, count: MemberCount) -> list[Refusal]:
-        full = [floor for floor in count.health.floors if not count.has_room(floor)]
-        return [
-            *self._count_refusals(group, count),
-            *(Refusal(_lack_of_room(floor, count), _room_fix(group, floor, count)) for floor in full),
-        ]
+        """Return the violations of ``safety.quorum`` and of the group's own limits, such as a disruption budget."""
+        refusals = list(self._count_refusals(group, count))
+        for floor in count.health.floors:
+            if not count.has_room(floor):
+                fix = _room_fix(group, floor, count)
+                refusals.append(Refusal(_lack_of_room(floor, count), fix))
+        return refusals
 
     def _describe(self, count: MemberCount) -> str:
         health = count.health
@@ -252,49 +274,53 @@ class QuorumGuard(Value):
         return "; ".join([f"{health.detail}{must_stay}", *(floor.detail for floor in health.floors)])
 
     def _count_refusals(self, group: _Group, count: MemberCount) -> Iterator[Refusal]:
+        """Yield a refusal for each of the rules ``spare_lone``, ``keep`` and ``whole`` that the fault would violate."""
         health = count.health
         if health.whole is None:  # the group's desired size is unknown
-            if self.keep.number or self.spare_lone or self.whole:
-                rule = f"`{simian('rbac --owner GROUP/RESOURCE')}` prints the RBAC rule"
-                fix = Fix(
-                    "other", f"grant the agent permission to read the desired replica count of the pod's owner ({rule})"
-                )
-                yield Refusal(health.detail, fix)
+            needs_size = self.keep.number or self.spare_lone or self.whole
+            if needs_size:
+                hint = f"`{simian('rbac --owner GROUP/RESOURCE')}` prints the RBAC rule"
+                advice = f"grant the agent permission to read the desired replica count of the pod's owner ({hint})"
+                yield Refusal(health.detail, Fix("other", advice))
             return
+
         if self.spare_lone and health.wanted <= 1:
-            reason = (
-                f"{health.detail}, and the group has no other {group.noun.removesuffix('s')} (safety.quorum.spare_lone)"
-            )
+            member = group.noun.removesuffix("s")
+            reason = f"{health.detail}, and the group has no other {member} (safety.quorum.spare_lone)"
             yield Refusal(reason, self._size_fix(group, count))
+
         must_stay = self.keep.of(health.wanted)
         if not count.leaves(must_stay):
-            yield Refusal(
-                f"{health.detail}{_already_stopped(count)} and {must_stay} must stay ready",
-                self._size_fix(group, count),
-            )
+            reason = f"{health.detail}{_already_stopped(count)} and {must_stay} must stay ready"
+            yield Refusal(reason, self._size_fix(group, count))
+
         if self.whole and count.missing > 0:
-            missing = (
-                f"{count.missing} {'is' if count.missing == 1 else 'are'} missing for reasons unrelated to fault "
-                "injection"
-            )
+            verb = "is" if count.missing == 1 else "are"
+            missing = f"{count.missing} {verb} missing for reasons unrelated to fault injection"
             yield Refusal(f"{health.detail}, and {missing} (safety.quorum.whole)", MISSING)
         if self.whole and health.moving:
             yield Refusal(f"the workload is not stable: {health.moving} (safety.quorum.whole)", CHANGING)
 
     def _size_fix(self, group: _Group, count: MemberCount) -> Fix:
         """Suggest a fix, such as adding replicas, when a fault would leave too few pods or instances ready."""
-        wanted = count.health.wanted
-        going = len(count.going)
-        if going > 1:
-            return group.fewer_at_once(going)
+        stopped = len(count.going)
+        if stopped > 1:
+            return group.fewer_at_once(stopped)
         if self.keep.percent and self.keep.number == 100:
             return KEEPS_ALL
-        # The smallest group that still has ``keep`` ready members after the fault, rounded up.
-        needed = -(-100 * going // (100 - self.keep.number)) if self.keep.percent else self.keep.number + going
+
+        # Find the smallest group that still has ``keep`` ready members after the fault.
+        if self.keep.percent:
+            stoppable_percent = 100 - self.keep.number
+            needed = ceil(100 * stopped / stoppable_percent)
+        else:
+            needed = self.keep.number + stopped
         if self.spare_lone:
-            needed = max(needed, 2)
-        if needed > wanted:
-            return more_members(group.name, group.noun, wanted, needed)
+            needed = max(needed, 2)  # a group's only replica is never stopped
+        if needed > count.health.wanted:
+            return more_members(group.name, group.noun, count.health.wanted, needed)
+
+        # The group is large enough, so the shortage is temporary.
         return MISSING if count.missing > 0 else OTHERS_OPEN
 
     def _verdict(self, allowed_reason: str, refusals: list[Refusal] | None = None) -> Verdict:
@@ -313,8 +339,11 @@ def goes(other: Target) -> bool:
     For example, ``other`` may be a pod on a node that is being drained. Return False if it belongs to no workload, is
     already terminating or will keep running.
     """
-    facts = other.facts
-    return bool(other.group) and is_harmed(other) and True not in (facts.get("terminating"), facts.get(STAYS_UP))
+    if not other.group or not is_harmed(other):
+        return False
+    is_terminating = other.facts.get("terminating")
+    stays_up = other.facts.get(STAYS_UP)
+    return True not in (is_terminating, stays_up)
 
 
 def _worst_case(most: int, count: MemberCount) -> MemberCount:
@@ -323,29 +352,39 @@ def _worst_case(most: int, count: MemberCount) -> MemberCount:
     We cannot know which ones the fault will stop, so we assume the worst case: it stops those that are ready and not
     already affected by another fault.
     """
-    still_ready = count.still_ready
+    already_faulted = count.still_ready
     ready = count.health.up
-    going = sorted(count.going, key=lambda uid: (uid in still_ready, uid not in ready, uid))
-    return replace(count, going=frozenset(going[:most]))
+    # False sorts first: replicas without a fault come before the others, and ready ones before unready ones.
+    worst_first = sorted(count.going, key=lambda uid: (uid in already_faulted, uid not in ready, uid))
+    return replace(count, going=frozenset(worst_first[:most]))
 
 
 def _room_fix(group: _Group, floor: Floor, count: MemberCount) -> Fix:
     """Return advice for the user when a fault is denied by ``floor``, a limit such as a PodDisruptionBudget."""
-    going = len(count.going)
+    stopped = len(count.going)
     fixes = [floor.fix] if floor.fix else []
-    if floor.room is not None and going > max(1, floor.room):
-        fixes.append(group.fewer_at_once(going))
-    return join_fixes(fixes) or (OTHERS_OPEN if floor.room else MISSING if floor.room is not None else WAIT)
+    if floor.room is not None and stopped > max(1, floor.room):  # a fault cannot stop fewer than one replica
+        fixes.append(group.fewer_at_once(stopped))
+    if fix := join_fixes(fixes):
+        return fix
+
+    if floor.room is None:
+        return WAIT
+    # If the limit has room, our other faults have taken it. Otherwise, replicas are missing.
+    return OTHERS_OPEN if floor.room else MISSING
 
 
 def _lack_of_room(floor: Floor, count: MemberCount) -> str:
     """Explain why ``floor``, a limit such as a PodDisruptionBudget, does not allow the fault."""
     if floor.room is None:
         return floor.detail
-    still_ready = len(count.still_ready - count.going)
-    going = len(count.going)
-    stops = f"; this fault would stop {going} replicas at the same time" if going > 1 else ""
-    return f"{floor.detail}{stops}{f'; earlier faults are about to stop {still_ready}' if still_ready else ''}"
+
+    reason = floor.detail
+    if len(count.going) > 1:
+        reason += f"; this fault would stop {len(count.going)} replicas at the same time"
+    if about_to_stop := count.still_ready - count.going:
+        reason += f"; earlier faults are about to stop {len(about_to_stop)}"
+    return reason
 
 
 def _already_stopped(count: MemberCount) -> str:

@@ -10,9 +10,9 @@ from simian_army.core.events import Attempt, StoppedGroup
 from simian_army.core.model import Fix, Verdict
 from simian_army.core.printed_commands import simian
 from simian_army.core.protocols import Scene
-from simian_army.core.targets import is_harmed
 from simian_army.core.text import join_first
 from simian_army.core.values import Value, replace
+from simian_army.safety.blast_radius import harmed_targets
 
 LISTED = 5
 """The maximum number of failed runs that a denial message lists.
@@ -41,22 +41,26 @@ class RecoveryGuard(Value):
         The denial suggests running `simian analyse` on the failed run (the first one, if there are several).
         """
         # ``stopped`` is set on a failed fault until its run has been analysed.
-        bad_runs = [(attempt, attempt.stopped) for attempt in scene.recent if attempt.stopped]
-        if not bad_runs:
+        failures = [(attempt, attempt.stopped) for attempt in scene.recent if attempt.stopped]
+        if not failures:
             return NOT_STOPPED
-        harmed = [scene.fault.target, *(other for other in scene.blast_radius or () if is_harmed(other))]
-        groups = {target.group or target.id for target in harmed}
-        stopping = [(run, stopped) for run, stopped in bad_runs if _blocks(run, stopped, scene.fault.kind, groups)]
-        if not stopping:
+
+        kind = scene.fault.kind
+        groups = {target.group or target.id for target in harmed_targets(scene)}
+        blocking = [(attempt, stopped) for attempt, stopped in failures if _blocks(attempt, stopped, kind, groups)]
+        if not blocking:
             reason = (
-                f"not applicable: the failed runs awaiting analysis ({len(bad_runs)} in total) targeted other workloads"
+                f"not applicable: the failed runs awaiting analysis ({len(failures)} in total) targeted other workloads"
             )
             return Verdict(self.name, allowed=True, reason=reason)
-        fix = Fix("command", value=simian("analyse {}", stopping[0][0].run))
-        next_step = "To allow faults again, check that the workload is healthy, then record the cause of the failure"
-        if stopping[0][1].only_callers_failed:
-            next_step = "To allow faults again, review the caller's timeouts and fallbacks, then record the cause"
-        reason = f"{_describe_runs(stopping)}. {next_step}"
+
+        first_attempt, first_stopped = blocking[0]
+        fix = Fix("command", value=simian("analyse {}", first_attempt.run))
+        if first_stopped.only_callers_failed:
+            next_step = "review the caller's timeouts and fallbacks, then record the cause"
+        else:
+            next_step = "check that the workload is healthy, then record the cause of the failure"
+        reason = f"{_describe_runs(blocking)}. To allow faults again, {next_step}"
         return Verdict(self.name, allowed=False, reason=reason, fix=fix)
 
 
@@ -68,15 +72,15 @@ def _blocks(attempt: Attempt, stopped: StoppedGroup, kind: str, groups: set[str]
     return not blocked.isdisjoint(groups)
 
 
-def _describe_runs(bad_runs: Sequence[tuple[Attempt, StoppedGroup]]) -> str:
-    return join_first([describe_run(attempt, stopped) for attempt, stopped in bad_runs], LISTED, "; ")
+def _describe_runs(failures: Sequence[tuple[Attempt, StoppedGroup]]) -> str:
+    return join_first([describe_run(attempt, stopped) for attempt, stopped in failures], LISTED, "; ")
 
 
 def describe_run(attempt: Attempt, stopped: StoppedGroup) -> str:
     """Describe a failed run: when and why it failed, and which workloads get no further faults as a result."""
     since = f"{stopped.since.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
     fault = f"{attempt.kind or 'a fault'} on {attempt.name or attempt.target}"
-    groups = join_first(replace(attempt, stopped=stopped).blocked, LISTED + 1)
+    groups = join_first(replace(attempt, stopped=stopped).blocked, LISTED + 1)  # one more for the target's group
     if stopped.only_callers_failed:
         groups += f", and any repeat of {fault},"
     run = f"run {attempt.run} ({fault}) failed"

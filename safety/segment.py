@@ -94,14 +94,16 @@ def share(fleet: str, salt: str, group: str) -> float:
     """Hash a group to a stable number, uniformly distributed in [0, 100), for comparison with ``segment.percent``."""
     # Python's hash() differs between processes, and every agent must select the same groups.
     digest = hashlib.sha256(f"{fleet}\0{salt}\0{group}".encode(errors="surrogatepass")).digest()
-    return (int.from_bytes(digest[:8], "big") >> (64 - BITS)) * 100 / (1 << BITS)
+    first_64_bits = int.from_bytes(digest[:8], "big")
+    leading_bits = first_64_bits >> (64 - BITS)
+    return leading_bits * 100 / (1 << BITS)
 
 
 @lru_cache(maxsize=256)
 def _unrestricted(guard: str, entry: str, *, has_zones: bool = False) -> Verdict:
     key = "segment.zones" if guard == ZONE else "segment"
-    found = f"monkey {entry} sets only segment.zones" if has_zones else f"monkey {entry} has no {key}"
-    return Verdict(guard, allowed=True, reason=f"not applicable: {found}")
+    explanation = f"monkey {entry} sets only segment.zones" if has_zones else f"monkey {entry} has no {key}"
+    return Verdict(guard, allowed=True, reason=f"not applicable: {explanation}")
 
 
 @lru_cache(maxsize=4096)
@@ -128,23 +130,19 @@ def _check_version(value: str | None, label: str, pattern: str) -> Verdict:
 
 @lru_cache(maxsize=16384)
 def _check_share(segment: Segment, fleet: str, group: str) -> Verdict:
+    """Check that the group's hashed position, from 0 to 100, is below ``segment.percent``."""
     position = share(fleet, segment.salt, group)
     percent = segment.percent
-    salt = f", salt {segment.salt}" if segment.salt else ""
+    selection = f"the {percent}% of groups selected by segment.percent"
+    if segment.salt:
+        selection += f", salt {segment.salt}"
     if position < percent:
-        return Verdict(
-            NAME, allowed=True, reason=f"the target is in the {percent}% of groups selected by segment.percent{salt}"
-        )
-    needed = int(position) + 1
-    fix = Fix(
-        "setting", f"set the monkey's segment.percent to {needed} or more", "monkeys.segment.percent", str(needed)
-    )
-    return Verdict(
-        NAME,
-        allowed=False,
-        reason=f"the target is not in the {percent}% of groups selected by segment.percent{salt}",
-        fix=fix,
-    )
+        return Verdict(NAME, allowed=True, reason=f"the target is in {selection}")
+
+    needed = int(position) + 1  # the lowest percentage that includes the group
+    advice = f"set the monkey's segment.percent to {needed} or more"
+    fix = Fix("setting", advice, "monkeys.segment.percent", str(needed))
+    return Verdict(NAME, allowed=False, reason=f"the target is not in {selection}", fix=fix)
 
 
 def _check_zones(target: Target, patterns: tuple[str, ...]) -> Verdict:

@@ -69,15 +69,17 @@ class SelectGuard(Value):
 
         Return None if the target is already old enough or its age is unknown.
         """
-        longest = max((queries.min_age for queries in self.monkeys.values()), default=ZERO)
-        old_enough = target.created + longest if target.created and longest > ZERO else now
-        return old_enough if old_enough > now else None
+        highest_min_age = max((queries.min_age for queries in self.monkeys.values()), default=ZERO)
+        if not target.created or highest_min_age <= ZERO:
+            return None
+        old_enough_at = target.created + highest_min_age
+        return old_enough_at if old_enough_at > now else None
 
 
 def lasting_exclusion(queries: SelectQueries, target: Target) -> str:
     """Explain why the target is excluded whatever its age, or return an empty string if it is not."""
-    if queries.annotations and (found := _mismatch(queries.annotations, target.labels, annotations=True)):
-        return f"the target's annotations do not match {queries.annotations} (select.annotations): {found}"
+    if queries.annotations and (actual := _mismatch(queries.annotations, target.labels, annotations=True)):
+        return f"the target's annotations do not match {queries.annotations} (select.annotations): {actual}"
     if queries.namespace_labels and (reason := _namespace_exclusion(queries.namespace_labels, target)):
         return reason
     if queries.owners and not _owner_matches(_owner(target), queries.owners):
@@ -93,10 +95,10 @@ def _exclusion(queries: SelectQueries, target: Target, now: datetime) -> str:
         return ""
     if target.created is None:
         return f"the target's age is unknown, so select.min_age ({span(queries.min_age)}) cannot be checked"
-    old = now - target.created
-    return (
-        f"the target is {age(old)} old, but select.min_age is {span(queries.min_age)}" if old < queries.min_age else ""
-    )
+    target_age = now - target.created
+    if target_age < queries.min_age:
+        return f"the target is {age(target_age)} old, but select.min_age is {span(queries.min_age)}"
+    return ""
 
 
 def _namespace_exclusion(query: str, target: Target) -> str:
@@ -105,8 +107,8 @@ def _namespace_exclusion(query: str, target: Target) -> str:
         return f"the target is not namespaced, so it cannot match select.namespace_labels ({query})"
     if level.labels is None:
         return f"cannot check select.namespace_labels ({query}): the labels of namespace {level.name} cannot be read"
-    if found := _mismatch(query, level.labels):
-        return f"the labels of namespace {level.name} do not match {query} (select.namespace_labels): {found}"
+    if actual := _mismatch(query, level.labels):
+        return f"the labels of namespace {level.name} do not match {query} (select.namespace_labels): {actual}"
     return ""
 
 
@@ -122,11 +124,16 @@ def _owner_matches(owner: str, patterns: tuple[str, ...]) -> bool:
 
 def _mismatch(query: str, labels: Mapping[str, str], *, annotations: bool = False) -> str:
     """If the labels do not match the query, describe their actual values. Otherwise return an empty string."""
-    test, keys = _parse(query, annotations=annotations)
-    found = {key: labels[place] for key, place in keys if place in labels}
-    if test(found):
+    matches, keys = _parse(query, annotations=annotations)
+    values = {key: labels[stored_key] for key, stored_key in keys if stored_key in labels}
+    if matches(values):
         return ""
-    return ", ".join(f"{key} is {quoted(found[key]) if key in found else 'missing'}" for key, _ in keys)
+
+    descriptions = []
+    for key, _ in keys:
+        value = quoted(values[key]) if key in values else "missing"
+        descriptions.append(f"{key} is {value}")
+    return ", ".join(descriptions)
 
 
 @lru_cache(maxsize=256)
@@ -136,7 +143,9 @@ def _parse(query: str, *, annotations: bool) -> tuple[LabelMatcher, tuple[tuple[
     Each pair holds a key from the selector and the corresponding key in ``Target.labels``. The two keys differ only for
     annotations, which are stored among the labels with the prefix ``annotation:``.
     """
-    return compile_query(query), tuple((key, annotation_key(key) if annotations else key) for key in query_keys(query))
+    matcher = compile_query(query)
+    pairs = tuple((key, annotation_key(key) if annotations else key) for key in query_keys(query))
+    return matcher, pairs
 
 
 @lru_cache(maxsize=4096)

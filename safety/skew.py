@@ -10,7 +10,9 @@ from simian_army.core.protocols import Scene
 from simian_army.core.values import Value
 
 LIMIT = timedelta(seconds=5)
+"""The largest clock skew allowed. Blackout windows and deadlines are wrong by as much as the skew."""
 LONGEST_AGE = timedelta(seconds=60)
+"""How long a reading of the server's clock is trusted. Either clock may have been set since it was taken."""
 SET_CLOCK = Fix("other", "synchronise the local and server clocks with NTP (`timedatectl set-ntp true` or chrony)")
 ANSWER = Fix("other", "make sure that the server responds promptly and sends a Date header")
 
@@ -48,7 +50,8 @@ class SkewGuard(Value):
             return self._denied(platform, reason, ANSWER)
         difference = reading.ours - reading.theirs
         reason = f"{_describe(reading, identity.endpoint)}; the limit is {_seconds(self.limit)}"
-        if abs(difference) - reading.doubt > self.limit:
+        certain_skew = abs(difference) - reading.doubt  # request latency could explain the rest
+        if certain_skew > self.limit:
             return self._denied(platform, reason, SET_CLOCK)
         return Verdict(self.name, allowed=True, reason=reason)
 

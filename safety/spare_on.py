@@ -50,7 +50,7 @@ class SpareOnGuard(Value):
     def check(self, affected: Iterable[tuple[str, Target]], now: datetime) -> Verdict:
         """Return the verdict for these objects, each paired with the name that the reason uses for it."""
         today = now.astimezone(self.zone).date()
-        allowed = NOT_SPARED
+        verdict = NOT_SPARED
         for name, harmed in affected:
             for place, value in _values(harmed, name):
                 written = f"{SPARE_ON}={maybe_quoted(value)} on {place}"
@@ -61,8 +61,8 @@ class SpareOnGuard(Value):
                     return Verdict(self.name, allowed=False, reason=f"{written}: {error}", fix=fix)
                 if today in days:
                     return self._spared(written, days, today)
-                allowed = Verdict(self.name, allowed=True, reason=f"{written} does not include today")
-        return allowed
+                verdict = Verdict(self.name, allowed=True, reason=f"{written} does not include today")
+        return verdict
 
     def _spared(self, written: str, days: frozenset[date], today: date) -> Verdict:
         end = today

@@ -9,9 +9,9 @@ from simian_army.core.errors import PlatformError
 from simian_army.core.model import Fix, Target, Verdict
 from simian_army.core.ports.kubernetes import ExtensionService
 from simian_army.core.protocols import Scene
-from simian_army.core.targets import is_harmed
 from simian_army.core.text import join_first
 from simian_army.core.values import Value
+from simian_army.safety.blast_radius import harmed_targets
 
 if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.webhooks import WebhookServices
@@ -50,21 +50,23 @@ class WebhooksGuard(Value):
             services = self.port.services()
         except PlatformError as error:
             return self._unknown(error, final=True)  # this failure affects every target
-        harmed = [scene.fault.target, *(other for other in scene.blast_radius or () if is_harmed(other))]
+
+        harmed = harmed_targets(scene)
+        dependencies: list[str] = []
         try:
-            served = [text for target in harmed for text in self._serves(self.port, services, target)]
+            for target in harmed:
+                dependencies.extend(self._serves(self.port, services, target))
         except PlatformError as error:
             return self._unknown(error, final=False)
-        if not served:
-            subject = (
-                f"none of the {len(harmed)} affected targets belongs"
-                if len(harmed) > 1
-                else "the target does not belong"
-            )
-            reason = f"{subject} to a Service that the API server calls"
-            return Verdict(self.name, allowed=True, reason=reason)
-        reason = f"the API server depends on this target: {join_first(served, LISTED, '; ')}"
-        return Verdict(self.name, allowed=False, reason=reason, fix=CHOOSE_ANOTHER)
+        if dependencies:
+            reason = f"the API server depends on this target: {join_first(dependencies, LISTED, '; ')}"
+            return Verdict(self.name, allowed=False, reason=reason, fix=CHOOSE_ANOTHER)
+
+        if len(harmed) > 1:
+            reason = f"none of the {len(harmed)} affected targets belongs to a Service that the API server calls"
+        else:
+            reason = "the target does not belong to a Service that the API server calls"
+        return Verdict(self.name, allowed=True, reason=reason)
 
     def read_ahead(self) -> None:
         """Prefetch the Services behind webhooks and aggregated APIs in the background, to speed up the next check."""
@@ -83,7 +85,7 @@ class WebhooksGuard(Value):
                 continue
             if labels is None:
                 yield f"the pods behind {service} may depend on {target}"
-            elif selector.items() <= labels.items():
+            elif selector.items() <= labels.items():  # the pods have every label in the selector
                 yield f"{target} belongs to {service}"
 
     def _unknown(self, error: PlatformError, *, final: bool) -> Verdict:

@@ -20,7 +20,7 @@ from simian_army.core.printed_commands import simian
 from simian_army.core.values import Value
 from simian_army.safety.halts.sources import NO_REASON, Unreadable
 
-LONGEST_REASON = 2000  # bytes
+LONGEST_REASON = 2000  # bytes; the file is read ten times a second, and its content appears in every denial
 
 
 class FileSource(Value):

@@ -28,7 +28,7 @@ class ConfigMapSource(Value):
     configmap: str
     name: ClassVar[str] = "configmap"
     platform: ClassVar[str] = ""
-    every: ClassVar[float] = 2.0
+    every: ClassVar[float] = 2.0  # each poll is an API request
 
     @property
     def where(self) -> str:
@@ -39,13 +39,8 @@ class ConfigMapSource(Value):
         halt = self.port.on_configmap(self.namespace, self.configmap)
         if halt is None:
             return {}
-        return {
-            "": replace(
-                halt,
-                source=self.name,
-                ends=f"run `{simian('resume --reason TEXT')}` or `{self.command('')}` to lift the halt",
-            )
-        }
+        advice = f"run `{simian('resume --reason TEXT')}` or `{self.command('')}` to lift the halt"
+        return {"": replace(halt, source=self.name, ends=advice)}
 
     def clear(self, halt: Halt, reason: str) -> None:
         del reason
@@ -64,10 +59,10 @@ class FleetHaltSource(ConfigMapSource):
 
     def read(self, scopes: Collection[str] | None) -> Mapping[str, Halt]:
         try:
-            found = super().read(scopes)
+            halts = super().read(scopes)
         except Forbidden:
             return {}
-        return {scope: replace(halt, ends="ask the fleet's operators to lift it") for scope, halt in found.items()}
+        return {scope: replace(halt, ends="ask the fleet's operators to lift it") for scope, halt in halts.items()}
 
 
 class NamespaceSource(Value):
@@ -81,11 +76,11 @@ class NamespaceSource(Value):
     platform: str
     name: ClassVar[str] = "namespaces"
     where: ClassVar[str] = "the annotation simian-army/halt on namespaces"
-    every: ClassVar[float] = 2.0
+    every: ClassVar[float] = 2.0  # each poll is an API request
 
     def read(self, scopes: Collection[str] | None) -> Mapping[str, Halt]:
-        found = self.port.on_namespaces(scopes)
-        return {scope: self._complete(scope, halt) for scope, halt in found.items()}
+        halts = self.port.on_namespaces(scopes)
+        return {scope: self._complete(scope, halt) for scope, halt in halts.items()}
 
     def clear(self, halt: Halt, reason: str) -> None:
         del reason

@@ -28,12 +28,12 @@ class SourceAnswer(Value):
     trouble: str = ""
 
 
-def unreadable(answers: Sequence[SourceAnswer]) -> list[str]:
+def unreadable(results: Sequence[SourceAnswer]) -> list[str]:
     """Return an error message for each fleet-wide halt source that could not be read.
 
     If there are any errors, we cannot tell whether the fleet is halted.
     """
-    return [answer.trouble for answer in answers if answer.trouble and not answer.source.platform]
+    return [result.trouble for result in results if result.trouble and not result.source.platform]
 
 
 class HaltReader(Struct):
@@ -60,14 +60,19 @@ class HaltReader(Struct):
 
         The result covers fleet-wide halts, and halts on the given ``scopes`` (namespaces) of ``platform``.
         """
-        reads = [
-            (self._begin(state, wanted), wanted)
-            for state in self._states
-            if (wanted := _wanted_scopes(state, platform, scopes))
-        ]
+        reads = []
+        for state in self._states:
+            if wanted := _wanted_scopes(state, platform, scopes):
+                reading = self._begin(state, wanted)
+                reads.append((reading, wanted))
         self._await(reading for reading, _ in reads)
-        halts = [halt for reading, wanted in reads for halt in _halts_in(reading, wanted)]
-        unknown = [self._unknown_halt(r.source, r.trouble, wanted) for r, wanted in reads if r.trouble]
+
+        halts: list[Halt] = []
+        for reading, wanted in reads:
+            halts += _halts_in(reading, wanted)
+        unknown = [
+            self._unknown_halt(reading.source, reading.trouble, wanted) for reading, wanted in reads if reading.trouble
+        ]
         return _summarize(halts, unknown)
 
     def last_read(self, platform: str = "", scopes: Collection[str] = (), max_wait: float = 0.0) -> HaltState:
@@ -119,7 +124,12 @@ class HaltReader(Struct):
         """Read every halt source now, for all namespaces."""
         readings = [self._begin(state, None) for state in self._states]
         self._await(readings)
-        return [SourceAnswer(r.source, () if r.trouble else tuple(r.found.values()), r.trouble) for r in readings]
+
+        results = []
+        for reading in readings:
+            halts = () if reading.trouble else tuple(reading.found.values())
+            results.append(SourceAnswer(reading.source, halts, reading.trouble))
+        return results
 
     def close(self) -> None:
         """Prevent new reads, and wait briefly for those in progress to finish."""
@@ -136,13 +146,8 @@ class HaltReader(Struct):
         """
         reading = SourceReading(state.source, scopes, self.clock.monotonic())
         with self._lock:
-            hangs = state.under_way is not None and bool(state.trouble(reading.begun)[0])
-            if self._closed or hangs:  # do not pile up threads on a hung source
-                reading.error = (
-                    "cannot check the halt status while shutting down"
-                    if self._closed
-                    else state.trouble(reading.begun)[0]
-                )
+            if refusal := self._why_not_read(state, reading.begun):
+                reading.error = refusal
                 reading.done.set()
                 return reading
             if watched:
@@ -151,6 +156,15 @@ class HaltReader(Struct):
             self._idle.clear()
         self.spawn(lambda: self._carry_out(state, reading))
         return reading
+
+    def _why_not_read(self, state: SourceState, now: float) -> str:
+        """Return why no read of this source may start, or an empty string if one may. The caller holds the lock."""
+        if self._closed:
+            return "cannot check the halt status while shutting down"
+        if state.under_way is None:
+            return ""
+        error, _ = state.trouble(now)  # do not pile up threads on a hung source
+        return error
 
     def _carry_out(self, state: SourceState, reading: SourceReading) -> None:
         # Read without the lock, so that a slow source never blocks ``last_read``.

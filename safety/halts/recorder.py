@@ -14,6 +14,8 @@ from simian_army.core.model import Halt
 from simian_army.core.payloads import HaltData
 from simian_army.safety.halts.state import SourceState
 
+LONGEST_KEY = 400  # characters; the ledger indexes event keys, and a halt's reason can be long
+
 Key: TypeAlias = tuple[str, str]
 """Identifies a halt as (source name, namespace). The namespace is empty for a fleet-wide halt."""
 Details: TypeAlias = tuple[str, str, str]
@@ -65,8 +67,10 @@ class HaltRecorder(Struct):
             if state.source.name == "ledger" or state.error:
                 continue  # the ledger records its own halts, and an unreadable source's state is unknown
             events += [self._halted_event(state, halt) for halt in state.found.values() if self._is_new(halt)]
-            ended = [scope for scope in self.scopes(state.source.name) if scope in state.read.keys() - set(state.found)]
-            events += [self._resumed_event(state, scope) for scope in ended]
+
+            scopes_without_halt = state.read.keys() - state.found.keys()
+            lifted = [scope for scope in self.scopes(state.source.name) if scope in scopes_without_halt]
+            events += [self._resumed_event(state, scope) for scope in lifted]
         return events
 
     def _is_new(self, halt: Halt) -> bool:
@@ -85,7 +89,7 @@ class HaltRecorder(Struct):
             place=state.source.where,
             since=since,
         )
-        key = f"halted {halt.source} {halt.scope} {since} {halt.reason}"[:400]
+        key = f"halted {halt.source} {halt.scope} {since} {halt.reason}"[:LONGEST_KEY]
         return self.event_factory.create(Phase.HALTED, payload=data, key=key)
 
     def _resumed_event(self, state: SourceState, scope: str) -> AuditEvent:
@@ -99,5 +103,5 @@ class HaltRecorder(Struct):
             scope=scope,
             place=state.source.where,
         )
-        key = f"resumed {state.source.name} {scope} {since} {halt_reason}"[:400]
+        key = f"resumed {state.source.name} {scope} {since} {halt_reason}"[:LONGEST_KEY]
         return self.event_factory.create(Phase.RESUMED, payload=data, key=key)

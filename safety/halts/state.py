@@ -78,17 +78,22 @@ class SourceState(Struct):
             self.under_way = None
             self.next_look = now + self.source.every
         if reading.error:
-            self.since = self.since if self.error else reading.begun
+            if not self.error:
+                self.since = reading.begun
             self.error = reading.error
             return
+
         self.error = ""
+        covered_scopes = self._requested_scopes(reading) | set(reading.found)
         # A slow read can finish after a newer one, and must not overwrite its result.
-        updated = {
-            scope for scope in self._requested_scopes(reading) | set(reading.found) if self._is_newest(reading, scope)
-        }
-        gone = {scope: self.found.pop(scope) for scope in updated if scope in self.found}
-        self.found.update({s: _keep_time(gone.get(s), halt) for s, halt in reading.found.items() if s in updated})
-        self.read.update(dict.fromkeys(updated, reading.begun))
+        updated_scopes = {scope for scope in covered_scopes if self._is_newest(reading, scope)}
+
+        # Remove the cached halts of these scopes, then add those that are set now.
+        previous = {scope: self.found.pop(scope) for scope in updated_scopes if scope in self.found}
+        for scope, halt in reading.found.items():
+            if scope in updated_scopes:
+                self.found[scope] = _keep_time(previous.get(scope), halt)
+        self.read.update(dict.fromkeys(updated_scopes, reading.begun))
 
     def _is_newest(self, reading: SourceReading, scope: str) -> bool:
         return self.read.get(scope, reading.begun) <= reading.begun
@@ -114,10 +119,11 @@ class SourceState(Struct):
 
     def trouble(self, now: float) -> tuple[str, float]:
         """Return the source's read error and how many seconds it has lasted. The error is empty if reads succeed."""
-        hangs = self.under_way is not None and now - self.under_way.begun > TIMEOUT
-        if self.under_way and hangs:
-            return self.error or self.under_way.trouble, now - (self.since if self.error else self.under_way.begun)
-        return self.error, now - self.since if self.error else 0.0
+        if self.error:
+            return self.error, now - self.since
+        if self.under_way is not None and now - self.under_way.begun > TIMEOUT:  # the periodic read hangs
+            return self.under_way.trouble, now - self.under_way.begun
+        return "", 0.0
 
 
 def _keep_time(old: Halt | None, new: Halt) -> Halt:

@@ -78,13 +78,14 @@ class AlertmanagerProbe(Value):
     def _firing_alerts(self, matchers: Sequence[str], *, silenced: bool, inhibited: bool) -> list[_Alert]:
         states = {"active": True, "silenced": silenced, "inhibited": inhibited, "unprocessed": True}
         params = [(state, str(wanted).lower()) for state, wanted in states.items()]
-        reply = self.server.get("/api/v2/alerts", [*params, *(("filter", matcher) for matcher in matchers)])
-        if reply.status != 200:
-            raise self.server.error(reply, reply.body.decode(errors="replace"))
+        params += [("filter", matcher) for matcher in matchers]
+        response = self.server.get("/api/v2/alerts", params)
+        if response.status != 200:
+            raise self.server.error(response, response.body.decode(errors="replace"))
         try:
-            return _decoder.decode(reply.body)
+            return _decoder.decode(response.body)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise self.server.error(reply, "the response is not from Alertmanager; check the URL") from error
+            raise self.server.error(response, "the response is not from Alertmanager; check the URL") from error
 
 
 def _list(alerts: Sequence[_Alert]) -> str:

@@ -33,42 +33,52 @@ class CallerTraffic(Value):
 
     def find(self, callers: Iterable[str]) -> Iterator[RequestSource | Reason]:
         """Yield a ``RequestSource`` for each route of these workloads, or the reason why a workload gets none."""
-        pods_in = cache(self._pods)
+        pods_in = cache(self._pods)  # list each namespace only once
         measured = 0
         for group in sorted(callers):
-            found: list[RequestSource] | Reason
+            namespace = group.partition("/")[0]
+            sources: list[RequestSource] | Reason
             try:
-                found = self._sources(group, [pod for pod in pods_in(group.partition("/")[0]) if pod.group == group])
+                pods = [pod for pod in pods_in(namespace) if pod.group == group]
+                sources = self._sources(group, pods)
             except SimianError as error:
-                found = Reason(Code.UNREADABLE, str(error))
-            if isinstance(found, Reason):
-                yield replace(found, text=f"{group}: {found}")
+                sources = Reason(Code.UNREADABLE, str(error))
+
+            if isinstance(sources, Reason):
+                yield replace(sources, text=f"{group}: {sources}")
             elif measured == MOST_WORKLOADS:
                 yield Reason(Code.TOO_MANY_WORKLOADS, f"{group}: only the first {MOST_WORKLOADS} callers are measured")
             else:
                 measured += 1
-                yield from found
+                yield from sources
 
     def _sources(self, group: str, pods: Sequence[Target]) -> list[RequestSource] | Reason:
-        if not pods or not (owner := workload_of(pods[0])):
+        """Return a ``RequestSource`` for each route of one calling workload, or the reason why it gets no requests."""
+        owner = workload_of(pods[0]) if pods else None
+        if not owner:
             return Reason(Code.NO_SERVICE, "the caller has no pods")
         if not any(map(self.has_opted_in, pods)):
             return Reason(Code.CALLER_NOT_OPTED_IN, "the caller has not opted in to this fault")
+
         scope = pods[0].scope
-        workload = self.cluster.find_by_name(owner[0], scope, owner[1]) or {}
-        services = {
-            f"{scope}/{at(each, 'metadata.name')}": each for each in self.cluster.list_namespace("service", scope)
-        }
+        kind, name = owner
+        workload = self.cluster.find_by_name(kind, scope, name) or {}
+        listed_services = self.cluster.list_namespace("service", scope)
+        services = {f"{scope}/{at(service, 'metadata.name')}": service for service in listed_services}
         address = reachable(address_of(workload, services.values()), embedded=self.embedded)
         if isinstance(address, Reason):
             return address
         paths = _routes(workload, address)
         if isinstance(paths, Reason):
             return paths
-        objection = partial(self._objection, scope, services[address.name])
+
+        find_objection = partial(self._objection, scope, services[address.name])
+        if objection := find_objection():
+            return objection
+
         rate = max(MIN_RATE, RATE // len(paths))  # the routes share one probe's rate
-        clients = (ServiceClient(replace(address, path=path), self.cluster.clock, caller=group) for path in paths)
-        return objection() or [replace(client.source(group), rate=rate, objection=objection) for client in clients]
+        clients = [ServiceClient(replace(address, path=path), self.cluster.clock, caller=group) for path in paths]
+        return [replace(client.source(group), rate=rate, objection=find_objection) for client in clients]
 
     def _objection(self, scope: str, service: Json) -> Reason:
         """Return why a Service must get no requests. They can reach any pod that it selects, of any workload."""
@@ -87,9 +97,13 @@ class CallerTraffic(Value):
 
 def _routes(workload: Json, address: ServiceAddress) -> list[str] | Reason:
     """Return the paths in a workload's annotations, or the reason why there is none to request."""
-    annotations = (at(workload, prefix + ANNOTATIONS) or {} for prefix in ("", "spec.template."))
-    paths = list(dict.fromkeys(filter(None, (address.path, *listed_words(REQUESTS, *annotations)))))
+    workload_annotations = at(workload, ANNOTATIONS) or {}
+    pod_annotations = at(workload, f"spec.template.{ANNOTATIONS}") or {}
+    listed_paths = [address.path, *listed_words(REQUESTS, workload_annotations, pod_annotations)]
+    paths = list(dict.fromkeys(path for path in listed_paths if path))
     if len(paths) > MAX_ROUTES or not all(map(is_path, paths)):
         text = f"the annotation {REQUESTS} must list at most {MAX_ROUTES} paths, such as '/products, /cart'"
         return Reason(Code.INVALID_PATH, text)
-    return paths or Reason(Code.NO_ROUTE, f"the caller needs an annotation such as {REQUEST}=/products")
+    if not paths:
+        return Reason(Code.NO_ROUTE, f"the caller needs an annotation such as {REQUEST}=/products")
+    return paths

@@ -51,21 +51,23 @@ class CloudWatchProbe(Value):
         return ProbeRequest(key, self.where, self.timeout, self._check, NO_ALARM)
 
     def _check(self) -> ProbeResult:
-        found = self.port.alarms(self.patterns, self.scopes)
-        raised = [alarm for alarm in found if alarm.state == "ALARM"]
-        if raised:
-            return ProbeResult(fine=False, words=f"{self.where}: {_list(raised)}", value=len(raised))
+        alarms = self.port.alarms(self.patterns, self.scopes)
+        firing = [alarm for alarm in alarms if alarm.state == "ALARM"]
+        if firing:
+            return ProbeResult(fine=False, words=f"{self.where}: {_list(firing)}", value=len(firing))
+
         # A misspelled alarm name must not look like an alarm that is not firing.
-        missing = [pattern for pattern in self.patterns if not any(_matches(pattern, alarm.name) for alarm in found)]
-        if missing:
-            words = f"{self.where}: alarm {missing[0]} was not found; check the name and platforms.aws.regions"
-            return ProbeResult(fine=False, words=words, doubt=True)
-        fine = {"OK", "INSUFFICIENT_DATA"} if self.insufficient else {"OK"}
-        unknown = [alarm for alarm in found if alarm.state not in fine]
-        if unknown:
+        for pattern in self.patterns:
+            if not any(_matches(pattern, alarm.name) for alarm in alarms):
+                words = f"{self.where}: alarm {pattern} was not found; check the name and platforms.aws.regions"
+                return ProbeResult(fine=False, words=words, doubt=True)
+
+        passing_states = {"OK", "INSUFFICIENT_DATA"} if self.insufficient else {"OK"}
+        inconclusive = [alarm for alarm in alarms if alarm.state not in passing_states]
+        if inconclusive:
             fix = "to accept this state, set insufficient_data: true"
-            return ProbeResult(fine=False, words=f"{self.where}: {_list(unknown)}; {fix}", doubt=True)
-        return ProbeResult(fine=True, words=f"{self.where}: no alarms are firing ({len(found)} checked)", value=0)
+            return ProbeResult(fine=False, words=f"{self.where}: {_list(inconclusive)}; {fix}", doubt=True)
+        return ProbeResult(fine=True, words=f"{self.where}: no alarms are firing ({len(alarms)} checked)", value=0)
 
 
 def _matches(pattern: str, name: str) -> bool:

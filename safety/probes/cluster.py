@@ -51,9 +51,11 @@ class NodeProbe(Value):
         if "Ready" not in conditions:
             return ProbeResult(fine=False, words=f"node {node}: the Ready condition is missing", doubt=True)
         healthy = {"Ready": "True", **dict.fromkeys(PRESSURES, "False")}
-        problems = [
-            f"{name} is {conditions[name]}" for name, value in healthy.items() if conditions.get(name, value) != value
-        ]
+        problems = []
+        for name, healthy_status in healthy.items():
+            status = conditions.get(name, healthy_status)  # an unreported pressure counts as absent
+            if status != healthy_status:
+                problems.append(f"{name} is {status}")
         if problems:
             return ProbeResult(fine=False, words=f"node {node}: {', '.join(problems)}")
         return ProbeResult(fine=True, words=f"node {node}: Ready, with no resource pressure")

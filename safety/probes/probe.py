@@ -74,18 +74,21 @@ def filled(where: str, queries: tuple[Query, ...], target: Target) -> tuple[str,
 
     If the target has no usable value for a placeholder, return an inconclusive ``ProbeResult`` instead.
     """
-    known = values(target)
-    missing = sorted({name for query in queries for name in query.names} - set(known))
+    known_values = values(target)
+    placeholders: set[str] = set()
+    for query in queries:
+        placeholders.update(query.names)
+    missing = sorted(placeholders - set(known_values))
     if missing:
         advice = "remove the placeholder from the query, or restrict the probe to monkeys whose targets have this value"
         words = f"{where}: {target} has no value for ${missing[0]}; {advice}"
         return ProbeResult(fine=False, words=words, doubt=True)
+
     try:
-        return tuple(query.fill(known) for query in queries)
+        return tuple(query.fill(known_values) for query in queries)
     except ValueError as error:
-        return ProbeResult(
-            fine=False, words=f"{where}: the name of {target} cannot be used in a query: {error}", doubt=True
-        )
+        words = f"{where}: the name of {target} cannot be used in a query: {error}"
+        return ProbeResult(fine=False, words=words, doubt=True)
 
 
 class Probe(Protocol):

@@ -86,38 +86,39 @@ class PrometheusProbe(Value):
     def _read(self, response: ProbeResponse) -> tuple[float, float, str]:
         """Parse a response into ``(timestamp, value, error)``. The error is empty if the value is usable."""
         try:
-            answer = _decoder.decode(response.body)
+            body = _decoder.decode(response.body)
         except (msgspec.DecodeError, UnicodeDecodeError):
             if response.status == 200:
                 return 0.0, 0.0, "the response is not from Prometheus; check the URL"
             raise self.server.error(response, "") from None
-        if response.status != 200 or answer.status != "success" or answer.data is None:
-            raise self.server.error(response, answer.error)
+        if response.status != 200 or body.status != "success" or body.data is None:
+            raise self.server.error(response, body.error)
         # A response with warnings may be based on partial data, so its value is not trusted.
-        if warnings := described_warnings(self.server, answer.warnings):
+        if warnings := described_warnings(self.server, body.warnings):
             return 0.0, 0.0, warnings
-        return _single_value(answer.data)
+        return _single_value(body.data)
 
 
 def _single_value(data: _Data) -> tuple[float, float, str]:
+    """Extract ``(timestamp, value, error)`` from a query result, which must be exactly one finite number."""
     if data.result_type not in ("vector", "scalar"):
         return 0.0, 0.0, f"the query returned a {data.result_type}; use an instant query that returns one number"
-    if data.result_type == "vector" and len(data.result) != 1:
-        if not data.result:
-            return 0.0, 0.0, "the query returned no series; to treat that as 0, append `or vector(0)`"
-        return (
-            0.0,
-            0.0,
-            f"the query returned {len(data.result)} series instead of one; aggregate them with sum() or max()",
-        )
-    pair = data.result if data.result_type == "scalar" else _pair(data.result[0])
+    if data.result_type == "vector" and not data.result:
+        return 0.0, 0.0, "the query returned no series; to treat that as 0, append `or vector(0)`"
+    if data.result_type == "vector" and len(data.result) > 1:
+        error = f"the query returned {len(data.result)} series instead of one; aggregate them with sum() or max()"
+        return 0.0, 0.0, error
+
+    sample = data.result if data.result_type == "scalar" else _sample_of(data.result[0])
     try:
-        at = float(pair[0])
-        value = float(pair[1])
+        timestamp = float(sample[0])
+        value = float(sample[1])
     except (TypeError, ValueError, IndexError):
         return 0.0, 0.0, "the query returned a value that is not a number"
-    return at, value, "" if math.isfinite(value) and math.isfinite(at) else f"the value {value} is not finite"
+    if not math.isfinite(value) or not math.isfinite(timestamp):
+        return timestamp, value, f"the value {value} is not finite"
+    return timestamp, value, ""
 
 
-def _pair(series: Any) -> Any:
+def _sample_of(series: Any) -> Any:
     return series.get("value") if isinstance(series, dict) else None

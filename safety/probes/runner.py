@@ -18,15 +18,16 @@ from simian_army.safety.probes.probe import ProbeRequest, ProbeResult
 FRESH = 3.0
 """The maximum age, in seconds, of a cached probe result that is used before a fault is injected.
 
-If the result is older, the probe runs again.
+This lets the candidates of one run share a check. If the result is older, the probe runs again.
 """
 RENEW = 1.0
 """The interval, in seconds, at which a check is repeated while a fault is active."""
 KEPT = 10.0
 """How long a cached probe result may still be used while it is being refreshed, in seconds."""
 FORGET = 60.0
-"""Seconds after which a result is removed from the cache."""
+"""Seconds after which a result is removed from the cache, so that results for former targets do not accumulate."""
 THREADS = 8
+"""The maximum number of checks that run at the same time. Further checks are queued."""
 
 Key: TypeAlias = tuple[str, ...]
 
@@ -77,10 +78,10 @@ class ProbeRunner(Struct):
     _closed: bool = False
 
     def now(self, requests: Sequence[ProbeRequest]) -> list[ProbeResult]:
-        return self._answers([self._fresh(request) for request in requests], requests)
+        return self._await_all([self._fresh(request) for request in requests], requests)
 
     def latest(self, requests: Sequence[ProbeRequest]) -> list[ProbeResult]:
-        return self._answers([self._kept(request) for request in requests], requests)
+        return self._await_all([self._kept(request) for request in requests], requests)
 
     def run_again(self, requests: Sequence[ProbeRequest]) -> list[ProbeResult]:
         """Run each check again and return the results in order.
@@ -88,7 +89,7 @@ class ProbeRunner(Struct):
         This blocks for at most the longest of the checks' timeouts.
         """
         now = self.clock.monotonic()
-        return self._answers([self._begin(request, now) for request in requests], requests)
+        return self._await_all([self._begin(request, now) for request in requests], requests)
 
     def close(self) -> None:
         """Prevent new checks from starting, and discard any queued checks."""
@@ -116,11 +117,14 @@ class ProbeRunner(Struct):
             cached = self._results.get(request.key)
         if cached and now - cached.at <= RENEW:
             return cached.result
-        pending_probe = self._begin(request, now)
-        late = now - pending_probe.begun >= request.timeout
-        return pending_probe if late or cached is None or now - cached.at > KEPT else cached.result
 
-    def _answers(
+        pending_probe = self._begin(request, now)
+        has_timed_out = now - pending_probe.begun >= request.timeout
+        if has_timed_out or cached is None or now - cached.at > KEPT:
+            return pending_probe
+        return cached.result
+
+    def _await_all(
         self, results: Sequence[ProbeResult | PendingProbe], requests: Sequence[ProbeRequest]
     ) -> list[ProbeResult]:
         return [
@@ -134,6 +138,7 @@ class ProbeRunner(Struct):
             self.clock.wait(pending_probe.done, max(0.0, ends - self.clock.monotonic()))
         with self._lock:
             cached = self._results.get(request.key)
+        # Ignore a cached result that came from an earlier check.
         if pending_probe.done.is_set() and cached and cached.at >= pending_probe.begun:
             return cached.result
         why = "the probe runner is shutting down" if self._closed else f"no response within {request.timeout:g} s"
@@ -150,9 +155,10 @@ class ProbeRunner(Struct):
                 return pending_probe
             self._forget(now)
             self._waiting.append(pending_probe)
-            more = self._threads < THREADS
-            self._threads += more
-        if more:
+            needs_thread = self._threads < THREADS
+            if needs_thread:
+                self._threads += 1
+        if needs_thread:
             self._start_thread(pending_probe)
         return pending_probe
 

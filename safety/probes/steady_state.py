@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 
 from simian_army.core.clock import Clock
 from simian_army.core.model import Target
@@ -52,15 +52,17 @@ class SteadyState(Value):
         Targets that produce the same request share a result. Any other probe returns a single result.
         """
         checks = self._checks(targets)
-        at = round(self.clock.now().timestamp(), 1)
+        timestamp = round(self.clock.now().timestamp(), 1)
         requests = [check for _, check in checks.values() if isinstance(check, ProbeRequest)]
         results = iter(self.prober.run_again(requests))
-        return [
-            _answer(probe, name, check.limit, next(results), at)
-            if isinstance(check, ProbeRequest)
-            else _answer(probe, name, Limit(), check, at)
-            for name, (probe, check) in checks.items()
-        ]
+
+        measurements = []
+        for name, (probe, check) in checks.items():
+            if isinstance(check, ProbeRequest):
+                measurements.append(_measurement(probe, name, check.limit, next(results), timestamp))
+            else:  # the check is already a result, because it needed no request
+                measurements.append(_measurement(probe, name, Limit(), check, timestamp))
+        return measurements
 
     def split(self) -> tuple[SteadyState, list[RequestSource]]:
         """Split off the HTTP probes, so that their requests can be sent at their own rate.
@@ -69,34 +71,46 @@ class SteadyState(Value):
         """
         sources = list[RequestSource]()
         for name, (probe, check) in self._checks(()).items():
-            if isinstance(page := probe.configured.probe, WebPageProbe) and isinstance(check, ProbeRequest):
-                template = _answer(probe, name, check.limit, ProbeResult(fine=True, words=""), 0.0)
+            page = probe.configured.probe
+            if isinstance(page, WebPageProbe) and isinstance(check, ProbeRequest):
+                template = _measurement(probe, name, check.limit, ProbeResult(fine=True, words=""), 0.0)
                 sources.append(RequestSource(template, page.send, page.server.timeout, probe.rate))
         others = tuple(probe for probe in self.probes if not isinstance(probe.configured.probe, WebPageProbe))
         return replace(self, probes=others), sources
 
     def _checks(self, targets: Sequence[Target]) -> dict[str, tuple[SteadyStateProbe, ProbeRequest | ProbeResult]]:
         """Return the checks to run for these targets, without duplicates, as ``{display name: (probe, check)}``."""
-        checks: dict[object, tuple[SteadyStateProbe, ProbeRequest | ProbeResult]] = {}
+        distinct: dict[object, tuple[SteadyStateProbe, ProbeRequest | ProbeResult]] = {}
         for probe in self.probes:
             for target in targets or [self.default_target]:
                 check = probe.configured.probe.check_for(target)
                 key = check.key if isinstance(check, ProbeRequest) else (probe.configured.name, target.id)
-                checks.setdefault((probe.name, key), (probe, check))
-        named = dict[str, tuple[SteadyStateProbe, ProbeRequest | ProbeResult]]()
-        for probe, check in checks.values():
-            name = probe.name or (check.where if isinstance(check, ProbeRequest) else probe.configured.name)
-            # Names collide because they omit details, such as a URL's path. No check may replace another.
-            base = name
-            number = 0
-            while name in named:
-                number += 1
-                name = f"{base} ({probe.configured.name}{f', {number}' if number > 1 else ''})"
-            named[name] = probe, check
+                distinct.setdefault((probe.name, key), (probe, check))
+
+        named: dict[str, tuple[SteadyStateProbe, ProbeRequest | ProbeResult]] = {}
+        for probe, check in distinct.values():
+            default_name = check.where if isinstance(check, ProbeRequest) else probe.configured.name
+            name = _unique_name(probe.name or default_name, probe.configured.name, taken=named)
+            named[name] = (probe, check)
         return named
 
 
-def _answer(probe: SteadyStateProbe, name: str, limit: Limit, result: ProbeResult, at: float) -> Answer:
+def _unique_name(name: str, configuration_key: str, taken: Container[str]) -> str:
+    """Return ``name``, or if it is taken, the first free one of ``name (key)``, ``name (key, 2)`` and so on.
+
+    Names collide because they omit details, such as a URL's path. No check may replace another.
+    """
+    if name not in taken:
+        return name
+    candidate = f"{name} ({configuration_key})"
+    number = 1
+    while candidate in taken:
+        number += 1
+        candidate = f"{name} ({configuration_key}, {number})"
+    return candidate
+
+
+def _measurement(probe: SteadyStateProbe, name: str, limit: Limit, result: ProbeResult, at: float) -> Answer:
     sample = Sample(at, result.value, None if result.doubt else result.fine)
     return Answer(
         probe=name,

@@ -22,7 +22,7 @@ from simian_army.results.request_stream import TOO_MANY_REQUESTS, RequestSource,
 from simian_army.results.requests import Unit
 
 TIMEOUT = 2.0
-"""The timeout of each request, in seconds."""
+"""The timeout of each request, in seconds. A slower response counts as a failure."""
 
 SUCCESS = range(200, 400)
 """The status codes that count as success, as in the kubelet's HTTP probes. Redirects are not followed."""
@@ -77,11 +77,11 @@ class ServiceClient(Value):
             return client.request("GET", self.address.path, None, headers, timeout=TIMEOUT, limit=LIMIT).status
 
 
-def reachable(found: ServiceAddress | Reason, *, embedded: bool) -> ServiceAddress | Reason:
+def reachable(address: ServiceAddress | Reason, *, embedded: bool) -> ServiceAddress | Reason:
     """Reject an address that the embedded cluster made up, because it may belong to a real host on the network."""
-    if isinstance(found, ServiceAddress) and embedded and not ip_address(found.ip).is_loopback:
+    if isinstance(address, ServiceAddress) and embedded and not ip_address(address.ip).is_loopback:
         return Reason(Code.NO_SERVICE, "the simulated cluster has no real containers to send requests to")
-    return found
+    return address
 
 
 def find_traffic(
@@ -96,14 +96,17 @@ def find_traffic(
     if cluster is None or not workloads:
         yield Reason(Code.NO_SERVICE, f"the fault on {affected[0]} does not affect any Kubernetes workload")
         return
+
     for group, target in list(workloads.items())[:MOST_WORKLOADS]:
-        found = reachable(find_address(cluster, target), embedded=embedded)
-        if isinstance(found, Reason):
-            yield replace(found, text=f"{group}: {found}")
+        address = reachable(find_address(cluster, target), embedded=embedded)
+        if isinstance(address, Reason):
+            yield replace(address, text=f"{group}: {address}")
         else:
-            yield ServiceClient(found, clock).source(group)
-    if (more := len(workloads) - MOST_WORKLOADS) > 0:
+            yield ServiceClient(address, clock).source(group)
+
+    skipped = len(workloads) - MOST_WORKLOADS
+    if skipped > 0:
         yield Reason(
             Code.TOO_MANY_WORKLOADS,
-            f"the fault affects too many workloads: only the first {MOST_WORKLOADS} are measured ({more} skipped)",
+            f"the fault affects too many workloads: only the first {MOST_WORKLOADS} are measured ({skipped} skipped)",
         )

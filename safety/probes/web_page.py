@@ -65,8 +65,8 @@ class WebPageProbe(Value):
             return Response(fine=False, detail=f"{self.where}: {error}")
         took = round((self.server.clock.monotonic() - started) * 1000, 1)
         if response.status not in self.statuses:
-            answer = redirected(response) if response.location else f"returned {response.status}"
-            words = f"{self.where}: {answer}; expected {self._expected()}"
+            outcome = redirected(response) if response.location else f"returned {response.status}"
+            words = f"{self.where}: {outcome}; expected {self._expected()}"
             return Response(fine=False, detail=words, took=took, is_throttled=response.status == TOO_MANY_REQUESTS)
         if self.contains and self.contains not in response.body.decode(errors="replace"):
             words = f"{self.where}: the response body (HTTP {response.status}) does not contain {self.contains!r}"
