@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import date, time
+from itertools import product
 
 from simian_army.core.text import check_length, quoted, typed, whole_number
 from simian_army.core.values import Value
@@ -39,32 +40,38 @@ class Cron(Value):
             ValueError: a field is invalid, or both a day of the month and a weekday are given.
         """
         check_length(text)
-        fields = SHORT_FORMS.get(typed(text).lower(), typed(text)).split()
+        expression = typed(text)
+        fields = SHORT_FORMS.get(expression.lower(), expression).split()
         if len(fields) != 5:
             raise ValueError(
                 f"{quoted(text)} must have 5 fields (minute hour day month weekday), but has {len(fields)}"
             )
-        if fields[2] != "*" and fields[4] != "*":
+
+        minute, hour, day, month, weekday = fields
+        if day != "*" and weekday != "*":
             raise ValueError(
                 f"{quoted(text)} sets both a day of the month and a weekday, which is ambiguous: set one of them to *"
             )
         return cls(
-            _parse_field(fields[0], "minute", range(60)),
-            _parse_field(fields[1], "hour", range(24)),
-            _parse_field(fields[2], "day", range(1, 32)),
-            _parse_field(fields[3], "month", range(1, 13)),
-            _parse_field(fields[4], "weekday", range(7)),
+            _parse_field(minute, "minute", range(60)),
+            _parse_field(hour, "hour", range(24)),
+            _parse_field(day, "day", range(1, 32)),
+            _parse_field(month, "month", range(1, 13)),
+            _parse_field(weekday, "weekday", range(7)),
         )
 
     def times(self, day: date) -> list[time]:
         """Return the local times at which the expression fires on ``day``, in order."""
         if day.month not in self.months or day.day not in self.days or day.weekday() not in self.weekdays:
             return []
-        return [time(hour, minute) for hour in sorted(self.hours) for minute in sorted(self.minutes)]
+        return [time(hour, minute) for hour, minute in product(sorted(self.hours), sorted(self.minutes))]
 
 
 def _parse_field(text: str, name: str, allowed: range) -> frozenset[int]:
-    return frozenset(value for part in text.split(",") for value in _parse_part(part, name, allowed))
+    values: set[int] = set()
+    for part in text.split(","):
+        values.update(_parse_part(part, name, allowed))
+    return frozenset(values)
 
 
 def _parse_part(part: str, name: str, allowed: range) -> range | list[int]:
@@ -75,11 +82,19 @@ def _parse_part(part: str, name: str, allowed: range) -> range | list[int]:
         raise ValueError(f"{name} {quoted(part)}: the step after / must be a positive integer")
     if values == "*":
         return allowed[::step]
+
     first_text, dash, last_text = values.partition("-")
     first = _parse_value(first_text, name, allowed)
-    last = _parse_value(last_text, name, allowed) if dash else (allowed[-1] if slash else first)
+    if dash:
+        last = _parse_value(last_text, name, allowed)
+    elif slash:  # 5/15 means every 15, starting at 5
+        last = allowed[-1]
+    else:
+        last = first
+
     if name == "weekday" and last < first:  # a range that wraps around, such as sat-mon
-        return [day % 7 for day in range(first, last + 8, step)]
+        last_in_next_week = last + 7
+        return [day % 7 for day in range(first, last_in_next_week + 1, step)]
     if last < first:
         raise ValueError(f"{name} range {quoted(part)} ends before it starts")
     return range(first, last + 1, step)

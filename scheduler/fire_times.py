@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from datetime import date, datetime, timedelta
+from itertools import pairwise
 from random import Random
 from typing import Protocol
 from zoneinfo import ZoneInfo
@@ -76,15 +77,20 @@ class IntervalSchedule(Value):
             raise ValueError("an `every` interval longer than a day must be a whole number of days")
 
     def fires(self, day: date, zone: ZoneInfo, rng: Random) -> Iterator[datetime]:
-        if (day - FIRST_DAY) % max(self.period, DAY):
+        is_between_run_days = (day - FIRST_DAY) % max(self.period, DAY)  # only for periods of several days
+        if is_between_run_days:
             return
+
         moment = midnight(day, zone)
         end_of_day = midnight(day + DAY, zone)
         if self.between and self.period >= DAY and not _is_in_window(moment, zone, self.between):
-            yield add_jitter(to_utc(day, self.between.start, zone), end_of_day, self, zone, rng)
+            window_start = to_utc(day, self.between.start, zone)
+            yield add_jitter(window_start, end_of_day, self, zone, rng)
             return
+
+        half_period = min(self.period, DAY) / 2
         while moment < end_of_day:
-            if end_of_day - moment < min(self.period, DAY) / 2:
+            if end_of_day - moment < half_period:  # too close to the next day's first run
                 return
             next_moment = min(moment + self.period, end_of_day)
             if _is_in_window(moment, zone, self.between):
@@ -101,8 +107,8 @@ class CronSchedule(Value):
 
     def fires(self, day: date, zone: ZoneInfo, rng: Random) -> Iterator[datetime]:
         moments = sorted({to_utc(day, clock, zone) for clock in self.cron.times(day)})
-        next_moments = [*moments[1:], midnight(day + DAY, zone)][: len(moments)]
-        for moment, next_moment in zip(moments, next_moments, strict=True):
+        end_of_day = midnight(day + DAY, zone)
+        for moment, next_moment in pairwise([*moments, end_of_day]):
             if _is_in_window(moment, zone, self.between):
                 yield add_jitter(moment, max(next_moment, moment), self, zone, rng)
 
@@ -125,6 +131,7 @@ class MtbfSchedule(Value):
             raise ValueError("the `between` window must not cross midnight when `mtbf` is set")
 
     def fires(self, day: date, zone: ZoneInfo, rng: Random) -> Iterator[datetime]:
+        # A mean of 5 days gives each working day a 1 in 5 chance.
         if not self.is_working_day(day) or rng.random() >= DAY / self.mean:
             return
         start = to_utc(day, self.between.start, zone)
@@ -176,13 +183,18 @@ def add_jitter(moment: datetime, next_moment: datetime, schedule: _HasJitter, zo
     """
     if not schedule.jitter:
         return moment
+
     max_delay = min(schedule.jitter, next_moment - moment)
     if schedule.between:
         day = moment.astimezone(zone).date()
         window_end = to_utc(day, schedule.between.end, zone)
-        window_end = window_end if window_end > moment else to_utc(day + DAY, schedule.between.end, zone)
+        ends_today = window_end > moment
+        if not ends_today:  # the window spans midnight
+            window_end = to_utc(day + DAY, schedule.between.end, zone)
         max_delay = min(max_delay, window_end - moment)
-    return moment + timedelta(seconds=int(rng.random() * max(0.0, max_delay.total_seconds())))
+
+    max_seconds = max(0.0, max_delay.total_seconds())
+    return moment + timedelta(seconds=int(rng.random() * max_seconds))
 
 
 def _is_in_window(moment: datetime, zone: ZoneInfo, window: DailyWindow | None) -> bool:

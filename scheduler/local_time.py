@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, time, timedelta
 from functools import lru_cache
+from itertools import product
 from zoneinfo import ZoneInfo
 
 DAY = timedelta(days=1)
@@ -40,17 +41,16 @@ def next_local_change(moment: datetime, zone: ZoneInfo, times: Sequence[time]) -
     The candidates are local midnight, the local ``times`` and any daylight saving change. Around a daylight saving
     change, this may return a time at which nothing opens or closes, but it never skips a real boundary.
     """
-    local = moment.astimezone(zone)
-    # Try both folds: they are the two occurrences of an ambiguous time, and lie on either side of a skipped one.
-    changes = [
-        datetime.combine(local.date() + days, clock.replace(fold=fold), zone).astimezone(UTC)
-        for days in (timedelta(0), DAY)
-        for clock in (time(0), *times)
-        for fold in (0, 1)
-    ]
-    today = moment.astimezone(UTC).date()
-    changes += [change for change in (clock_change(today, zone), clock_change(today + DAY, zone)) if change]
-    return min(change for change in changes if change > moment)
+    local_day = moment.astimezone(zone).date()
+    days = (local_day, local_day + DAY)
+    clock_times = (time(0), *times)
+    folds = (0, 1)  # the two occurrences of an ambiguous time, which also lie on either side of a skipped one
+    candidates = [to_utc(day, clock.replace(fold=fold), zone) for day, clock, fold in product(days, clock_times, folds)]
+
+    utc_day = moment.astimezone(UTC).date()
+    clock_changes = (clock_change(utc_day, zone), clock_change(utc_day + DAY, zone))
+    candidates += [change for change in clock_changes if change]
+    return min(candidate for candidate in candidates if candidate > moment)
 
 
 @lru_cache(maxsize=4096)
@@ -69,7 +69,7 @@ def clock_change(day: date, zone: ZoneInfo) -> datetime | None:
     old_offset = offset(before)
     if offset(after) == old_offset:
         return None
-    while after - before > 1:
+    while after - before > 1:  # binary search for the first second with the new offset
         middle = (before + after) // 2
         if offset(middle) == old_offset:
             before = middle

@@ -15,7 +15,10 @@ from simian_army.scheduler.calendars.blackout_windows import BlackoutWindow, fre
 from simian_army.scheduler.fire_times import RolloutSchedule, Schedule, upcoming
 
 BLACKOUTS = 100
-"""The maximum number of consecutive blackouts to skip when searching for the next run."""
+"""The maximum number of consecutive blackouts to skip when searching for the next run.
+
+Without a limit, the search would never end for a schedule whose runs all fall within blackouts.
+"""
 
 
 class Monkeys(Value):
@@ -45,14 +48,17 @@ class Monkeys(Value):
             return self.entries[name]
         if name in self.disabled:
             raise UsageError(f"the monkey {name} is disabled: {self.disabled[name]}")
+
         names = [*self.entries, *self.disabled]
-        hint = " ".join(filter(None, (suggest(name, names), f"available: {', '.join(names) or 'none'}")))
+        hint = f"available: {', '.join(names) or 'none'}"
+        if suggestion := suggest(name, names):
+            hint = f"{suggestion} {hint}"
         raise UsageError(f"the configuration has no monkey named {name}; {hint}")
 
     @property
     def after_rollouts(self) -> Mapping[str, RolloutSchedule]:
         """The schedules of the monkeys that run after rollouts, by name."""
-        return {name: each for name, each in self.schedules.items() if isinstance(each, RolloutSchedule)}
+        return {name: schedule for name, schedule in self.schedules.items() if isinstance(schedule, RolloutSchedule)}
 
     def upcoming(self, name: str, after: datetime) -> Iterator[datetime]:
         """Yield the times at which a monkey runs."""
@@ -72,9 +78,13 @@ def first_run_outside(
     Return None if no such run is found. The search gives up after a fixed number of blackouts (``BLACKOUTS``).
     """
     for _ in range(BLACKOUTS):
-        at = next(upcoming(schedule, after, zone, seed), None)
-        free = free_from_all(windows, at, zone) if at else None
-        if free is None or free == at:
-            return free
-        after = free - timedelta(microseconds=1)
+        run_time = next(upcoming(schedule, after, zone, seed), None)
+        if run_time is None:
+            return None
+        free_from = free_from_all(windows, run_time, zone)
+        if free_from is None:  # the blackout has no end in sight
+            return None
+        if free_from == run_time:
+            return run_time
+        after = free_from - timedelta(microseconds=1)  # include a run at the very moment that the blackout ends
     return None

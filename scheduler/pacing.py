@@ -34,7 +34,7 @@ SAMPLE_DAYS = 2520
 
 2520 is a multiple of every integer from 1 to 10, so any cycle of up to 10 days divides it evenly.
 """
-HALVINGS = 30  # bisection steps when solving for a probability
+HALVINGS = 30  # bisection steps when solving for a probability, which leave an error below one in a billion
 TOLERANCE = 0.02  # holidays may lengthen the mean gap by this fraction
 
 
@@ -144,14 +144,20 @@ class Pacing(Value):
         return firing_days.chance_for(pace.mean, pace.least) if firing_days.fires else 0.0
 
     def _count_firing_days(self, monkey: str, *, working: bool) -> FiringDays:
-        key = monkey, working
-        if key not in self._firing_days:
-            days = [FIRST_DAY + number * DAY for number in range(SAMPLE_DAYS)]
-            counted = [day for day in days if not working or not self._no_working_day(day)]
-            has_fire = [any(True for _ in self.fires(monkey, day)) for day in counted]
-            fires = tuple(number for number, fires in enumerate(has_fire) if fires)
-            self._firing_days[key] = FiringDays(len(counted), fires)
+        """Return the sampled days on which the monkey runs. If ``working`` is true, only working days are sampled."""
+        key = (monkey, working)
+        if key in self._firing_days:
+            return self._firing_days[key]
+
+        days = [FIRST_DAY + number * DAY for number in range(SAMPLE_DAYS)]
+        if working:
+            days = [day for day in days if not self._no_working_day(day)]
+        firing_indexes = tuple(index for index, day in enumerate(days) if self._runs_on(monkey, day))
+        self._firing_days[key] = FiringDays(len(days), firing_indexes)
         return self._firing_days[key]
+
+    def _runs_on(self, monkey: str, day: date) -> bool:
+        return any(True for _ in self.fires(monkey, day))
 
     def _no_working_day(self, day: date) -> str:
         try:
@@ -178,17 +184,22 @@ class FiringDays(Value):
             least: the minimum number of days between two faults.
         """
         # Run through the sample twice and count only the second pass, once the initial state no longer matters.
-        firing_days = (*self.fires, *(day + self.days for day in self.fires))
-        blocked = 0.0
-        faults = 0.0
-        unblocked_at = [0.0] * (len(firing_days) + 1)
-        for number, day in enumerate(firing_days):
-            blocked -= unblocked_at[number]
-            fault = chance * (1 - blocked)  # the probability of a fault on this day
-            blocked += fault
-            unblocked_at[bisect_left(firing_days, day + max(least, 1))] += fault
-            faults += fault if number >= len(self.fires) else 0.0
-        return self.days / faults
+        second_pass = [day + self.days for day in self.fires]
+        firing_days = (*self.fires, *second_pass)
+        minimum_gap = max(least, 1)
+
+        expected_faults = 0.0
+        blocked = 0.0  # the probability that an earlier fault's minimum gap has not passed yet
+        unblocked_at = [0.0] * (len(firing_days) + 1)  # for each firing day, the probability that such a gap ends then
+        for index, day in enumerate(firing_days):
+            blocked -= unblocked_at[index]
+            fault_probability = chance * (1 - blocked)
+            blocked += fault_probability
+            next_allowed_index = bisect_left(firing_days, day + minimum_gap)
+            unblocked_at[next_allowed_index] += fault_probability
+            if index >= len(self.fires):  # in the second pass
+                expected_faults += fault_probability
+        return self.days / expected_faults
 
     def chance_for(self, mean: float, least: int) -> float:
         """Return the daily fault probability (capped at 1) that gives an average of ``mean`` days between faults.
@@ -199,7 +210,10 @@ class FiringDays(Value):
         high = 1.0
         for _ in range(HALVINGS):
             middle = (low + high) / 2
-            low, high = (middle, high) if self.mean_gap(middle, least) > mean else (low, middle)
+            if self.mean_gap(middle, least) > mean:  # faults would be too rare
+                low = middle
+            else:
+                high = middle
         return high
 
 
@@ -211,9 +225,16 @@ def _select_fires(seed: str, chance: float, count: int) -> frozenset[int]:
     one run on about one day in five.
     """
     rng = Random(seed)  # noqa: S311 - must be reproducible, not secret
-    whole = floor(chance)
-    number = min(whole + (rng.random() < chance - whole), count)
-    if number <= 1:
-        return frozenset([int(rng.random() * count)] if number else [])
+    # Round at random, so that the average is ``chance``: 1.2 gives two runs on one day in five, and otherwise one.
+    wanted = floor(chance)
+    fraction = chance - wanted
+    if rng.random() < fraction:
+        wanted += 1
+    wanted = min(wanted, count)
+
+    if wanted == 0:
+        return frozenset()
+    if wanted == 1:
+        return frozenset([int(rng.random() * count)])
     shuffled = sorted((rng.random(), index) for index in range(count))
-    return frozenset(index for _, index in shuffled[:number])
+    return frozenset(index for _, index in shuffled[:wanted])

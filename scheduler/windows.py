@@ -47,9 +47,10 @@ def parse_weekdays(text: str) -> frozenset[int]:
         ValueError: the text is not a weekday or a range of weekdays.
     """
     ends = [parse_weekday(end) for end in ends_of(text, "-")]
-    start = ends[0]
-    count = (ends[-1] - ends[0]) % len(WEEKDAYS) + 1
-    return frozenset((start + number) % len(WEEKDAYS) for number in range(count))
+    first = ends[0]
+    last = ends[-1]
+    day_count = (last - first) % len(WEEKDAYS) + 1
+    return frozenset((first + offset) % len(WEEKDAYS) for offset in range(day_count))
 
 
 def parse_weekday(text: str) -> int:
@@ -62,17 +63,25 @@ def parse_weekday(text: str) -> int:
     for number, day in enumerate(_LONG_WEEKDAYS):
         if len(name) >= _SHORTEST and f"{day}s".startswith(name):
             return number
+
+    message = f"{quoted(text)} is not a day of the week (mon, tue, wed, thu, fri, sat or sun)"
     # "weekend" and "weekdays" are not accepted, because their meaning differs between countries.
-    hint = "use a range such as mon-fri or sat-sun" if name.startswith("week") else suggest(name[:_SHORTEST], WEEKDAYS)
-    raise ValueError(
-        f"{quoted(text)} is not a day of the week (mon, tue, wed, thu, fri, sat or sun){f'; {hint}' if hint else ''}"
-    )
+    if name.startswith("week"):
+        message += "; use a range such as mon-fri or sat-sun"
+    elif hint := suggest(name[:_SHORTEST], WEEKDAYS):
+        message += f"; {hint}"
+    raise ValueError(message)
 
 
 def parse_month(text: str) -> int:
     """Parse a month name such as ``Dec`` or ``december`` into a number from 1 to 12. Return 0 for any other text."""
     name = text.lower()
-    return next((n for n, month in enumerate(MONTHS, 1) if len(name) >= _SHORTEST and month.startswith(name)), 0)
+    if len(name) < _SHORTEST:
+        return 0
+    for number, month in enumerate(MONTHS, start=1):
+        if month.startswith(name):
+            return number
+    return 0
 
 
 class DailyWindow(Value):
@@ -133,16 +142,17 @@ class DateRange(Value):
         """
         ends = ends_of(text)
         try:
-            dates = cls(_parse_dates(ends[0])[0], _parse_dates(ends[-1])[1])
+            first, _ = _parse_dates(ends[0])
+            _, last = _parse_dates(ends[-1])
         except (ValueError, OverflowError) as error:
             hint = "; for a date without a year, use `days`" if re.match(r"\d\d-\d\d\b", ends[0]) else ""
             raise ValueError(
                 f"{quoted(text)} is not a valid date or date range: "
                 f"use a value such as 2026-12-24 or 2026-12-20..2027-01-06{hint}"
             ) from error
-        if dates.last < dates.first:
+        if last < first:
             raise ValueError(f"the date range {quoted(text)} ends before it starts")
-        return dates
+        return cls(first, last)
 
     def __str__(self) -> str:
         return f"{self.first}" if self.first == self.last else f"{self.first}..{self.last}"
@@ -152,7 +162,8 @@ def _parse_dates(text: str) -> tuple[date, date]:
     """Return the first and last day of an ISO date or ISO week."""
     first = date.fromisoformat(text)
     is_week = re.fullmatch(r"\d{4}-?W\d\d", text)
-    return first, first + timedelta(days=6) if is_week else first
+    last = first + timedelta(days=6) if is_week else first
+    return first, last
 
 
 def _parse_time(text: str) -> time:

@@ -17,9 +17,12 @@ from simian_army.scheduler.local_time import DAY, to_latest
 
 MON_TO_FRI = frozenset(range(5))
 MAX_DAYS = 366
-"""The largest number of days that simian.yaml accepts as the time between faults, or as the period of a rate limit."""
+"""The largest number of days that simian.yaml accepts as the time between faults, or as the period of a rate limit.
+
+Anything rarer than once a year is as good as never, for which a rate of 0 exists.
+"""
 MAX_WORKING_DAYS = 60
-MAX_DAYS_OFF = 400  # stop searching for a working day after this many consecutive days off
+MAX_DAYS_OFF = 400  # after more than a year of consecutive days off, assume that the calendar has no working days
 
 
 class Rate(Value):
@@ -166,17 +169,20 @@ class WorkingWeek(Value):
         """
         if isinstance(gap, timedelta):
             return start + gap
-        local = start.astimezone(self.zone)
+        local_start = start.astimezone(self.zone)
         if isinstance(gap, WholeDays):
-            return self._end_of_whole_days(local.date(), gap)
-        first_day = self._next_working_day(local.date())
+            return self._end_of_whole_days(local_start.date(), gap)
+
+        first_day = self._next_working_day(local_start.date())
         if first_day is None:
             return None
-        clock = local.time().replace(fold=0) if first_day == local.date() else time()
-        day: date | None = first_day
-        for _ in range(gap.count):
-            day = self._next_working_day(day + DAY) if day else None
-        return to_latest(day, clock, self.zone) if day else None
+        last_day = self._add_working_days(first_day, gap.count)
+        if last_day is None:
+            return None
+
+        started_on_working_day = first_day == local_start.date()
+        time_of_day = local_start.time().replace(fold=0) if started_on_working_day else time()
+        return to_latest(last_day, time_of_day, self.zone)
 
     def look_back(self, now: datetime, gap: Gap) -> datetime:
         """Return the earliest time to include when searching past faults for a cooldown check.
@@ -200,11 +206,17 @@ class WorkingWeek(Value):
         return to_latest(day, time(), self.zone)
 
     def _end_of_whole_days(self, start: date, gap: WholeDays) -> datetime | None:
-        day: date | None = start
-        for _ in range(gap.count):
-            next_day = day + DAY if day else None
-            day = self._next_working_day(next_day) if next_day and gap.working else next_day
-        return to_latest(day, time(), self.zone) if day else None
+        last_day = self._add_working_days(start, gap.count) if gap.working else start + gap.count * DAY
+        return to_latest(last_day, time(), self.zone) if last_day else None
+
+    def _add_working_days(self, day: date, count: int) -> date | None:
+        """Return the date ``count`` working days after ``day``, or None if there are not that many."""
+        for _ in range(count):
+            next_day = self._next_working_day(day + DAY)
+            if next_day is None:
+                return None
+            day = next_day
+        return day
 
     def _next_working_day(self, day: date) -> date | None:
         """Return the first working day on or after ``day``."""

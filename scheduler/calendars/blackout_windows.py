@@ -8,7 +8,7 @@ depends on the missing data.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from datetime import date, datetime, time, timedelta
+from datetime import date, datetime, timedelta
 from functools import partial
 from typing import Protocol, TypeVar
 from zoneinfo import ZoneInfo
@@ -20,7 +20,7 @@ from simian_army.scheduler.local_time import DAY, next_local_change, round_up_to
 from simian_army.scheduler.windows import WEEKDAYS, DailyWindow, DateRange
 
 LOOK_AHEAD = timedelta(days=400)
-"""How far ahead to search for the end of a blackout."""
+"""How far ahead to search for the end of a blackout. This is over a year, so it includes the end of a yearly window."""
 
 
 class BlackoutTimes(Protocol):
@@ -78,14 +78,13 @@ class BlackoutWindow(Value):
 
     def covers(self, moment: datetime, zone: ZoneInfo) -> bool:
         zone = self.zone or zone
-        local = moment.astimezone(zone)
-        start_days = self._start_days(local.date(), local.time())
-        return bool(start_days) and _all_true(
-            [
-                lambda: _any_true([partial(self._is_on, day) for day in start_days]),
-                *[partial(calendar.covers, moment, zone) for calendar in self.calendars],
-            ]
-        )
+        start_day = self._start_day(moment.astimezone(zone))
+        if start_day is None:  # outside the daily time range
+            return False
+
+        conditions = [partial(self._is_on, start_day)]
+        conditions += [partial(calendar.covers, moment, zone) for calendar in self.calendars]
+        return _all_true(conditions)
 
     def free_from(self, moment: datetime, zone: ZoneInfo) -> datetime | None:
         zone = self.zone or zone
@@ -118,35 +117,49 @@ class BlackoutWindow(Value):
         return " ".join(str(part) for part in (weekdays, self.daily, dates, *days, *calendars, zone) if part)
 
     def _describe_days(self, days: DaySet, local: datetime) -> str:
-        names = (days.name_of(day) for day in self._start_days(local.date(), local.time()) if days.has(day))
-        name = next(filter(None, names), "")
+        """Describe a set of days, and name the current one if it has a name, such as a holiday's."""
+        start_day = self._start_day(local)
+        if start_day is None or not days.has(start_day):
+            return str(days)
+        name = days.name_of(start_day)
         return f"{days} ({name})" if name else str(days)
 
-    def _start_days(self, day: date, now: time) -> list[date]:
-        """Return the date on which the current occurrence of the daily time range began, as a one-item list.
+    def _start_day(self, local: datetime) -> date | None:
+        """Return the date on which the current occurrence of the daily time range began.
 
-        For example, at 01:00 on Tuesday, the range 22:00-06:00 began on Monday. The list is empty if ``now`` is outside
-        the range.
+        For example, at 01:00 on Tuesday, the range 22:00-06:00 began on Monday. Return None if the local time is
+        outside the range.
         """
+        today = local.date()
+        now = local.time()
         daily = self.daily
         if daily is None:
-            return [day]
+            return today
         if not daily.over_midnight:
-            return [day] if daily.start <= now < daily.end else []
-        return ([day] if now >= daily.start else []) + ([day - DAY] if now < daily.end else [])
+            return today if daily.start <= now < daily.end else None
+        if now >= daily.start:
+            return today
+        if now < daily.end:
+            return today - DAY
+        return None
 
     def _is_on(self, day: date) -> bool:
-        in_dates = not self.dates or any(dates.first <= day <= dates.last for dates in self.dates)
-        matches = in_dates and (not self.weekdays or day.weekday() in self.weekdays)
-        return matches and _all_true([partial(days.has, day) for days in self.days])
+        """Return whether ``day`` meets the window's conditions on dates, weekdays and sets of days."""
+        if self.dates and not any(dates.first <= day <= dates.last for dates in self.dates):
+            return False
+        if self.weekdays and day.weekday() not in self.weekdays:
+            return False
+        return _all_true([partial(days.has, day) for days in self.days])
 
     def _possible_ends(self, moment: datetime, zone: ZoneInfo) -> Iterator[datetime]:
         """Yield the times after ``moment`` at which the blackout might end, such as midnight or the end of an event.
 
         The blackout lasts at least until the earliest of these times.
         """
-        if self.weekdays or self.daily or self.dates or self.days or not self.calendars:
-            yield next_local_change(moment, zone, (self.daily.start, self.daily.end) if self.daily else ())
+        depends_on_local_time = self.weekdays or self.daily or self.dates or self.days
+        if depends_on_local_time or not self.calendars:
+            daily_boundaries = (self.daily.start, self.daily.end) if self.daily else ()
+            yield next_local_change(moment, zone, daily_boundaries)
         for calendar in self.calendars:
             if end := calendar.free_from(moment, zone):
                 yield end
@@ -206,10 +219,11 @@ def free_from_all(windows: Sequence[BlackoutTimes], moment: datetime, zone: Zone
     candidate = moment
     while covering := [window for window in windows if window.covers(candidate, zone)]:
         ends = [window.free_from(candidate, zone) for window in covering]
-        known_ends = [end for end in ends if end is not None]
-        if len(known_ends) < len(ends) or max(known_ends) > moment + LOOK_AHEAD:
+        if None in ends:  # a window has no end in sight
             return None
-        candidate = max(known_ends)  # another window may cover this moment
+        candidate = max(filter(None, ends))  # another window may cover this moment, so check again
+        if candidate > moment + LOOK_AHEAD:
+            return None
     return candidate
 
 

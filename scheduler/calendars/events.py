@@ -6,7 +6,7 @@ import threading
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
-from itertools import chain, islice
+from itertools import chain, islice, pairwise
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -90,10 +90,14 @@ class CalendarEvents(Value):
         moment = moment.astimezone(UTC)
         key = (moment.year, moment.month, zone.key)
         if key not in self._covered:
-            self._covered[key] = list(_join(self._month(moment.year, moment.month, zone)))
+            self._covered[key] = _join(self._month(moment.year, moment.month, zone))
         spans = self._covered[key]
-        before = bisect_right(spans, moment, key=lambda span: span[0])
-        return max(moment, spans[before - 1][1]) if before else moment
+
+        started_count = bisect_right(spans, moment, key=lambda span: span[0])
+        if not started_count:
+            return moment
+        _, latest_end = spans[started_count - 1]
+        return max(moment, latest_end)
 
     def ending_early(self, moment: datetime, zone: ZoneInfo) -> Event | None:
         """Return the first current or upcoming event that seems to end a minute too early, such as at 13:59 or 23:59.
@@ -102,12 +106,13 @@ class CalendarEvents(Value):
         is suspect if it is up to one minute before :00, :15, :30 or :45, unless another event follows immediately.
         """
         for event in self._coming(moment, zone):
-            rest = -timedelta(minutes=event.end.minute, seconds=event.end.second) % QUARTER
-            if (
-                moment < event.end
-                and timedelta(0) < rest <= MINUTE
-                and self.covered_until(event.end, zone) == event.end
-            ):
+            past_the_hour = timedelta(minutes=event.end.minute, seconds=event.end.second)
+            until_next_quarter = -past_the_hour % QUARTER
+            ends_just_before_quarter = timedelta(0) < until_next_quarter <= MINUTE
+            if event.end <= moment or not ends_just_before_quarter:
+                continue
+            leaves_gap = self.covered_until(event.end, zone) == event.end
+            if leaves_gap:
                 return event
         return None
 
@@ -118,8 +123,9 @@ class CalendarEvents(Value):
 
     def _coming(self, moment: datetime, zone: ZoneInfo) -> Iterator[Event]:
         """Yield the events in the month of ``moment`` and in the following twelve months."""
-        months = [divmod(moment.year * 12 + moment.month - 1 + number, 12) for number in range(13)]
-        return (event for year, month in months for event in self._month(year, month + 1, zone))
+        for months_ahead in range(13):
+            years_ahead, month_index = divmod(moment.month - 1 + months_ahead, 12)
+            yield from self._month(moment.year + years_ahead, month_index + 1, zone)
 
     def _month(self, year: int, month: int, zone: ZoneInfo) -> tuple[Event, ...]:
         with self.lock:
@@ -130,7 +136,7 @@ class CalendarEvents(Value):
 
     def _expand(self, year: int, month: int, zone: ZoneInfo) -> Iterator[Event]:
         month_start = datetime(year, month, 1, tzinfo=UTC)
-        month_end = datetime(year + month // 12, month % 12 + 1, 1, tzinfo=UTC)
+        month_end = month_start.replace(year=year + 1, month=1) if month == 12 else month_start.replace(month=month + 1)
         try:
             occurrences = self._occurrences(month_start - ZONE_MARGIN, month_end + ZONE_MARGIN)
         except Exception as error:  # the libraries raise many exception types for an invalid file
@@ -141,7 +147,8 @@ class CalendarEvents(Value):
             if start == end:  # no duration is given, so cover the rest of the local day
                 end = _to_utc(start.astimezone(zone).date() + timedelta(days=1), zone)
             is_cancelled = str(occurrence.get("STATUS", "")).upper() == "CANCELLED"
-            if not is_cancelled and start < end and start < month_end and end > month_start:
+            overlaps_month = start < month_end and end > month_start
+            if not is_cancelled and start < end and overlaps_month:
                 yield Event(start, end, one_line(str(occurrence.get("SUMMARY", "")), MAX_TEXT))
 
     def _occurrences(self, start: datetime, end: datetime) -> list[Any]:
@@ -151,24 +158,23 @@ class CalendarEvents(Value):
             ValueError: the number of occurrences exceeds ``MAX_OCCURRENCES``.
         """
         repetitions = chain.from_iterable(series.between(start, end) for series in self.query.series)
-        found = list(islice(repetitions, MAX_OCCURRENCES + 1))
-        if len(found) > MAX_OCCURRENCES:
+        occurrences = list(islice(repetitions, MAX_OCCURRENCES + 1))
+        if len(occurrences) > MAX_OCCURRENCES:
             raise ValueError(f"there are more than {MAX_OCCURRENCES} events in a month")
-        return [occurrence.as_component(keep_recurrence_attributes=False) for occurrence in found]
+        return [occurrence.as_component(keep_recurrence_attributes=False) for occurrence in occurrences]
 
 
-def _join(events: Iterable[Event]) -> Iterator[tuple[datetime, datetime]]:
-    """Yield the intervals that the events cover, in order, merging those that overlap or touch."""
-    start = end = None
+def _join(events: Iterable[Event]) -> list[tuple[datetime, datetime]]:
+    """Return the intervals that the events cover, in order, merging those that overlap or touch."""
+    spans: list[tuple[datetime, datetime]] = []
     for event in sorted(events, key=lambda event: event.start):
-        if start is None or end is None or event.start > end:
-            if start and end:
-                yield start, end
-            start = event.start
-            end = event.end
-        end = max(end, event.end)
-    if start and end:
-        yield start, end
+        if spans:
+            last_start, last_end = spans[-1]
+            if event.start <= last_end:
+                spans[-1] = (last_start, max(last_end, event.end))
+                continue
+        spans.append((event.start, event.end))
+    return spans
 
 
 def _without_blanks_at_ends(text: str) -> str:
@@ -177,8 +183,11 @@ def _without_blanks_at_ends(text: str) -> str:
     Whitespace before a continuation line is part of the value.
     """
     lines = text.replace("\r\n", "\n").split("\n")
-    goes_on = [line[:1] in (" ", "\t") and bool(line.strip()) for line in [*lines[1:], ""]]
-    return "\n".join(line if more else line.rstrip(" \t") for line, more in zip(lines, goes_on, strict=True))
+    stripped_lines = []
+    for line, next_line in pairwise([*lines, ""]):
+        is_continued = next_line.startswith((" ", "\t")) and bool(next_line.strip())
+        stripped_lines.append(line if is_continued else line.rstrip(" \t"))
+    return "\n".join(stripped_lines)
 
 
 def _check(calendar: Any, now: datetime) -> None:
@@ -228,11 +237,15 @@ def _check_end(event: Any) -> None:
         return
     start = event["DTSTART"].dt
     end = event["DTEND"].dt
-    if isinstance(start, datetime) is not isinstance(end, datetime) or _has_zone(start) is not _has_zone(end):
+    is_all_day = not isinstance(start, datetime)
+    have_same_type = isinstance(start, datetime) == isinstance(end, datetime)
+    if not have_same_type or _has_zone(start) != _has_zone(end):
         return  # they cannot be compared
+
     if end < start:
-        raise ValueError(f"the event {one_line(str(event.get('SUMMARY', '')), MAX_TEXT)!r} ends before it starts")
-    if end == start and not isinstance(start, datetime):
+        summary = one_line(str(event.get("SUMMARY", "")), MAX_TEXT)
+        raise ValueError(f"the event {summary!r} ends before it starts")
+    if end == start and is_all_day:
         del event["DTEND"]
 
 
@@ -245,13 +258,15 @@ def _check_rule(rule: Any, start: date) -> None:
         raise ValueError("an event's recurrence rule (RRULE) has no FREQ")
     if min(rule.get("INTERVAL", [1])) < 1:
         raise ValueError("an event's recurrence rule (RRULE) has an INTERVAL below 1")
-    endless = rule.copy()
+
+    endless_rule = rule.copy()
     for end in ("COUNT", "UNTIL"):
-        endless.pop(end, None)
+        endless_rule.pop(end, None)
     # The Gregorian calendar repeats every 400 years, so start in an equivalent year near 9999 to shorten the search.
     late_start = start.replace(year=9500 + (start.year - 9500) % 400)
-    clock = late_start.time() if isinstance(late_start, datetime) else time()
-    if next(iter(rrulestr(endless.to_ical().decode(), dtstart=datetime.combine(late_start, clock))), None) is None:
+    time_of_day = late_start.time() if isinstance(late_start, datetime) else time()
+    occurrences = rrulestr(endless_rule.to_ical().decode(), dtstart=datetime.combine(late_start, time_of_day))
+    if next(iter(occurrences), None) is None:
         raise ValueError("an event's recurrence rule produces no occurrences")
 
 
@@ -277,21 +292,28 @@ def _count_repetitions(event: Any, now: datetime) -> int:
 def _count_steps(rule: Any, start: date, now: datetime) -> int:
     """Estimate how many candidate dates the iCalendar library generates to expand one recurrence rule."""
     frequency = str(rule["FREQ"][0]).upper()
-    per_day = {"SECONDLY": 86400, "MINUTELY": 1440, "HOURLY": 24}.get(frequency, 1)
     has_filters = any(name.startswith("BY") for name in rule)
-    # a filter can make a frequent rule try millions of times before it reaches its COUNT
-    count = 0 if per_day > 1 and has_filters else min(rule.get("COUNT", [0]))
+    steps_per_day = {"SECONDLY": 86400, "MINUTELY": 1440, "HOURLY": 24}.get(frequency, 1)
+    # A filter can make a frequent rule try millions of times before it reaches its COUNT.
+    ignores_count = steps_per_day > 1 and has_filters
+    count = 0 if ignores_count else min(rule.get("COUNT", [0]))  # 0 means unlimited
     for name in ("BYHOUR", "BYMINUTE", "BYSECOND"):
-        per_day *= len(rule.get(name, [])) or 1
+        steps_per_day *= len(rule.get(name, [])) or 1
+
     days_per_year = 366
     if frequency == "WEEKLY":
         days_per_year = 53 * (len(rule.get("BYDAY", [])) or 1)
     elif frequency == "YEARLY" and ("BYMONTH" in rule or not has_filters):
         days_per_year = 31 * (len(rule.get("BYMONTH", [])) or 1)
-    days = max(1, now.year + 1 - start.year) * days_per_year
+
+    years = max(1, now.year + 1 - start.year)
+    days = years * days_per_year
     for until in _as_list(rule.get("UNTIL")):
-        days = min(days, max(1, until.toordinal() - start.toordinal() + 2))
-    return min(days * per_day, count) if count > 0 else days * per_day
+        days_until_end = max(1, until.toordinal() - start.toordinal() + 2)
+        days = min(days, days_until_end)
+
+    steps = days * steps_per_day
+    return min(steps, count) if count > 0 else steps
 
 
 def _separate_copied_events(events: Iterable[Any]) -> None:
@@ -302,12 +324,13 @@ def _separate_copied_events(events: Iterable[Any]) -> None:
     """
     seen: set[tuple[str, int]] = set()
     for number, event in enumerate(events):
-        version = str(event.get("UID", "")), int(event.get("SEQUENCE", 0))
-        if "RECURRENCE-ID" in event:
+        uid = str(event.get("UID", ""))
+        revision = int(event.get("SEQUENCE", 0))
+        if "RECURRENCE-ID" in event:  # a rescheduled occurrence
             continue
-        if version in seen:
-            event["UID"] = f"{version[0]}/{number}"
-        seen.add(version)
+        if (uid, revision) in seen:
+            event["UID"] = f"{uid}/{number}"
+        seen.add((uid, revision))
 
 
 def _add_zones_to_series_ends(calendar: Any) -> None:
@@ -319,22 +342,28 @@ def _add_zones_to_series_ends(calendar: Any) -> None:
     calendar_zone = ZoneInfo(str(calendar["X-WR-TIMEZONE"])) if "X-WR-TIMEZONE" in calendar else None
     for event in calendar.walk("VEVENT"):
         start = event["DTSTART"].dt
-        for rule in _as_list(event.get("RRULE")) if isinstance(start, datetime) else ():
+        if not isinstance(start, datetime):
+            continue  # an all-day event
+        zone = start.tzinfo or calendar_zone
+        for rule in _as_list(event.get("RRULE")):
             if "UNTIL" in rule:
-                zone = start.tzinfo or calendar_zone
                 rule["UNTIL"] = [_end_of_series(until, zone) for until in _as_list(rule["UNTIL"])]
 
 
 def _end_of_series(until: date, zone: tzinfo | None) -> datetime:
     moment = until if isinstance(until, datetime) else datetime.combine(until, time(23, 59, 59))
-    return moment if moment.tzinfo or not zone else moment.replace(tzinfo=zone).astimezone(UTC)
+    if moment.tzinfo or not zone:
+        return moment
+    return moment.replace(tzinfo=zone).astimezone(UTC)
 
 
 def _to_utc(moment: date, zone: ZoneInfo) -> datetime:
     """Convert a date or datetime to UTC. Dates (as midnight) and naive datetimes are interpreted in ``zone``."""
     if not isinstance(moment, datetime):
         moment = datetime.combine(moment, time(0), zone)
-    return (moment if moment.tzinfo else moment.replace(tzinfo=zone)).astimezone(UTC)
+    if not moment.tzinfo:
+        moment = moment.replace(tzinfo=zone)
+    return moment.astimezone(UTC)
 
 
 def _as_list(value: Any) -> list[Any]:

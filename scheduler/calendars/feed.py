@@ -183,10 +183,10 @@ class CalendarFeed(Struct, eq=False):
 
     def _parse(self, text: bytes, at: datetime, at_monotonic: float) -> FetchedCalendar:
         digest = _digest(text)
-        known = self._fetched
+        previous = self._fetched
         from simian_army.scheduler.calendars.events import CalendarEvents
 
-        events = known.events if known and known.digest == digest else CalendarEvents.parse(text, at)
+        events = previous.events if previous and previous.digest == digest else CalendarEvents.parse(text, at)
         return FetchedCalendar(events, digest, at, at_monotonic)
 
     def _load_copy(self) -> None:
@@ -195,10 +195,14 @@ class CalendarFeed(Struct, eq=False):
             return
         text, at = self.copy.read()
         now = self.clock.now()
-        if at is None or not timedelta(0) <= now - at < self.max_age:
+        if at is None:
             return
+        age = now - at
+        if not timedelta(0) <= age < self.max_age:
+            return
+        at_monotonic = self.clock.monotonic() - age.total_seconds()
         try:
-            self._fetched = self._parse(text, at, self.clock.monotonic() - (now - at).total_seconds())
+            self._fetched = self._parse(text, at, at_monotonic)
         except ValueError:
             return  # the next fetch reports the problem
 
@@ -255,7 +259,7 @@ class CalendarCopy(Value):
             at = datetime.fromisoformat(first_line.decode())
         except (OSError, ValueError):
             return b"", None
-        return text, at if at.tzinfo else None
+        return text, (at if at.tzinfo else None)
 
     def write(self, text: bytes, at: datetime) -> None:
         """Replace the cached calendar atomically. Write errors are logged instead of raised."""
@@ -275,7 +279,7 @@ def _digest(text: bytes) -> str:
 
 
 LIMIT = 1 << 20
-"""The maximum size of a calendar, in bytes."""
+"""The maximum size of a calendar, in bytes. Parsing this much takes about 2 s of CPU time."""
 
 _TOO_LARGE = f"the calendar is larger than {LIMIT // 1024} KiB: use one that contains only blackout events"
 

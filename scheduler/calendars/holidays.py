@@ -83,7 +83,7 @@ class YearlyDays(Value):
         return ",".join(str(days) for days in self.ranges)
 
 
-def _parse_month_and_day(text: str, whole_text: str) -> tuple[int, int]:
+def _parse_month_and_day(text: str, full_text: str) -> tuple[int, int]:
     month = day = 0
     if match := _MONTH_AND_DAY.fullmatch(text):
         month = int(match[1])
@@ -96,7 +96,7 @@ def _parse_month_and_day(text: str, whole_text: str) -> tuple[int, int]:
     except ValueError:
         hint = "; a date with a year belongs in `dates`" if re.match(r"\d{4}-", text) else ""
         raise ValueError(
-            f"{quoted(whole_text)} is not a valid day of the year: use MM-DD, such as 12-24, or a range, such as "
+            f"{quoted(full_text)} is not a valid day of the year: use MM-DD, such as 12-24, or a range, such as "
             f"12-20..01-06{hint}"
         ) from None
     return month, day
@@ -123,22 +123,26 @@ class PublicHolidays(Value):
 
     def __str__(self) -> str:
         """Return a label such as ``holidays DE-BY``."""
-        categories = "" if self.categories == PUBLIC else f" {'+'.join(self.categories)}"
-        return f"holidays {self.country}" + (f"-{self.subdivision}" if self.subdivision else "") + categories
+        label = f"holidays {self.country}"
+        if self.subdivision:
+            label += f"-{self.subdivision}"
+        if self.categories != PUBLIC:
+            label += f" {'+'.join(self.categories)}"
+        return label
 
 
 def holidays_of_parts(public_holidays: PublicHolidays, years: Iterable[int]) -> Mapping[date, Mapping[str, str]]:
     """Return the holidays that only some subdivisions observe, as ``{date: {subdivision code: name}}``."""
     import holidays
 
-    found: dict[date, dict[str, str]] = {}
+    regional: dict[date, dict[str, str]] = {}
     for year in years:
-        everywhere = _load_holidays(public_holidays, year)
+        nationwide = _load_holidays(public_holidays, year)
         for part in holidays.country_holidays(public_holidays.country).subdivisions:
             for day, name in _load_holidays(replace(public_holidays, subdivision=part), year).items():
-                if day not in everywhere:
-                    found.setdefault(day, {})[part] = name
-    return dict(sorted(found.items()))
+                if day not in nationwide:
+                    regional.setdefault(day, {})[part] = name
+    return dict(sorted(regional.items()))
 
 
 def _holidays_by_date(public_holidays: PublicHolidays, year: int) -> Mapping[date, str]:
@@ -231,20 +235,23 @@ def _suggest_country(country: str, countries: Collection[str]) -> str:
     from holidays.registry import COUNTRIES
 
     if country.upper() in countries:
-        return _did_you_mean([country.upper()])
+        return f"did you mean {country.upper()}?"
     letters = _letters(country)
     if letters in OTHER_COUNTRY_NAMES:
-        return _did_you_mean([OTHER_COUNTRY_NAMES[letters]])
-    codes = {_letters(name): code for key, (name, code, *_) in COUNTRIES.items() for name in (key, name)}
-    if letters in codes:
-        return _did_you_mean([codes[letters]])
-    close = get_close_matches(letters, codes, n=1, cutoff=CLOSE) if len(letters) > CODE_LENGTH else []
-    return _did_you_mean([codes[name] for name in close])
+        return f"did you mean {OTHER_COUNTRY_NAMES[letters]}?"
+
+    codes_by_name = {}
+    for module_name, (class_name, code, *_) in COUNTRIES.items():
+        codes_by_name[_letters(module_name)] = code
+        codes_by_name[_letters(class_name)] = code
+    if letters in codes_by_name:
+        return f"did you mean {codes_by_name[letters]}?"
+
+    if len(letters) <= CODE_LENGTH:
+        return ""
+    matches = get_close_matches(letters, codes_by_name, n=1, cutoff=CLOSE)
+    return f"did you mean {codes_by_name[matches[0]]}?" if matches else ""
 
 
 def _letters(name: str) -> str:
     return "".join(letter for letter in name.casefold() if letter.isalpha())
-
-
-def _did_you_mean(close: list[str]) -> str:
-    return f"did you mean {close[0]}?" if close else ""
