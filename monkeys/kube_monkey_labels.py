@@ -64,16 +64,19 @@ class LabelledPace(Value):
 
 def pace_from_labels(members: Sequence[Target]) -> LabelledPace | str:
     """Read a group's fault settings from its kube-monkey labels. If the group must be skipped, return the reason."""
-    answers = list(dict.fromkeys(_read_labels(target) for target in members))
-    problem = next((answer for answer in answers if isinstance(answer, str)), "")
-    if problem or not answers:
-        return problem or "the workload has no pods"
-    if len(answers) > 1:
+    results = list(dict.fromkeys(_read_labels(target) for target in members))
+    if not results:
+        return "the workload has no pods"
+
+    problems = [result for result in results if isinstance(result, str)]
+    if problems:
+        return problems[0]
+    if len(results) > 1:
         return (
             f"the workload's pods have different values for {MTBF}, {MODE} or {VALUE}; set these labels only on the "
             "workload"
         )
-    return answers[0]
+    return results[0]
 
 
 def _read_labels(target: Target) -> LabelledPace | str:
@@ -131,7 +134,9 @@ def _parse(mtbf: LabelValue | None, mode: LabelValue | None, value: LabelValue |
     kill_mode = _parse_kill_mode(mode, value)
     if isinstance(kill_mode, str):
         return kill_mode
-    return LabelledPace(int(match[1]) / _PER_DAY[match[2]], *kill_mode)
+    amount, unit = match.groups()
+    mean_days = int(amount) / _PER_DAY[unit]
+    return LabelledPace(mean_days, *kill_mode)
 
 
 def _parse_kill_mode(mode: LabelValue | None, value: LabelValue | None) -> tuple[str, int] | str:

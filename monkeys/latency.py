@@ -54,5 +54,8 @@ def _defaults(params: Json) -> Json:
 
     Version 0.1.0 always passed these parameters, so third-party faults may depend on receiving them.
     """
-    common = {"latency": 200, "jitter": 0, "stream": "downstream", "toxicity": 1.0}
-    return common if params.keys() <= {*common, "probe"} else {**common, "latency": 0}
+    defaults = {"latency": 200, "jitter": 0, "stream": "downstream", "toxicity": 1.0}
+    has_other_params = params.keys() - {*defaults, "probe"}
+    if has_other_params:
+        return {**defaults, "latency": 0}
+    return defaults

@@ -21,6 +21,7 @@ DEFAULT_MODE: Json = {"fixed": 1}
 PER_GROUP = "one-per-group"
 _MODES = "fixed: N, fixed-percent: P, random-max-percent: P, all"
 _FIRST_BATCH = 16  # approximate size of the first batch that _sorted_lazily sorts
+_BATCH_GROWTH = 16  # each batch scans all keys, so the batches grow quickly to keep their number small
 
 
 def count_for(mode: Mode, *, grouped: bool = False) -> Count:
@@ -40,7 +41,8 @@ def count_for(mode: Mode, *, grouped: bool = False) -> Count:
 
 def shuffled(targets: Iterable[Target], rng: Random) -> Iterator[Target]:
     """Yield the targets in a random order that depends on the seed, but not on the input order."""
-    return _shuffled(targets if isinstance(targets, SortedTargets) else sorted(targets, key=attrgetter("id")), rng)
+    ordered = targets if isinstance(targets, SortedTargets) else sorted(targets, key=attrgetter("id"))
+    return _shuffled(ordered, rng)
 
 
 def shuffled_by_group(targets: Iterable[Target], rng: Random) -> list[Target]:
@@ -80,18 +82,22 @@ def _count_for(mode: Mode, *, grouped: bool) -> Count:
 
 
 def _whole_number(name: str, value: object, highest: int | None = None) -> int:
-    allowed = "a positive integer" if highest is None else f"an integer from 1 to {highest}"
-    if highest and isinstance(value, str) and value.removesuffix("%").strip().isdecimal():  # such as "10%"
+    """Validate the number in a mode. ``highest`` is set for percentages, which may also be written as ``10%``."""
+    if highest and isinstance(value, str) and value.removesuffix("%").strip().isdecimal():
         value = int(value.removesuffix("%"))
-    is_whole = isinstance(value, int) and not isinstance(value, bool)
-    if not isinstance(value, int) or not is_whole or value < 1 or (highest is not None and value > highest):
-        raise ValueError(f"mode.{name}: {value!r} is not {allowed}")
-    return value
+    if isinstance(value, int) and not isinstance(value, bool):
+        is_too_high = highest is not None and value > highest
+        if value >= 1 and not is_too_high:
+            return value
+
+    allowed = "a positive integer" if highest is None else f"an integer from 1 to {highest}"
+    raise ValueError(f"mode.{name}: {value!r} is not {allowed}")
 
 
 def _shuffled(items: Sequence[Item], rng: Random) -> Iterator[Item]:
     # Avoid rng.shuffle: only random() is guaranteed to give the same sequence for a seed in every Python version.
-    return _sorted_lazily(items, list(starmap(rng.random, repeat((), len(items)))))
+    keys = list(starmap(rng.random, repeat((), len(items))))  # one random number per item, without a Python loop
+    return _sorted_lazily(items, keys)
 
 
 def _sorted_lazily(items: Sequence[Item], keys: Sequence[float]) -> Iterator[Item]:
@@ -109,4 +115,4 @@ def _sorted_lazily(items: Sequence[Item], keys: Sequence[float]) -> Iterator[Ite
         batch = [(key, index) for index, key in enumerate(keys) if low <= key < high and index != first]
         yield from (items[index] for _, index in sorted(batch))
         low = high
-        high = high * 16
+        high = high * _BATCH_GROWTH

@@ -19,7 +19,10 @@ MEMBER = "aws:autoscaling:groupName"
 OPT_IN = "simian-army/chaos"
 
 GRACE = 300
-"""The minimum health check grace period to recommend for an Auto Scaling group, in seconds."""
+"""The minimum health check grace period to recommend for an Auto Scaling group, in seconds.
+
+Without a grace period, the load balancer's health checks would replace instances that are still starting.
+"""
 
 
 def check_group_zones(target: Target) -> Problem | None:
@@ -39,14 +42,14 @@ def check_balancer_zones(target: Target) -> Problem | None:
 
     Instances in that zone receive no traffic.
     """
-    balancer = _texts(target, "balancerZones")
-    without = sorted(set(_texts(target, "AvailabilityZones")) - set(balancer))
-    if not balancer or not without:
+    balancer_zones = _texts(target, "balancerZones")
+    unserved_zones = sorted(set(_texts(target, "AvailabilityZones")) - set(balancer_zones))
+    if not balancer_zones or not unserved_zones:
         return None
     return Problem(
-        f"instances in {', '.join(without)} receive no traffic, because the group's load balancer is not enabled "
-        "there; add a subnet for each missing zone. Include the existing subnets, because set-subnets replaces the "
-        "whole list",
+        f"instances in {', '.join(unserved_zones)} receive no traffic, because the group's load balancer is not "
+        "enabled there; add a subnet for each missing zone. Include the existing subnets, because set-subnets replaces "
+        "the whole list",
         aws(
             "elbv2 set-subnets --load-balancer-arn ARN --subnets EXISTING_SUBNETS NEW_SUBNET --region {}",
             _region(target),
@@ -70,7 +73,9 @@ def check_group_health(target: Target) -> Problem | None:
     checks = str(target.facts.get("HealthCheckType") or "").split(",")
     if not _texts(target, "TargetGroupARNs") or "ELB" in checks:
         return None
-    wanted = ",".join([check for check in checks if check not in ("", "EC2")] + ["ELB"])  # EC2 checks are always on
+
+    extra_checks = [check for check in checks if check not in ("", "EC2")]  # EC2 checks are always on
+    wanted = ",".join([*extra_checks, "ELB"])
     options = "--health-check-type {}"
     grace = target.facts.get("HealthCheckGracePeriod")
     if not isinstance(grace, int) or grace < GRACE:
@@ -97,21 +102,21 @@ def check_standby(target: Target) -> Problem | None:
                 str(target.facts.get("engine")),
             ),
         )
-    found = "the database has no standby in another zone, so losing its zone causes an outage"
-    waiting = _texts(target, "pending")
-    if "MultiAZ" in waiting:
-        return Problem(f"{found}; a standby will be added in the next maintenance window")
+    problem = "the database has no standby in another zone, so losing its zone causes an outage"
+    pending_changes = _texts(target, "pending")
+    if "MultiAZ" in pending_changes:
+        return Problem(f"{problem}; a standby will be added in the next maintenance window")
     modify = "rds modify-db-instance --db-instance-identifier"
-    if waiting:  # --apply-immediately would also apply the pending changes, which may need a restart
+    if pending_changes:  # --apply-immediately would also apply the pending changes, which may need a restart
         advice = (
             "enable Multi-AZ in the next maintenance window, because enabling it immediately would also apply the "
-            f"database's pending changes ({', '.join(waiting)})"
+            f"database's pending changes ({', '.join(pending_changes)})"
         )
-        return Problem(f"{found}; {advice}", _command(target, modify, "--multi-az"))
-    return Problem(f"{found}; enable Multi-AZ", _command(target, modify, "--multi-az --apply-immediately"))
+        return Problem(f"{problem}; {advice}", _command(target, modify, "--multi-az"))
+    return Problem(f"{problem}; enable Multi-AZ", _command(target, modify, "--multi-az --apply-immediately"))
 
 
-DEFAULT_MAX_AGE = 180  # days
+DEFAULT_MAX_AGE = 180  # days, as in the InstanceTooOld rule of Netflix's Conformity Monkey
 
 
 class ExpectedInstance(Value):
@@ -129,15 +134,15 @@ class ExpectedInstance(Value):
         age = target.facts.get("ageDays")
         if not self.max_age or not isinstance(age, int) or age <= self.max_age:
             return None
-        found = f"the instance is {age} days old, which exceeds the {self.max_age}-day limit"
+        problem = f"the instance is {age} days old, which exceeds the {self.max_age}-day limit"
         group = target.labels.get(MEMBER)
         if not group:
-            return Problem(f"{found}; replace the instance")
+            return Problem(f"{problem}; replace the instance")
         # Launch the replacement first; otherwise a single-instance group would briefly have none.
-        healthy = "--preferences MinHealthyPercentage=100,MaxHealthyPercentage=110"
-        refresh = f"autoscaling start-instance-refresh --auto-scaling-group-name {{}} {healthy} --region {{}}"
+        preferences = "--preferences MinHealthyPercentage=100,MaxHealthyPercentage=110"
+        refresh = f"autoscaling start-instance-refresh --auto-scaling-group-name {{}} {preferences} --region {{}}"
         return Problem(
-            f"{found}; start an instance refresh on its Auto Scaling group", aws(refresh, group, _region(target))
+            f"{problem}; start an instance refresh on its Auto Scaling group", aws(refresh, group, _region(target))
         )
 
     def check_tags(self, target: Target) -> Problem | None:
@@ -153,11 +158,15 @@ class ExpectedInstance(Value):
 
     def check_security_groups(self, target: Target) -> Problem | None:
         """Report an instance that is not in a required security group, which may be given by ID or by name."""
-        found = target.facts.get("SecurityGroups")
-        if not self.security_groups or not isinstance(found, list):
+        attached_groups = target.facts.get("SecurityGroups")
+        if not self.security_groups or not isinstance(attached_groups, list):
             return None
-        known = {str(value) for group in found if isinstance(group, dict) for value in group.values()}
-        missing = [name for name in self.security_groups if name not in known]
+
+        ids_and_names: set[str] = set()
+        for group in attached_groups:
+            if isinstance(group, dict):
+                ids_and_names.update(map(str, group.values()))
+        missing = [name for name in self.security_groups if name not in ids_and_names]
         if not missing:
             return None
         return Problem(
@@ -172,14 +181,17 @@ def _add_security_groups(target: Target, missing: Sequence[str]) -> str:
     Setting the groups on the instance itself would fail if the instance has more than one interface.
     """
     interfaces = target.facts.get("NetworkInterfaces")
-    listed = interfaces if isinstance(interfaces, list) else []
-    first = next((each for each in listed if _at(each, "Attachment", "DeviceIndex") == 0), None)
-    groups = [str(group.get("GroupId")) for group in _at(first, "Groups") or () if isinstance(group, dict)]
-    if not groups:
+    if not isinstance(interfaces, list):
         return ""
-    wanted = [name if name.startswith("sg-") else "GROUP_ID" for name in missing]  # --groups accepts only IDs
+    primary = next((interface for interface in interfaces if _at(interface, "Attachment", "DeviceIndex") == 0), None)
+    attached_groups = _at(primary, "Groups") or ()
+    attached_ids = [str(group.get("GroupId")) for group in attached_groups if isinstance(group, dict)]
+    if not attached_ids:
+        return ""
+
+    missing_ids = [name if name.startswith("sg-") else "GROUP_ID" for name in missing]  # --groups accepts only IDs
     modify = "ec2 modify-network-interface-attribute --network-interface-id {} --groups {} --region {}"
-    return aws(modify, str(_at(first, "NetworkInterfaceId")), groups + wanted, _region(target))
+    return aws(modify, str(_at(primary, "NetworkInterfaceId")), attached_ids + missing_ids, _region(target))
 
 
 def rules_for(expected: ExpectedInstance) -> tuple[Rule, ...]:
@@ -246,8 +258,8 @@ def rules_for(expected: ExpectedInstance) -> tuple[Rule, ...]:
 
 
 def _texts(target: Target, fact: str) -> Sequence[str]:
-    found = target.facts.get(fact)
-    return [text for text in found if isinstance(text, str)] if isinstance(found, list) else []
+    value = target.facts.get(fact)
+    return [text for text in value if isinstance(text, str)] if isinstance(value, list) else []
 
 
 def _at(value: object, *path: str) -> Any:

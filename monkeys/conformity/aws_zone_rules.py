@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from math import ceil
 
 from simian_army import Target
 from simian_army.core.printed_commands import ENABLE_GROUP_SHIFT, aws
@@ -15,29 +16,30 @@ _ENABLED = "AvailabilityZoneImpairmentPolicy.ZonalShiftEnabled"
 def check_spread(target: Target) -> Problem | None:
     """Report a multi-zone Auto Scaling group that has more than half of its instances in a single zone."""
     zones = _listed(target, "AvailabilityZones")
-    members = [each for each in _listed(target, "Instances") if isinstance(each, dict)]
-    counts = Counter(str(each.get("AvailabilityZone")) for each in members if each.get("LifecycleState") == "InService")
-    if len(zones) < 2 or counts.total() < 2:
+    instances_by_zone = _count_in_service(target)
+    total = instances_by_zone.total()
+    if len(zones) < 2 or total < 2:
         return None
-    ((zone, most),) = counts.most_common(1)
-    total = counts.total()
-    even_share = -(-total // len(zones))
-    is_lopsided = most > even_share and 2 * most > total
+
+    fullest_zone, fullest_count = instances_by_zone.most_common(1)[0]
+    is_uneven = fullest_count > ceil(total / len(zones))
+    has_majority = 2 * fullest_count > total
+    is_lopsided = is_uneven and has_majority
     minimum = target.facts.get("minimum")
     if not is_lopsided and isinstance(minimum, int) and minimum < total:
         return _check_minimum(minimum, len(zones))
-    if 2 * most <= total:
+    if not has_majority:
         return None
-    advice = "run more instances, or add a zone"
-    if most > even_share:
-        is_suspended = "AZRebalance" in _listed(target, "suspended")
-        advice = (
-            "resume the AZRebalance process"
-            if is_suspended
-            else "check the group's scaling activities for failed launches"
-        )
+
+    if not is_uneven:
+        advice = "run more instances, or add a zone"
+    elif "AZRebalance" in _listed(target, "suspended"):
+        advice = "resume the AZRebalance process"
+    else:
+        advice = "check the group's scaling activities for failed launches"
     return Problem(
-        f"{most} of the group's {total} in-service instances are in {zone} and would be lost in a zone outage; {advice}"
+        f"{fullest_count} of the group's {total} in-service instances are in {fullest_zone} and would be lost in a "
+        f"zone outage; {advice}"
     )
 
 
@@ -53,20 +55,30 @@ def check_zonal_shift(target: Target) -> Problem | None:
     )
 
 
-def _check_minimum(minimum: int, zones: int) -> Problem | None:
+def _count_in_service(target: Target) -> Counter[str]:
+    """Return the number of in-service instances in each of the group's zones."""
+    counts: Counter[str] = Counter()
+    for instance in _listed(target, "Instances"):
+        if isinstance(instance, dict) and instance.get("LifecycleState") == "InService":
+            counts[str(instance.get("AvailabilityZone"))] += 1
+    return counts
+
+
+def _check_minimum(minimum: int, zone_count: int) -> Problem | None:
     """Judge a balanced group at its minimum size, so that the finding does not depend on the load."""
-    most = -(-minimum // zones)
-    if minimum < 2 or 2 * most <= minimum:
+    fullest_count = ceil(minimum / zone_count)
+    has_majority = 2 * fullest_count > minimum
+    if minimum < 2 or not has_majority:
         return None
     return Problem(
-        f"at the group's minimum size, {most} of its {minimum} instances would be lost in a zone outage; "
+        f"at the group's minimum size, {fullest_count} of its {minimum} instances would be lost in a zone outage; "
         "raise MinSize, or add a zone"
     )
 
 
 def _listed(target: Target, fact: str) -> list[object]:
-    found = target.facts.get(fact)
-    return found if isinstance(found, list) else []
+    value = target.facts.get(fact)
+    return value if isinstance(value, list) else []
 
 
 RULES = (

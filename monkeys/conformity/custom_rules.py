@@ -42,16 +42,18 @@ def installed_rules() -> Iterator[Rule]:
         if plugin.make is None:
             warn("disabled", rule=name, why=plugin.error)
             continue
-        reason = " ".join((plugin.make.__doc__ or name).partition("\n\n")[0].split())
+        first_paragraph = (plugin.make.__doc__ or name).partition("\n\n")[0]
+        reason = " ".join(first_paragraph.split())
         yield Rule(name, "warning", reason, _call(plugin.make), (OBJECT,))
 
 
 def _call(function: Callable[..., Any]) -> Callable[[Target], Problem | None]:
     def check(target: Target) -> Problem | None:
-        if not isinstance(found := target.facts.get(OBJECT), Mapping):
+        manifest = target.facts.get(OBJECT)
+        if not isinstance(manifest, Mapping):
             return None
         try:
-            problem = function(found)
+            problem = function(manifest)
         except Exception as error:  # noqa: BLE001 - a third-party function may raise anything
             return Problem(f"the rule raised {type(error).__name__}: {error}; fix the rule, or uninstall its package")
         return Problem(str(problem)) if problem else None
@@ -61,7 +63,7 @@ def _call(function: Callable[..., Any]) -> Callable[[Target], Problem | None]:
 
 def _rule(key: str, validation: object) -> Rule:
     if not isinstance(validation, Mapping):
-        raise ParameterError(key, f"{validation!r} is not a mapping", f"use {{{': ..., '.join(KEYS[:3])}: ...}}")
+        raise ParameterError(key, f"{validation!r} is not a mapping", "use {name: ..., expression: ..., message: ...}")
     if unknown := next((name for name in validation if name not in KEYS), None):
         raise ParameterError(f"{key}.{unknown}", "unknown key", suggest_or_list(str(unknown), KEYS))
     name = validation.get("name")
@@ -87,11 +89,15 @@ def _rule(key: str, validation: object) -> Rule:
 
 
 def _evaluate(expression: Callable[[Json], str | None], message: str) -> Callable[[Target], Problem | None]:
+    """Turn a compiled expression into a rule's check, which reports ``message`` unless the expression is true."""
+
     def check(target: Target) -> Problem | None:
-        found = target.facts.get(OBJECT)
-        problem = expression(found) if isinstance(found, Mapping) else None
-        if problem is None:
+        manifest = target.facts.get(OBJECT)
+        if not isinstance(manifest, Mapping):
             return None
-        return Problem(f"{message} ({problem})" if problem else message)
+        error = expression(manifest)  # None if the expression is true, and empty if it is false
+        if error is None:
+            return None
+        return Problem(f"{message} ({error})" if error else message)
 
     return check

@@ -48,8 +48,8 @@ def check_cache_standby(target: Target) -> Problem | None:
 
 
 def _members(target: Target) -> Sequence[Mapping[str, Any]]:
-    found = target.facts.get("members")
-    return found if isinstance(found, list) else []
+    members = target.facts.get("members")
+    return members if isinstance(members, list) else []
 
 
 RULES = (

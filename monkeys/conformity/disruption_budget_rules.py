@@ -110,15 +110,20 @@ def _several_budgets(target: Target, budgets: Sequence[BudgetStatus]) -> Problem
 
     The delete command is omitted if it would remove a budget that may also protect other workloads.
     """
-    *others, _ = sorted(budgets, key=lambda budget: budget.expected_pods or 0)
+    smallest_first = sorted(budgets, key=lambda budget: budget.expected_pods or 0)
+    redundant = smallest_first[:-1]
     replicas = least_pods(target) or 0
-    own = all(0 < (budget.expected_pods or 0) <= replicas for budget in others)
-    names = [budget.name for budget in others]
+    select_only_this_workload = all(0 < (budget.expected_pods or 0) <= replicas for budget in redundant)
+    remedy = ""
+    if select_only_this_workload:
+        remedy = kubectl("delete poddisruptionbudget {} -n {}", [budget.name for budget in redundant], target.scope)
+
+    names = " and ".join(budget.name for budget in budgets)
     return Problem(
-        f"the PodDisruptionBudgets {' and '.join(budget.name for budget in budgets)} select the same pods. Kubernetes "
-        "cannot evict a pod that has more than one budget, so node drains never complete; keep only one budget, "
-        "or change spec.selector so that the budgets do not overlap",
-        kubectl("delete poddisruptionbudget {} -n {}", names, target.scope) if own else "",
+        f"the PodDisruptionBudgets {names} select the same pods. Kubernetes cannot evict a pod that has more than one "
+        "budget, so node drains never complete; keep only one budget, or change spec.selector so that the budgets do "
+        "not overlap",
+        remedy,
     )
 
 

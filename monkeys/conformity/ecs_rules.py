@@ -13,17 +13,18 @@ def check_tasks(target: Target) -> Problem | None:
     """Report an ECS service with a single task, unless it is a daemon service."""
     if target.facts.get("desired") != 1 or target.facts.get("daemon"):
         return None
-    found = "the service has one task, so losing that task causes an outage"
-    most = target.facts.get("maximumPercent")
-    if isinstance(most, int) and most < 200:  # this may be deliberate, to prevent two tasks from running at once
+    problem = "the service has one task, so losing that task causes an outage"
+    maximum_percent = target.facts.get("maximumPercent")
+    # Below 200%, a deployment never runs a second task, which may be deliberate.
+    if isinstance(maximum_percent, int) and maximum_percent < 200:
         return Problem(
-            f"{found}; run at least 2 tasks, but first check that they can safely run concurrently (maximumPercent is "
-            "below 200, which suggests that they cannot)"
+            f"{problem}; run at least 2 tasks, but first check that they can safely run concurrently (maximumPercent "
+            "is below 200, which suggests that they cannot)"
         )
     cluster, _, name = target.name.partition("/")
     update = "ecs update-service --cluster {} --service {} --desired-count 2 --region {}"
     return Problem(
-        f"{found}; run at least 2 tasks if the application supports multiple replicas",
+        f"{problem}; run at least 2 tasks if the application supports multiple replicas",
         aws(update, cluster, name, target.scope.partition("/")[2]),
     )
 

@@ -60,15 +60,19 @@ def apply_exemptions(finding: Finding, exemptions: Iterable[Exemption]) -> Findi
     reported, and its detail mentions the expiry date.
     """
     name = f"{finding.target.scope}/{finding.target.name}"
-    matching = [each for each in exemptions if each.rule == finding.rule and matches_patterns(name, each.targets)]
+    for_this_rule = [exemption for exemption in exemptions if exemption.rule == finding.rule]
+    matching = [exemption for exemption in for_this_rule if matches_patterns(name, exemption.targets)]
     if finding.state != "fix" or not matching:
         return finding
-    last = max(matching, key=lambda exemption: exemption.until)
-    if str(finding.target.facts.get(TODAY)) > last.until.isoformat():
-        return replace(
-            finding, detail=f"{finding.detail}; the exemption from this rule expired on {last.until} ({last.reason})"
-        )
-    detail = f"exempt until {last.until}: {last.reason}"
+
+    latest = max(matching, key=lambda exemption: exemption.until)
+    today = str(finding.target.facts.get(TODAY))
+    has_expired = today > latest.until.isoformat()  # ISO dates sort chronologically
+    if has_expired:
+        detail = f"{finding.detail}; the exemption from this rule expired on {latest.until} ({latest.reason})"
+        return replace(finding, detail=detail)
+
+    detail = f"exempt until {latest.until}: {latest.reason}"
     return replace(finding, severity="info", state="exempt", detail=detail, remedy="")
 
 
@@ -102,19 +106,21 @@ def _on_pods(target: Target, own: Collection[str]) -> Iterator[Problem]:
 
 def exemptions_on_namespaces(targets: Iterable[Target]) -> Iterator[Finding]:
     """Yield a warning for each exemption annotation on a target's namespace. Such annotations have no effect."""
-    namespaces = {
-        str(namespace["uid"]): (target, _texts(namespace.get("annotations")))
-        for target in targets
-        if isinstance(namespace := target.facts.get(OWN_NAMESPACE), Mapping) and "uid" in namespace
-    }
-    for uid, (target, texts) in namespaces.items():
-        place = Target(target.platform, "namespace", uid, target.scope, target.scope, "", None, {}, target.levels[-1:])
-        for key in sorted(filter(_is_exemption, texts)):
+    namespaces = {}  # by UID, so that each namespace is reported once
+    for target in targets:
+        metadata = target.facts.get(OWN_NAMESPACE)
+        if isinstance(metadata, Mapping) and "uid" in metadata:
+            namespaces[str(metadata["uid"])] = (target, _texts(metadata.get("annotations")))
+
+    for uid, (target, namespace_annotations) in namespaces.items():
+        name = target.scope
+        namespace = Target(target.platform, "namespace", uid, name, name, "", None, {}, target.levels[-1:])
+        for key in sorted(filter(_is_exemption, namespace_annotations)):
             detail = (
                 f"{maybe_quoted(key)} has no effect on a namespace; set it on each workload, or add an entry for "
-                f"{target.scope}/* to the conformity monkey's exemptions"
+                f"{name}/* to the conformity monkey's exemptions"
             )
-            yield Finding(MONKEY, place, EXEMPTION, "warning", detail, parts=(f"{ANNOTATIONS}.{key}",))
+            yield Finding(MONKEY, namespace, EXEMPTION, "warning", detail, parts=(f"{ANNOTATIONS}.{key}",))
 
 
 def _texts(annotations: object) -> Mapping[str, Any]:
@@ -187,15 +193,15 @@ def _parse(key: str, text: str, rules: Collection[str]) -> Exemption:
     if rule not in rules:
         raise ValueError(f"unknown rule {maybe_quoted(rule)}; {_closest(rule, rules)}")
     check_length(text)
-    found = _UNTIL.search(text)
-    if found is None:
+    match = _UNTIL.search(text)
+    if match is None:
         raise ValueError(f"{quoted(text)} has no expiry date; use the format '{EXAMPLE}'")
     try:
-        until = date.fromisoformat(found[1])
+        until = date.fromisoformat(match[1])
     except ValueError as error:
-        raise ValueError(f"{found[1]} is not a valid date; use the format '{EXAMPLE}'") from error
-    before = text[: found.start()].rstrip(f"{_SEPARATORS}(")
-    after = text[found.end() :].lstrip(f"{_SEPARATORS})")
+        raise ValueError(f"{match[1]} is not a valid date; use the format '{EXAMPLE}'") from error
+    before = text[: match.start()].rstrip(f"{_SEPARATORS}(")
+    after = text[match.end() :].lstrip(f"{_SEPARATORS})")
     reason = f"{before} {after}".strip()
     if not reason:
         raise ValueError(f"the reason is missing; use the format '{EXAMPLE}'")

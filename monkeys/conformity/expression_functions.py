@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import math
 from base64 import b64decode, b64encode
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from decimal import Decimal
 from itertools import pairwise
 from typing import Any, NamedTuple
 
 from simian_army.core.kubernetes.rules import is_quantity, parse_quantity
 
-LARGEST = 2**63 - 1
+LARGEST = 2**63 - 1  # CEL integers have 64 bits
 
 
 class Function(NamedTuple):
@@ -89,7 +89,31 @@ def _sign(number: float) -> float:
     return type(number)((number > 0) - (number < 0))
 
 
+def _as_double(function: Callable[[float], float]) -> Callable[[float], float]:
+    return lambda number: float(function(number))
+
+
 NUMBERS = ("INT", "DOUBLE")
+
+
+def _math_functions() -> Iterator[Function]:
+    """Yield each math function, with one overload for each type of argument that it accepts."""
+    extremes = {"math.greatest": max, "math.least": min, "max": max, "min": min}
+    for name, extreme in extremes.items():
+        for kind in NUMBERS:
+            yield Function(name, [kind, kind], kind, extreme, method=False)
+        yield Function(name, ["LIST"], "DYN", extreme, method=False)
+
+    for kind in NUMBERS:
+        yield Function("math.abs", [kind], kind, abs, method=False)
+    for kind in NUMBERS:
+        yield Function("math.sign", [kind], kind, _sign, method=False)
+
+    yield Function("math.ceil", ["DOUBLE"], "DOUBLE", _as_double(math.ceil), method=False)
+    yield Function("math.floor", ["DOUBLE"], "DOUBLE", _as_double(math.floor), method=False)
+    yield Function("math.round", ["DOUBLE"], "DOUBLE", _as_double(_round), method=False)
+    yield Function("math.trunc", ["DOUBLE"], "DOUBLE", _as_double(math.trunc), method=False)
+
 
 FUNCTIONS = (
     Function("quantity", ["STRING"], QUANTITY, _quantity, method=False),
@@ -126,25 +150,7 @@ FUNCTIONS = (
         lambda items, others: _contains(items, others) and _contains(others, items),
         method=False,
     ),
-    *(
-        Function(name, arguments, kind, call, method=False)
-        for name, call in (("math.greatest", max), ("math.least", min), ("max", max), ("min", min))
-        for arguments, kind in (*(([kind, kind], kind) for kind in NUMBERS), (["LIST"], "DYN"))
-    ),
-    *(
-        Function(name, [kind], kind, call, method=False)
-        for name, call in (("math.abs", abs), ("math.sign", _sign))
-        for kind in NUMBERS
-    ),
-    *(
-        Function(name, ["DOUBLE"], "DOUBLE", lambda number, call=call: float(call(number)), method=False)
-        for name, call in (
-            ("math.ceil", math.ceil),
-            ("math.floor", math.floor),
-            ("math.round", _round),
-            ("math.trunc", math.trunc),
-        )
-    ),
+    *_math_functions(),
     Function("base64.encode", ["BYTES"], "STRING", lambda content: b64encode(content).decode(), method=False),
     Function("base64.decode", ["STRING"], "BYTES", b64decode, method=False),
 )

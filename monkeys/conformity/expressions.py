@@ -116,21 +116,42 @@ def _explain(key: str, expression: str, mistakes: Sequence[tuple[int, int, str]]
 
     If an unsupported macro caused the error, the message names that macro.
     """
+    undeclared = []  # the line, column and name of each undeclared reference
+    for line, column, message in mistakes:
+        if match := _UNDECLARED.search(message):
+            undeclared.append((line, column, match[1]))
+
     line, column, message = mistakes[0]
-    unknown = [(line, column, found[1]) for line, column, text in mistakes if (found := _UNDECLARED.search(text))]
-    if not unknown or unknown[0][:2] != (line, column):
+    starts_with_undeclared = bool(undeclared) and undeclared[0][:2] == (line, column)
+    if not starts_with_undeclared:
+        problem = message.partition(" expecting ")[0]  # omit the list of expected tokens
         hint = IN_A_LIST if "'contains'" in message else ""
-        return ParameterError(key, f"{_place(expression, line, column)}: {message.partition(' expecting ')[0]}", hint)
-    line, column, name = next((each for each in unknown if each[2] in WITH_TWO_VARIABLES), unknown[0])
-    name = name.partition(".")[0]
+        return ParameterError(key, f"{_place(expression, line, column)}: {problem}", hint)
+
+    # An unsupported macro also leaves its variables undeclared, so report the macro first.
+    macros = [(line, column, name) for line, column, name in undeclared if name in WITH_TWO_VARIABLES]
+    line, column, name = macros[0] if macros else undeclared[0]
+    return _explain_undeclared(key, expression, line, column, name)
+
+
+def _explain_undeclared(key: str, expression: str, line: int, column: int, reference: str) -> ParameterError:
+    """Return the error for an unknown variable or function, which the compiler reported at ``line`` and ``column``."""
+    name = reference.partition(".")[0]
     text = expression.splitlines()[line - 1]
-    is_function = text[column - 1 : column] == "("
     start = text.rfind(name, 0, column + len(name) - 1)  # the column points at the "(" or "." after the name
-    if problem := None if name in LIMITS else _wrong_call(text, start, name):
-        return ParameterError(key, f"{_place(expression, line, start + 1)}: {problem[0]}", problem[1])
-    hint = LIMITS.get(name) or (suggest(name, NAMES) if is_function else ONLY_THE_OBJECT)
-    more = " with two variables" if name in WITH_TWO_VARIABLES else ""
-    return ParameterError(key, f"{_place(expression, line, start + 1)}: `{name}`{more} is not defined", hint)
+    place = _place(expression, line, start + 1)
+
+    if name in LIMITS:
+        hint = LIMITS[name]
+    elif diagnosis := _wrong_call(text, start, name):
+        problem, hint = diagnosis
+        return ParameterError(key, f"{place}: {problem}", hint)
+    else:
+        is_function = text[column - 1 : column] == "("
+        hint = suggest(name, NAMES) if is_function else ONLY_THE_OBJECT
+
+    form = " with two variables" if name in WITH_TWO_VARIABLES else ""
+    return ParameterError(key, f"{place}: `{name}`{form} is not defined", hint)
 
 
 def _wrong_call(text: str, start: int, name: str) -> tuple[str, str] | None:
@@ -139,17 +160,20 @@ def _wrong_call(text: str, start: int, name: str) -> tuple[str, str] | None:
     This recognises a known function that is called incorrectly, and an unknown function in a namespace such as
     ``math``.
     """
-    if called := _IN_FAMILY.match(text, start):
-        family = sorted({known for known in NAMES if known.startswith(f"{called[1]}.")})
-        if called[0] in family:
-            return (
-                f"{called[0]} does not accept these arguments",
-                "check the argument types; to compare more than two numbers, pass them as one list",
-            )
-        return f"unknown function {called[0]}", f"available: {', '.join(family)}"
-    if name in NAMES and text.startswith("(", start + len(name)):
-        is_method = text.endswith(".", 0, start)
-        return f"{name} is called incorrectly", f"use {name}(VALUE)" if is_method else f"use VALUE.{name}()"
+    if match := _IN_FAMILY.match(text, start):
+        function = match[0]  # such as math.abs
+        namespace = match[1]
+        available = sorted({known for known in NAMES if known.startswith(f"{namespace}.")})
+        if function in available:
+            hint = "check the argument types; to compare more than two numbers, pass them as one list"
+            return f"{function} does not accept these arguments", hint
+        return f"unknown function {function}", f"available: {', '.join(available)}"
+
+    is_called = text.startswith("(", start + len(name))
+    if name in NAMES and is_called:
+        is_called_as_method = text.endswith(".", 0, start)
+        hint = f"use {name}(VALUE)" if is_called_as_method else f"use VALUE.{name}()"
+        return f"{name} is called incorrectly", hint
     return None
 
 

@@ -25,6 +25,7 @@ BEFORE = 4
 # The thresholds for a slow recovery, relative to the median of the workload's earlier recovery times.
 #
 # A recovery is slow if it takes at least 1.5 times the median, and also exceeds the median by at least 5 seconds.
+# The factor alone would report a change from 1 s to 2 s, and the margin alone a change from 100 s to 105 s.
 SLOWER = 1.5
 SECONDS = 5.0
 
@@ -32,16 +33,19 @@ SECONDS = 5.0
 def check_last_fault(target: Target) -> Problem | None:
     """Report a workload that failed a fault test and has not passed a test of the same kind since."""
     history = history_of(target.facts)
-    clean: set[str] = set()
-    for fault in history.faults if history else ():
-        if fault.outcome == "bad" and fault.kind not in clean:
+    if not history:
+        return None
+
+    passed_kinds: set[str] = set()
+    for fault in history.faults:  # newest first
+        if fault.outcome == "bad" and fault.kind not in passed_kinds:
             return Problem(
                 f"the workload failed a test ({describe_fault(fault)}) and has not passed a retest; "
                 "fix the cause and inject the fault again",
                 simian("report {}", fault.run),
             )
         if fault.outcome == "clean":
-            clean.add(fault.kind)
+            passed_kinds.add(fault.kind)
     return None
 
 
@@ -52,22 +56,34 @@ def check_slower(target: Target) -> Problem | None:
     coincidence.
     """
     history = history_of(target.facts)
+    if not history:
+        return None
+
     recoveries: defaultdict[str, list[PastFault]] = defaultdict(list)
-    for fault in history.faults if history else ():
+    for fault in history.faults:
         if fault.outcome == "clean" and fault.seconds is not None:
             recoveries[fault.kind].append(fault)
-    return next(filter(None, (_compare(kind, faults) for kind, faults in recoveries.items())), None)
+    for kind, faults in recoveries.items():
+        if problem := _compare(kind, faults):
+            return problem
+    return None
 
 
 def _compare(kind: str, faults: Sequence[PastFault]) -> Problem | None:
-    seconds = [fault.seconds or 0.0 for fault in faults]
-    latest = seconds[:LATEST]
-    before = seconds[LATEST:]
-    if len(before) < BEFORE or min(latest) < max(SLOWER * median(before), median(before) + SECONDS):
+    """Report if all the latest recoveries from one kind of fault were slow. ``faults`` is sorted newest first."""
+    recovery_times = [fault.seconds or 0.0 for fault in faults]
+    latest = recovery_times[:LATEST]
+    earlier = recovery_times[LATEST:]
+    if len(earlier) < BEFORE:
+        return None
+
+    usual = median(earlier)
+    slow_threshold = max(SLOWER * usual, usual + SECONDS)
+    if min(latest) < slow_threshold:
         return None
     return Problem(
-        f"the median recovery time after {kind} rose from {median(before):.0f} s to {median(latest):.0f} s "
-        f"(the last {LATEST} faults compared with the previous {len(before)}); review recent changes to the workload",
+        f"the median recovery time after {kind} rose from {usual:.0f} s to {median(latest):.0f} s "
+        f"(the last {LATEST} faults compared with the previous {len(earlier)}); review recent changes to the workload",
         simian("report {}", faults[0].run),
     )
 
@@ -84,16 +100,20 @@ def rules_for(untested_days: int) -> tuple[Rule, ...]:
     def check_untested(target: Target) -> Problem | None:
         """Report an opted-in workload that has not passed a test in the last `untested_days` days."""
         history = history_of(target.facts)
-        if history is None or not history.opted_in or history.days is None or history.days < untested_days:
+        if history is None or not history.opted_in:
             return None
-        clean = next((fault for fault in history.faults if fault.outcome == "clean"), None)
-        if clean and clean.days < untested_days:
+        if history.days is None or history.days < untested_days:  # the workload may be too new to be overdue
             return None
-        last = (
-            f"last passed: {describe_fault(clean)}" if clean else f"no test has passed in the last {HISTORY_DAYS} days"
-        )
+
+        last_pass = next((fault for fault in history.faults if fault.outcome == "clean"), None)
+        if last_pass is None:
+            note = f"no test has passed in the last {HISTORY_DAYS} days"
+        elif last_pass.days < untested_days:
+            return None
+        else:
+            note = f"last passed: {describe_fault(last_pass)}"
         return Problem(
-            f"the workload has opted in to faults, but has not passed a test in {untested_days} days ({last}); "
+            f"the workload has opted in to faults, but has not passed a test in {untested_days} days ({note}); "
             "inject a fault to test the workload",
             command_for(target, history, *history.commands),
         )

@@ -15,6 +15,12 @@ from simian_army.monkeys.conformity.rule import ALL_WORKLOADS, POD, Problem, Rul
 CONTAINERS = "spec.template.spec.containers"
 POD_RESOURCES = "spec.template.spec.resources"
 PROBE_KINDS = ("httpGet", "tcpSocket", "grpc", "exec")
+
+# Kubernetes' defaults for a probe.
+DEFAULT_PERIOD = 10  # seconds
+DEFAULT_TIMEOUT = 1  # seconds
+DEFAULT_FAILURE_THRESHOLD = 3
+
 REQUIRED = frozenset({"cpu", "memory"})
 PLACEHOLDERS = {"cpu": "CPU", "memory": "MEMORY"}
 """Placeholders for the CPU and memory requests in a suggested command. The user replaces them with real amounts."""
@@ -47,25 +53,26 @@ def check_readiness(target: Target) -> Problem | None:
     services = services_of(target.facts)
     containers = _containers(target.facts)
     ports = {_name(container): _served_ports(container, services or ()) for container in containers}
+    # Check the containers that receive traffic, or all of them if none is known to.
     serving = [container for container in containers if ports[_name(container)]] or containers
-    without = [container for container in serving if not container.get("readinessProbe")]
-    if not without:
+    unprobed = [container for container in serving if not container.get("readinessProbe")]
+    if not unprobed:
         return None
-    parts = _parts(target, without, "readinessProbe")
-    where = "these containers" if len(without) > 1 else "this container"
-    found = f"no readiness probe on container{'s' * (len(without) > 1)} {', '.join(map(_name, without))}"
-    if services == []:
+
+    parts = _parts(target, unprobed, "readinessProbe")
+    where = "these containers" if len(unprobed) > 1 else "this container"
+    problem = f"no readiness probe on {_list_containers([_name(container) for container in unprobed])}"
+    if services == []:  # None would mean that the Services are unknown
         why = "no Service routes traffic to the pods, so readiness affects only rollouts and drains"
-        return Problem(f"{found} ({why}); if startup is slow, set readinessProbe on {where}", "", parts, "info")
-    probes = [
-        {"name": _name(container), "readinessProbe": {"tcpSocket": {"port": port}}}
-        for container in without
-        for port, protocol in ports[_name(container)][:1]
-        if protocol == "TCP"
-    ]
-    detail = f"{found}; set readinessProbe on {where}, so that a pod is ready only when it can serve requests"
-    if len(probes) < len(without):  # no TCP port is known, and a TCP probe on a UDP port would always fail
-        return Problem(detail, kubectl("edit {} {} -n {}", target.kind, target.name, target.scope), parts)
+        return Problem(f"{problem} ({why}); if startup is slow, set readinessProbe on {where}", "", parts, "info")
+
+    detail = f"{problem}; set readinessProbe on {where}, so that a pod is ready only when it can serve requests"
+    probes = []
+    for container in unprobed:
+        tcp_ports = [port for port, protocol in ports[_name(container)] if protocol == "TCP"]
+        if not tcp_ports:  # a TCP probe on a UDP port would always fail, so leave the choice to the user
+            return Problem(detail, kubectl("edit {} {} -n {}", target.kind, target.name, target.scope), parts)
+        probes.append({"name": _name(container), "readinessProbe": {"tcpSocket": {"port": tcp_ports[0]}}})
     return change_pods(target, detail, {"containers": probes}, parts)
 
 
@@ -75,21 +82,21 @@ def check_liveness(target: Target) -> Problem | None:
     Kubernetes recommends using the same endpoint with a higher ``failureThreshold``, so that a pod is taken out of
     service before it is restarted.
     """
-    same = [container for container in _containers(target.facts) if _restarts_too_soon(container)]
-    if not same:
+    containers = [container for container in _containers(target.facts) if _restarts_too_soon(container)]
+    if not containers:
         return None
-    patient = [
-        {"name": _name(container), "livenessProbe": {"failureThreshold": _patient_threshold(container)}}
-        for container in same
-    ]
-    return change_pods(
-        target,
-        f"in container{'s' * (len(same) > 1)} {', '.join(map(_name, same))}, the liveness probe runs the same check "
-        "as the readiness probe, and fails at least as quickly; set a higher failureThreshold on livenessProbe, so "
-        "that a slow dependency takes pods out of service without restarting them",
-        {"containers": patient},
-        _parts(target, same, "livenessProbe"),
+
+    names = [_name(container) for container in containers]
+    detail = (
+        f"in {_list_containers(names)}, the liveness probe runs the same check as the readiness probe, and fails at "
+        "least as quickly; set a higher failureThreshold on livenessProbe, so that a slow dependency takes pods out of "
+        "service without restarting them"
     )
+    patches = [
+        {"name": _name(container), "livenessProbe": {"failureThreshold": _patient_threshold(container)}}
+        for container in containers
+    ]
+    return change_pods(target, detail, {"containers": patches}, _parts(target, containers, "livenessProbe"))
 
 
 def check_requests(target: Target) -> Problem | None:
@@ -98,29 +105,29 @@ def check_requests(target: Target) -> Problem | None:
     A limit counts as a request, because the API server uses the limit if the request is missing. Pod-level resources
     count too.
     """
-    shared = _reserved(target.facts.get(POD_RESOURCES))
-    missing = {
-        _name(container): REQUIRED - shared - _reserved(container.get("resources"))
-        for container in _containers(target.facts)
-    }
-    problems = [f"{name} ({' and '.join(sorted(resources))})" for name, resources in missing.items() if resources]
-    if not problems:
+    containers = _containers(target.facts)
+    missing = _missing_requests(target)
+    if not missing:
         return None
-    write = " and ".join(f"resources.requests.{resource}" for resource in sorted(set().union(*missing.values())))
-    requests = [
-        {"name": name, "resources": {"requests": {resource: PLACEHOLDERS[resource] for resource in sorted(resources)}}}
-        for name, resources in missing.items()
-        if resources
-    ]
-    parts = _parts(target, [each for each in _containers(target.facts) if missing[_name(each)]], "resources")
+
+    descriptions = [f"{name} ({' and '.join(resources)})" for name, resources in missing.items()]
+    all_resources = sorted(set().union(*missing.values()))
+    fields = " and ".join(f"resources.requests.{resource}" for resource in all_resources)
     detail = (
-        f"no resource requests for container{'s' * (len(problems) > 1)} {', '.join(problems)}; set {write}, "
+        f"no resource requests for {_list_containers(descriptions)}; set {fields}, "
         "so that nodes reserve capacity for the workload's pods"
     )
+    parts = _parts(target, [container for container in containers if _name(container) in missing], "resources")
     if target.kind != "deployment":  # the old pod is deleted first, and its replacement may not fit on any node
         return Problem(detail, parts=parts)
-    problem = change_pods(target, detail, {"containers": requests}, parts)
-    if problem.remedy and not all(container.get("readinessProbe") for container in _containers(target.facts)):
+
+    patches = []
+    for name, resources in missing.items():
+        requests = {resource: PLACEHOLDERS[resource] for resource in resources}
+        patches.append({"name": name, "resources": {"requests": requests}})
+    problem = change_pods(target, detail, {"containers": patches}, parts)
+    has_readiness_probes = all(container.get("readinessProbe") for container in containers)
+    if problem.remedy and not has_readiness_probes:
         return Problem(f"{problem.detail}, so add readiness probes first to avoid downtime", parts=parts)
     return problem
 
@@ -164,9 +171,31 @@ RULES = (
 
 def _served_ports(container: Mapping[str, Any], services: Sequence[ServedBy]) -> list[tuple[int | str, str]]:
     """Return the container's ports that receive traffic from Services, TCP ports first."""
-    own = {(key, port.get("protocol", "TCP")) for port in _ports(container) for key in _names_of(port)}
-    found = {port for service in services for port in service.ports if port in own}
-    return sorted(found, key=lambda port: (port[1] != "TCP", str(port[0])))
+    declared: set[tuple[int | str, str]] = set()
+    for port in _ports(container):
+        protocol = port.get("protocol", "TCP")
+        declared.update((name, protocol) for name in _names_of(port))
+
+    served: set[tuple[int | str, str]] = set()
+    for service in services:
+        served.update(port for port in service.ports if port in declared)
+    return sorted(served, key=lambda port: (port[1] != "TCP", str(port[0])))
+
+
+def _missing_requests(target: Target) -> dict[str, list[str]]:
+    """Return the containers that lack a required resource request, as in ``{"web": ["cpu", "memory"]}``."""
+    reserved_for_pod = _reserved(target.facts.get(POD_RESOURCES))
+    missing = {
+        _name(container): REQUIRED - reserved_for_pod - _reserved(container.get("resources"))
+        for container in _containers(target.facts)
+    }
+    return {name: sorted(resources) for name, resources in missing.items() if resources}
+
+
+def _list_containers(names: Sequence[str]) -> str:
+    """Format container names for a message, as in ``container web`` or ``containers web, proxy``."""
+    noun = "containers" if len(names) > 1 else "container"
+    return f"{noun} {', '.join(names)}"
 
 
 def _ports(container: Mapping[str, Any]) -> list[Mapping[str, Any]]:
@@ -181,51 +210,58 @@ def _names_of(port: Mapping[str, Any]) -> list[int | str]:
 
 def _containers(facts: Json) -> list[Mapping[str, Any]]:
     containers = facts.get(CONTAINERS)
-    return (
-        [container for container in containers if isinstance(container, Mapping)]
-        if isinstance(containers, list)
-        else []
-    )
+    if not isinstance(containers, list):
+        return []
+    return [container for container in containers if isinstance(container, Mapping)]
 
 
 def _parts(target: Target, containers: Sequence[Mapping[str, Any]], field: str) -> tuple[str, ...]:
     """Return the manifest path of ``field`` in each container, such as ``spec.template.spec.containers[0].image``."""
-    numbers = [number for number, each in enumerate(target.facts[CONTAINERS]) if each in containers]
+    numbers = [number for number, container in enumerate(target.facts[CONTAINERS]) if container in containers]
     return tuple(f"{CONTAINERS}[{number}].{field}" for number in numbers)
 
 
 def _restarts_too_soon(container: Mapping[str, Any]) -> bool:
+    """Return True if the liveness probe runs the same check as the readiness probe, and fails at least as quickly."""
     liveness = container.get("livenessProbe")
     readiness = container.get("readinessProbe")
     if not isinstance(liveness, Mapping) or not isinstance(readiness, Mapping):
         return False
-    numbers = {port.get("name"): port.get("containerPort") for port in _ports(container)}
-    questions = [_question(probe, numbers) for probe in (liveness, readiness)]
-    if not questions[0] or questions[0] != questions[1]:
+
+    port_numbers = {port.get("name"): port.get("containerPort") for port in _ports(container)}
+    liveness_handler = _handler(liveness, port_numbers)
+    readiness_handler = _handler(readiness, port_numbers)
+    if not liveness_handler or liveness_handler != readiness_handler:
         return False
-    if _seconds(liveness) == _seconds(readiness):  # a longer timeout tolerates responses that fail the readiness probe
-        return _number(liveness, "timeoutSeconds", 1) <= _number(readiness, "timeoutSeconds", 1)
-    return _seconds(liveness) < _seconds(readiness)
+
+    if _seconds_to_fail(liveness) != _seconds_to_fail(readiness):
+        return _seconds_to_fail(liveness) < _seconds_to_fail(readiness)
+    # A longer timeout tolerates responses that fail the readiness probe.
+    liveness_timeout = _number(liveness, "timeoutSeconds", DEFAULT_TIMEOUT)
+    readiness_timeout = _number(readiness, "timeoutSeconds", DEFAULT_TIMEOUT)
+    return liveness_timeout <= readiness_timeout
 
 
-def _question(probe: Mapping[str, Any], numbers: Mapping[Any, object]) -> Mapping[str, object]:
+def _handler(probe: Mapping[str, Any], port_numbers: Mapping[Any, object]) -> Mapping[str, object]:
     """Return a probe's handler, such as its ``httpGet``, so that two probes can be compared.
 
-    A named port is replaced with its number, which is looked up in ``numbers``.
+    A named port is replaced with its number, which is looked up in ``port_numbers``.
     """
-    found: dict[str, object] = {}
+    handler: dict[str, object] = {}
     for kind in PROBE_KINDS:
-        asked = probe.get(kind)
-        if isinstance(asked, Mapping) and isinstance(asked.get("port"), str):
-            asked = {**asked, "port": numbers.get(asked["port"], asked["port"])}
-        if asked:
-            found[kind] = asked
-    return found
+        action = probe.get(kind)
+        if isinstance(action, Mapping) and isinstance(action.get("port"), str):
+            port_name = action["port"]
+            action = {**action, "port": port_numbers.get(port_name, port_name)}
+        if action:
+            handler[kind] = action
+    return handler
 
 
-def _seconds(probe: Mapping[str, Any]) -> int:
+def _seconds_to_fail(probe: Mapping[str, Any]) -> int:
     """Return how many seconds of consecutive failures it takes for a probe to reach its failureThreshold."""
-    return _number(probe, "periodSeconds", 10) * _number(probe, "failureThreshold", 3)
+    period = _number(probe, "periodSeconds", DEFAULT_PERIOD)
+    return period * _number(probe, "failureThreshold", DEFAULT_FAILURE_THRESHOLD)
 
 
 def _patient_threshold(container: Mapping[str, Any]) -> int:
@@ -233,8 +269,9 @@ def _patient_threshold(container: Mapping[str, Any]) -> int:
 
     With this value, the liveness probe takes three times as long to fail as the readiness probe.
     """
-    period = _number(container["livenessProbe"], "periodSeconds", 10)
-    return -(-3 * _seconds(container["readinessProbe"]) // period)
+    period = _number(container["livenessProbe"], "periodSeconds", DEFAULT_PERIOD)
+    wanted_seconds = 3 * _seconds_to_fail(container["readinessProbe"])
+    return -(-wanted_seconds // period)  # rounded up
 
 
 def _number(probe: Mapping[str, Any], field: str, default: int) -> int:
@@ -249,5 +286,12 @@ def _name(container: Mapping[str, Any]) -> str:
 
 def _reserved(resources: object) -> set[str]:
     """Return the resource names, such as ``cpu``, for which a ``resources`` block sets a request or a limit."""
-    parts = [resources.get(part) for part in ("requests", "limits")] if isinstance(resources, Mapping) else []
-    return {name for part in parts if isinstance(part, Mapping) for name, amount in part.items() if amount is not None}
+    if not isinstance(resources, Mapping):
+        return set()
+
+    names: set[str] = set()
+    for section in ("requests", "limits"):
+        amounts = resources.get(section)
+        if isinstance(amounts, Mapping):
+            names.update(name for name, amount in amounts.items() if amount is not None)
+    return names

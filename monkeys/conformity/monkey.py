@@ -108,11 +108,22 @@ class ConformityMonkey:
 
         The result names the kinds of object to list, and the ``Target.facts`` entries to fill in.
         """
-        rules = [rule for rule in self.rules if rule.platform == platform and (self._are_named or not rule.for_kind)]
-        kinds = dict.fromkeys(kind for rule in rules for kind in rule.kinds)
-        facts = dict.fromkeys(fact for rule in rules for fact in (*rule.facts, *([HISTORY] if rule.survives else [])))
-        more = (POD_LABELS, ANNOTATIONS, TEMPLATE_ANNOTATIONS, OWN_NAMESPACE) if platform == "kubernetes" else ()
-        return Needs(kinds=tuple(kinds), facts=(*facts, *more, TODAY) if kinds else ())
+        kinds: list[str] = []
+        facts: list[str] = []
+        for rule in self.rules:
+            is_optional = rule.for_kind and not self._are_named  # see `optional_kinds`
+            if rule.platform != platform or is_optional:
+                continue
+            kinds += rule.kinds
+            facts += rule.facts
+            if rule.survives:  # the history shows whether the workload has survived that loss
+                facts.append(HISTORY)
+        if not kinds:
+            return Needs(kinds=(), facts=())
+
+        # Opt-outs and exemptions are declared in these labels and annotations.
+        metadata = (POD_LABELS, ANNOTATIONS, TEMPLATE_ANNOTATIONS, OWN_NAMESPACE) if platform == "kubernetes" else ()
+        return Needs(kinds=tuple(dict.fromkeys(kinds)), facts=(*dict.fromkeys(facts), *metadata, TODAY))
 
     def optional_kinds(self, platform: str, affected: Collection[str]) -> tuple[str, ...]:
         """Return the kinds of object that must be fetched from ``platform`` to check the enabled optional rules.
@@ -121,9 +132,12 @@ class ConformityMonkey:
         kind of target (``Rule.for_kind``). The rule is enabled if ``affected`` includes that kind, or if the user
         selected the rule by name.
         """
-        rules = [rule for rule in self.rules if rule.platform == platform and rule.for_kind]
-        used = [rule for rule in rules if self._are_named or rule.for_kind in affected]
-        return tuple(dict.fromkeys(kind for rule in used for kind in rule.kinds))
+        optional_rules = [rule for rule in self.rules if rule.platform == platform and rule.for_kind]
+        kinds: list[str] = []
+        for rule in optional_rules:
+            if self._are_named or rule.for_kind in affected:
+                kinds += rule.kinds
+        return tuple(dict.fromkeys(kinds))
 
     def want(self, candidates: Sequence[Target], rng: Random) -> int:
         """Return 0, because this monkey never injects a fault."""
@@ -134,8 +148,11 @@ class ConformityMonkey:
         """Return all findings, ordered by target and then by rule. Findings about namespaces come last."""
         del rng
         targets = sorted(candidates, key=_sort_key)
-        found = [finding for target in targets for finding in self._check(target)]
-        return [*found, *exemptions_on_namespaces(targets)]
+        findings: list[Finding] = []
+        for target in targets:
+            findings.extend(self._check(target))
+        findings.extend(exemptions_on_namespaces(targets))
+        return findings
 
     def as_requirement(
         self, selecting: Callable[[Target], Sequence[object]]
@@ -164,24 +181,29 @@ class ConformityMonkey:
         return check
 
     def _check(self, target: Target) -> Iterator[Finding]:
-        written, mistakes = exemptions_on(target, (*self.known, *all_checks()))
+        own_exemptions, mistakes = exemptions_on(target, (*self.known, *all_checks()))
         findings = [*self._apply_rules(target)]
         if any(finding.rule == BLOCKED_DRAIN for finding in findings):  # the guards would deny the suggested fault
             findings = [finding for finding in findings if finding.state != "prove"]
         for finding in findings:
-            yield apply_exemptions(finding, (*self.exemptions, *written))
+            yield apply_exemptions(finding, (*self.exemptions, *own_exemptions))
         for mistake in mistakes:
             yield Finding(MONKEY, target, EXEMPTION, "warning", mistake.detail, parts=mistake.parts)
 
     def _apply_rules(self, target: Target) -> Iterator[Finding]:
-        reported: set[str] = set()
+        """Yield the target's findings, skipping the rules that its labels disable or an earlier finding supersedes."""
         levels = list(_levels(target))
         if any(labels.get(OPT_OUT, "false") != "false" for labels in levels):
             return
-        switches = [labels for labels in levels if any(str(key).startswith(CONFORMITY_LABEL) for key in labels)]
+
+        conformity_levels = [labels for labels in levels if _has_conformity_label(labels)]
+        reported: set[str] = set()
         for rule in self.rules:
-            is_skipped = not reported.isdisjoint(rule.unless) or (switches and _is_disabled(rule.name, switches))
-            if finding := None if is_skipped else _apply(rule, target):
+            if not reported.isdisjoint(rule.unless):
+                continue  # the remedy for an earlier finding also fixes this one
+            if conformity_levels and _is_disabled(rule.name, conformity_levels):
+                continue
+            if finding := _apply(rule, target):
                 reported.add(rule.name)
                 yield finding
 
@@ -204,10 +226,17 @@ def _apply(rule: Rule, target: Target) -> Finding | None:
 
 
 def _is_disabled(rule: str, levels: Sequence[Mapping[str, str]]) -> bool:
-    values = (
-        [labels[key] for key in (CONFORMITY_LABEL, f"{CONFORMITY_LABEL}.{rule}") if key in labels] for labels in levels
-    )
-    return "disabled" in next(filter(None, values), ())
+    """Return True if the first level that has a label for this rule, or for all rules, sets one to ``disabled``."""
+    keys = (CONFORMITY_LABEL, f"{CONFORMITY_LABEL}.{rule}")
+    for labels in levels:
+        values = [labels[key] for key in keys if key in labels]
+        if values:
+            return "disabled" in values
+    return False
+
+
+def _has_conformity_label(labels: Mapping[str, str]) -> bool:
+    return any(str(key).startswith(CONFORMITY_LABEL) for key in labels)
 
 
 def _levels(target: Target) -> Iterator[Mapping[str, str]]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from itertools import chain, zip_longest
+from math import ceil
 
 from simian_army import Target
 from simian_army.core.kubernetes.workload_facts import (
@@ -63,11 +64,18 @@ class Spread(Value):
     def scale_down(self, count: int) -> Spread:
         """Return the spread of ``count`` pods in the best case, in which the fullest places lose their pods first."""
         unplaced = sorted(self.ready.difference(*self.pods.values()))
-        in_turns = chain.from_iterable(zip_longest(*(self.pods[name] for name in sorted(self.pods)), unplaced))
-        kept = frozenset([pod for pod in in_turns if pod][:count])
-        pods = {name: left for name, names in self.pods.items() if (left := sorted(kept.intersection(names)))}
-        emptied = len(self.pods) - len(pods)
-        return Spread(self.place, pods, kept, self.others + emptied, is_projected=True)
+        pods_by_place = [self.pods[name] for name in sorted(self.pods)]
+        # Keep one pod from each place in turn, until there are enough.
+        rounds = zip_longest(*pods_by_place, unplaced)
+        in_turn = [pod for pod in chain.from_iterable(rounds) if pod]
+        kept = frozenset(in_turn[:count])
+
+        remaining = {}
+        for name, pods in self.pods.items():
+            if kept_here := kept.intersection(pods):
+                remaining[name] = sorted(kept_here)
+        emptied_count = len(self.pods) - len(remaining)
+        return Spread(self.place, remaining, kept, self.others + emptied_count, is_projected=True)
 
     @property
     def fullest(self) -> str:
@@ -77,7 +85,9 @@ class Spread(Value):
     @property
     def is_uneven(self) -> bool:
         """True if the pods are unevenly spread, so that one node or zone has more than its share."""
-        return len(self.pods[self.fullest]) > -(-len(self.ready) // (len(self.pods) + self.others))
+        fullest_count = len(self.pods[self.fullest])
+        place_count = len(self.pods) + self.others
+        return fullest_count > ceil(len(self.ready) / place_count)
 
 
 def _spread(target: Target, place: str) -> Spread | None:
@@ -89,15 +99,18 @@ def _spread(target: Target, place: str) -> Spread | None:
     placement = placement_of(target.facts)
     if placement is None:
         return None
-    ready = frozenset(pod for pods in placement.nodes.values() for pod in pods)
-    nodes = (placement.nodes, placement.other_nodes)
-    zones = (placement.zones, placement.other_zones)
-    pods, others = nodes if place == NODE else zones
-    spread = Spread(place, pods, ready, others)
-    least = least_pods(target) if autoscalers_of(target.facts) else None
-    if least and least < len(ready):
-        spread = spread.scale_down(least)
-    return spread if pods and len(spread.ready) > 1 and len(pods) + others > 1 else None
+
+    ready = frozenset(chain.from_iterable(placement.nodes.values()))
+    if place == NODE:
+        spread = Spread(place, placement.nodes, ready, placement.other_nodes)
+    else:
+        spread = Spread(place, placement.zones, ready, placement.other_zones)
+    has_several_places = bool(spread.pods) and len(spread.pods) + spread.others > 1
+
+    autoscaler_minimum = least_pods(target) if autoscalers_of(target.facts) else None
+    if autoscaler_minimum and autoscaler_minimum < len(ready):
+        spread = spread.scale_down(autoscaler_minimum)
+    return spread if has_several_places and len(spread.ready) > 1 else None
 
 
 def _check_one(target: Target, place: str) -> Problem | None:
@@ -121,24 +134,31 @@ def _check_loss(target: Target, place: str) -> Problem | None:
     limits = limits_of(target.facts)
     if spread is None or limits is None:
         return None
+
     lost = frozenset(spread.pods[spread.fullest])
-    ready = len(spread.ready)
-    count = MemberCount(Health(None, ready, ready, "", up=spread.ready), frozenset(), lost)
-    reasons = [] if count.leaves(limits.must_stay) else [f"{limits.must_stay} must stay ready (safety.quorum.keep)"]
+    ready_count = len(spread.ready)
+    health = Health(whole=None, ready=ready_count, wanted=ready_count, detail="", up=spread.ready)
+    count = MemberCount(health, ours=frozenset(), going=lost)
+    reasons = []
+    if not count.leaves(limits.must_stay):
+        reasons.append(f"{limits.must_stay} must stay ready (safety.quorum.keep)")
     if spread.is_uneven:
         reasons += [floor.detail for floor in limits.floors if floor.room is not None and not count.has_room(floor)]
     if not reasons:
         return None
-    found = (
-        f"{len(lost)} of {ready} ready pods run {_in(spread)}, so losing that {place} would leave too few pods: "
+
+    problem = (
+        f"{len(lost)} of {ready_count} ready pods run {_in(spread)}, so losing that {place} would leave too few pods: "
         f"{'; '.join(reasons)}"
     )
     if spread.is_uneven:
-        return _spread_evenly(target, place, found)
-    places = len(spread.pods) + spread.others
-    enough = -(-limits.must_stay * places // (places - 1))  # enough replicas to lose one node or zone
-    advice = more_pods(target, enough)
-    return Problem(f"{found}; {advice.detail}", advice.remedy)
+        return _spread_evenly(target, place, problem)
+
+    place_count = len(spread.pods) + spread.others
+    # Ceiling division: the fewest evenly spread replicas that can lose one node or zone.
+    needed = -(-limits.must_stay * place_count // (place_count - 1))
+    advice = more_pods(target, needed)
+    return Problem(f"{problem}; {advice.detail}", advice.remedy)
 
 
 def _in(spread: Spread) -> str:
@@ -146,8 +166,8 @@ def _in(spread: Spread) -> str:
     return f"{'on' if spread.place == NODE else 'in'} {spread.place} {spread.fullest}{when}"
 
 
-def _spread_evenly(target: Target, place: str, found: str) -> Problem:
-    detail = f"{found}; set topologySpreadConstraints for {TOPOLOGY[place]} in spec.template.spec"
+def _spread_evenly(target: Target, place: str, problem: str) -> Problem:
+    detail = f"{problem}; set topologySpreadConstraints for {TOPOLOGY[place]} in spec.template.spec"
     selector = target.facts.get(SELECTOR)
     if not isinstance(selector, Mapping):
         return Problem(detail)

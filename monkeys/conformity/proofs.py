@@ -35,23 +35,25 @@ def report_proof(rule: Rule, target: Target) -> Finding | None:
     - The target's fault history, or other data that the rule needs, is missing.
     """
     history = history_of(target.facts)
-    is_known = all(target.facts.get(fact) is not None for fact in rule.facts if fact not in HELPFUL)
-    if not rule.survives or history is None or not history.opted_in or not is_known or not _is_spread(rule, target):
+    if not rule.survives or history is None or not history.opted_in:
         return None
+    has_needed_facts = all(target.facts.get(fact) is not None for fact in rule.facts if fact not in HELPFUL)
+    if not has_needed_facts or not _is_spread(rule, target):
+        return None
+
     kinds = FAULTS[rule.survives]
-    tried = [each for each in history.faults if each.kind in kinds and each.outcome != "inconclusive"]
-    passed = list(takewhile(lambda each: each.outcome == "clean", tried))  # since the last failure
+    attempts = [fault for fault in history.faults if fault.kind in kinds and fault.outcome != "inconclusive"]
+    # The history lists the newest fault first, so these are the passes since the last failure.
+    passes = list(takewhile(lambda fault: fault.outcome == "clean", attempts))
     loss = f"the loss of a {rule.survives}"
-    if proof := next((each for each in passed if each.requests), None):
-        where = f" from probe{'s' * (len(proof.probes) > 1)} {', '.join(proof.probes)}" if proof.probes else ""
-        detail = (
-            f"the workload survived {loss} ({describe_fault(proof)}), as confirmed by {proof.requests} requests{where}"
-        )
+    if proof := next((fault for fault in passes if fault.requests), None):
+        detail = f"the workload survived {loss} ({describe_fault(proof)}), as confirmed by {_describe_requests(proof)}"
         return Finding(MONKEY, target, rule.name, "info", detail, "proved", proof=proof.run)
-    if passed:
-        detail = f"the workload's pods recovered from {loss} ({describe_fault(passed[0])}), but {UNMEASURED}"
-    elif tried:
-        detail = f"the workload did not survive {loss}: {describe_fault(tried[0])}"
+
+    if passes:
+        detail = f"the workload's pods recovered from {loss} ({describe_fault(passes[0])}), but {UNMEASURED}"
+    elif attempts:
+        detail = f"the workload did not survive {loss}: {describe_fault(attempts[0])}"
     else:
         detail = f"the workload has not been tested against {loss}"
     return Finding(MONKEY, target, rule.name, "info", detail, "prove", command_for(target, history, *kinds))
@@ -74,14 +76,27 @@ def describe_fault(fault: PastFault) -> str:
     return f"{fault.kind}, {ago}, run {fault.run}"
 
 
+def _describe_requests(fault: PastFault) -> str:
+    """Describe the requests that were measured during a fault, for example ``300 requests from probe web``."""
+    if not fault.probes:
+        return f"{fault.requests} requests"
+    noun = "probes" if len(fault.probes) > 1 else "probe"
+    return f"{fault.requests} requests from {noun} {', '.join(fault.probes)}"
+
+
 def _is_spread(rule: Rule, target: Target) -> bool:
     """Return True if the workload would still have pods after losing one pod, node or zone.
 
     ``rule.survives`` specifies which of the three to check.
     """
-    if least_pods(target) == 1:
+    pod_count = least_pods(target)
+    if pod_count == 1:
         return False
     if rule.survives == POD:
-        return (least_pods(target) or 0) > 1
+        return pod_count is not None and pod_count > 1
+
     placement = placement_of(target.facts)
-    return placement is not None and len(placement.nodes if rule.survives == NODE else placement.zones) > 1
+    if placement is None:
+        return False
+    places = placement.nodes if rule.survives == NODE else placement.zones
+    return len(places) > 1

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
 
 from simian_army import Json, Target
 from simian_army.core.kubernetes.workload_facts import AUTOSCALERS, autoscalers_of, minimum_pods
@@ -34,11 +33,13 @@ def change_pods(target: Target, detail: str, change: Json, parts: tuple[str, ...
     Applying the patch triggers a rollout. The command is omitted if that rollout would replace the only pod, or all
     pods simultaneously, because that causes downtime and may lose data.
     """
-    pods = replicas_of(target)
-    at_once = target.facts.get(AT_ONCE)
-    if target.kind != "daemonset" and pods and pods in (1, at_once):
-        replaced = "the workload's only pod" if pods == 1 else "all of the workload's pods at the same time"
+    replicas = replicas_of(target)
+    replaced_together = target.facts.get(AT_ONCE)
+    causes_downtime = target.kind != "daemonset" and replicas and replicas in (1, replaced_together)
+    if causes_downtime:
+        replaced = "the workload's only pod" if replicas == 1 else "all of the workload's pods at the same time"
         return Problem(f"{detail}; this change replaces {replaced}, so plan for downtime", parts=parts)
+
     remedy = _patch(target, {"spec": {"template": {"spec": change}}}, "strategic")
     return Problem(f"{detail}; this change replaces the workload's pods", remedy, parts)
 
@@ -57,18 +58,21 @@ def more_pods(target: Target, count: int) -> Problem:
     - The workload has no autoscaler and is not a multi-replica Deployment. A second pod could damage a workload that
       must run alone, such as a database.
     """
-    scalers = autoscalers_of(target.facts) or []
-    if scalers:
-        scaler = scalers[0]
-        section, _, field = scaler.field.partition(".")
-        change: Mapping[str, Mapping[str, int]] = {section: {field: count}}
-        words = f"set {scaler.field}: {count} in {scaler.kind} {scaler.name}"
-        if scaler.may_leave_none:
-            return Problem(f"{words}, unless the workload is meant to scale to zero")
-        return Problem(words, patch(target, change, scaler.kind.lower(), scaler.name) if scaler.most >= count else "")
-    can_run_together = target.kind == "deployment" and (replicas_of(target) or 0) > 1
-    remedy = patch(target, {"spec": {"replicas": count}}) if can_run_together else ""
-    return Problem(f"set spec.replicas: {count}", remedy)
+    autoscalers = autoscalers_of(target.facts)
+    if not autoscalers:
+        can_run_together = target.kind == "deployment" and (replicas_of(target) or 0) > 1
+        remedy = patch(target, {"spec": {"replicas": count}}) if can_run_together else ""
+        return Problem(f"set spec.replicas: {count}", remedy)
+
+    autoscaler = autoscalers[0]
+    advice = f"set {autoscaler.field}: {count} in {autoscaler.kind} {autoscaler.name}"
+    if autoscaler.may_leave_none:
+        return Problem(f"{advice}, unless the workload is meant to scale to zero")
+    if autoscaler.most < count:
+        return Problem(advice)
+
+    section, _, field = autoscaler.field.partition(".")  # such as spec.minReplicas
+    return Problem(advice, patch(target, {section: {field: count}}, autoscaler.kind.lower(), autoscaler.name))
 
 
 def _patch(target: Target, change: Json, merge: str, kind: str = "", name: str = "") -> str:

@@ -29,10 +29,13 @@ def with_exemptions(finding: Finding, configured: Iterable[Json], today: date) -
     """
     target = replace(finding.target, facts={**finding.target.facts, TODAY: today.isoformat()})
     checks = all_checks()
-    known = {*checks, finding.rule}  # a later version may have found it
-    exemptions = (*exemptions_of_configuration(tuple(configured), known), *exemptions_on(target, known)[0])
-    original = checks[finding.rule].split_from if finding.rule in checks else ""
-    inherited = (replace(each, rule=finding.rule) for each in exemptions if each.rule == original)
+    known_rules = {*checks, finding.rule}  # a later version may have recorded a weakness that this one does not know
+    from_configuration = exemptions_of_configuration(tuple(configured), known_rules)
+    from_annotations, _ = exemptions_on(target, known_rules)
+    exemptions = (*from_configuration, *from_annotations)
+
+    split_from = checks[finding.rule].split_from if finding.rule in checks else ""
+    inherited = [replace(exemption, rule=finding.rule) for exemption in exemptions if exemption.rule == split_from]
     return apply_exemptions(replace(finding, target=target), (*exemptions, *inherited))
 
 

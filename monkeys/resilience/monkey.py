@@ -59,5 +59,8 @@ class ResilienceMonkey:
 
 
 def _urgency(workload: Target) -> tuple[bool, float]:
-    tested_at, revision = workload.facts.get(LAST_TEST) or (0.0, None)
-    return revision == (workload.facts.get(REVISION) or ""), tested_at
+    """Return a sort key that puts untested revisions first, followed by the least recently tested workloads."""
+    tested_at, tested_revision = workload.facts.get(LAST_TEST) or (0.0, None)
+    current_revision = workload.facts.get(REVISION) or ""
+    is_tested = tested_revision == current_revision
+    return is_tested, tested_at
