@@ -55,51 +55,68 @@ def event_seconds(plan: Plan) -> Mapping[str, float]:
 
 def failures_for(plan: Plan, protocol: str, written_to: Software | None) -> list[str]:
     """Return the events of a dependency's whole test, given its protocol, and its software if a route writes to it."""
-    foreign = {
-        name
-        for name, failure in all_failures().items()
-        if not (failure.suits(protocol, written_to) and failure.can_run(plan))
-    }
-    return [event for event in failure_seconds(plan) if event not in foreign]
+    left_out = set()
+    for name, failure in all_failures().items():
+        is_possible = failure.suits(protocol, written_to) and failure.can_run(plan)
+        if not is_possible:
+            left_out.add(name)
+    return [event for event in failure_seconds(plan) if event not in left_out]
 
 
 def expected_events(plan: Plan, test: ResilienceTest) -> list[str]:
     """Return the event of each experiment that a test will have, if every route uses its dependency."""
     if not test.dependency:
-        stop = STOP_BUSY if plan.jobs else STOP
-        return [START if test.name == STARTUP else stop]
-    dependency = next((each for each in plan.testable if each.name == test.dependency), None)
+        if test.name == STARTUP:
+            return [START]
+        return [STOP_BUSY if plan.jobs else STOP]
+
+    dependency = next((testable for testable in plan.testable if testable.name == test.dependency), None)
     if dependency is None:
         return []
-    routes = len(plan.endpoint.paths) or 1
-    per_route = per_route_failures()
+
     protocol = HTTP if dependency.scheme == "http" else ""
     written_to = dependency.software if plan.has_writes else None
-    events = plan.failures or failures_for(plan, protocol, written_to)
-    return [event for event in events for _ in range(routes if event in per_route else 1)]
+    route_count = len(plan.endpoint.paths) or 1
+    per_route = per_route_failures()
+    events = []
+    for event in plan.failures or failures_for(plan, protocol, written_to):
+        repetitions = route_count if event in per_route else 1
+        events += [event] * repetitions
+    return events
 
 
 def work_of(plan: Plan, test: ResilienceTest) -> list[Work]:
     """Return the steps that a test is expected to have."""
     seconds = event_seconds(plan)
-    work = [Work(test.title, event, seconds[event]) for event in expected_events(plan, test)]
+    experiments = [Work(test.title, event, seconds[event]) for event in expected_events(plan, test)]
     if plan.jobs:
-        return [Work(test.title, SURVEY, COMMAND_CHECK), *work] if test.title == plan.tests[0].title else work
-    return [Work(test.title, SURVEY, _SURVEY), *work] if work and test.dependency else work
+        is_first_test = test.title == plan.tests[0].title
+        if is_first_test:  # the job command is checked only once
+            return [Work(test.title, SURVEY, COMMAND_CHECK), *experiments]
+    elif experiments and test.dependency:
+        return [Work(test.title, SURVEY, _SURVEY), *experiments]
+    return experiments
 
 
 def duration_of(work: Sequence[Work], replicas: int = 1) -> int:
     """Return how long these steps take. Those that share a replica run one after another, however many there are."""
-    separate = {name for name, failure in all_failures().items() if not failure.shares_replica}
-    sequences = defaultdict[tuple[str, str], float](float)
-    for each in work:
-        sequences[each.test, each.event if each.event in separate else ""] += each.seconds
-    return round(max([sum(sequences.values()) / replicas, *sequences.values()]))
+    needs_own_replica = {name for name, failure in all_failures().items() if not failure.shares_replica}
+    seconds_by_sequence = defaultdict[tuple[str, str], float](float)
+    for step in work:
+        own_event = step.event if step.event in needs_own_replica else ""
+        seconds_by_sequence[step.test, own_event] += step.seconds
+
+    evenly_spread = sum(seconds_by_sequence.values()) / replicas
+    longest_sequence = max(seconds_by_sequence.values(), default=0.0)
+    return round(max(evenly_spread, longest_sequence))
 
 
 def expected_seconds(plan: Plan, replicas: int = 1) -> int:
     """Return how long all of a plan's experiments take."""
-    return duration_of([each for test in plan.tests for each in work_of(plan, test)], replicas)
+    work = []
+    for test in plan.tests:
+        work += work_of(plan, test)
+    return duration_of(work, replicas)
 
 
 def _seconds_of(failure: Failure, plan: Plan) -> float:

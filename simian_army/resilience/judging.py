@@ -13,6 +13,7 @@ from simian_army.core.resilience.model import (
     Cell,
     CheckResult,
     DependencyFacts,
+    Measurement,
     ResilienceTest,
     RouteFacts,
     Weakness,
@@ -20,6 +21,7 @@ from simian_army.core.resilience.model import (
 from simian_army.core.values import Value, replace
 from simian_army.resilience.observations.outage import Outage
 from simian_army.resilience.observations.start_and_stop import Shutdown, Startup
+from simian_army.resilience.observations.usage import Usage
 from simian_army.resilience.planning.plan import Plan
 from simian_army.resilience.planning.software import Software
 from simian_army.resilience.registry import all_checks, all_failures, checks_of
@@ -57,7 +59,7 @@ class Outcome(Value):
     @property
     def is_skipped(self) -> bool:
         """True if the experiment does not apply to the service."""
-        return not (self.observed or any(each.is_needed for each in self.verdicts.values()))
+        return not (self.observed or any(verdict.is_needed for verdict in self.verdicts.values()))
 
     @property
     def is_stuck(self) -> bool:
@@ -66,22 +68,27 @@ class Outcome(Value):
 
     def behind(self, verdict: Verdict | None = None) -> Experiment:
         """Return the experiment as it was carried out, with only the routes that a verdict is about."""
-        done = self.observed.experiment if isinstance(self.observed, Outage) else self.experiment
-        own = tuple(path for path in done.routes if verdict and path in verdict.routes)
-        return replace(done, routes=own or done.routes)
+        carried_out = self.observed.experiment if isinstance(self.observed, Outage) else self.experiment
+        if verdict is None:
+            return carried_out
+        affected_paths = tuple(path for path in carried_out.routes if path in verdict.routes)
+        return replace(carried_out, routes=affected_paths or carried_out.routes)
 
     def results(self) -> Iterator[ExperimentResult]:
         """Yield the result to store, and a further one for each pass that covers only some of the routes."""
-        ruled_out: dict[Experiment, list[str]] = {self.behind(): []}
+        on_all_routes = self.behind()
+        ruled_out_by: dict[Experiment, list[str]] = {on_all_routes: []}
         for name in _ruled_out(self.verdicts):
-            ruled_out.setdefault(self.behind(self.verdicts[name]), []).append(name)
-        for experiment, names in ruled_out.items():
-            found = failures_in(self.verdicts) if experiment == self.behind() else {}
-            yield ExperimentResult(experiment, tuple(found), tuple(names), self.problem)
+            experiment = self.behind(self.verdicts[name])
+            ruled_out_by.setdefault(experiment, []).append(name)
+
+        for experiment, ruled_out in ruled_out_by.items():
+            weaknesses = failures_in(self.verdicts) if experiment == on_all_routes else {}
+            yield ExperimentResult(experiment, tuple(weaknesses), tuple(ruled_out), self.problem)
 
     def interrupted(self, problem: str) -> Outcome:
         """Return the outcome with only its weaknesses. Nothing is ruled out, since the rest could have shown it."""
-        verdicts = {name: _interrupted(each, problem) for name, each in self.verdicts.items()}
+        verdicts = {name: _interrupted(verdict, problem) for name, verdict in self.verdicts.items()}
         return replace(self, verdicts=verdicts, problem=problem)
 
 
@@ -96,55 +103,87 @@ def checks_for(event: str) -> list[Check[Any]]:
 
 def judge(event: str, observed: Observations, unobservable: Mapping[str, str] | None = None) -> Verdicts:
     """Return the verdicts on one experiment, by weakness ID. ``unobservable`` is explained in ``Plan``."""
-    hidden = unobservable or {}
-    return {
-        check.id: not_applicable(hidden[check.id]) if check.id in hidden else check.verdict(observed)
-        for check in checks_for(event)
-    }
+    verdicts = {}
+    for check in checks_for(event):
+        if unobservable and check.id in unobservable:
+            verdicts[check.id] = not_applicable(unobservable[check.id])
+        else:
+            verdicts[check.id] = check.verdict(observed)
+    return verdicts
 
 
 def combine(outcomes: Sequence[Outcome]) -> Verdicts:
     """Return each check's verdict on several experiments. It passes only if none of them leaves a doubt."""
     combined = {}
     for name in all_checks():
-        own = [each for each in outcomes if name in each.verdicts]
-        if counted := [each for each in own if not each.is_skipped] or own:
-            combined[name] = _worst([each.verdicts[name] for each in counted])
+        judged = [outcome for outcome in outcomes if name in outcome.verdicts]
+        if not judged:
+            continue
+        # A skipped experiment counts only if all of them were skipped.
+        counted = [outcome for outcome in judged if not outcome.is_skipped] or judged
+        combined[name] = _worst([outcome.verdicts[name] for outcome in counted])
     return combined
 
 
 def failures_in(verdicts: Verdicts) -> dict[str, Verdict]:
     """Return the verdicts that name a weakness."""
-    return {name: each for name, each in verdicts.items() if each.result == "failed"}
+    return {name: verdict for name, verdict in verdicts.items() if verdict.result == "failed"}
 
 
 def result_of(planned: ResilienceTest, plan: Plan, outcomes: Sequence[Outcome], problem: str = "") -> ResilienceTest:
     """Return a test's result so far. ``problem`` says why it has no experiments."""
     checks = checks_of(planned.name, is_worker=plan.jobs is not None)
     verdicts = combine(outcomes) or {check.id: not_tested(problem) for check in checks}
-    found = failures_in(verdicts)
-    missing = [each for each in verdicts.values() if each.is_missing]
-    passes = [each for each in verdicts.values() if each.result == "passed"]
-    shown = [*found.values(), *missing] or [each for each in passes if each.is_shown] or passes or verdicts.values()
-    ended = [each for each in outcomes if each.problem != UNFINISHED and not each.is_skipped]
-    outages = [each.observed for each in outcomes if isinstance(each.observed, Outage)]
+    weaknesses = tuple(_weakness(name, verdict, plan, outcomes) for name, verdict in failures_in(verdicts).items())
+    check_results = tuple(
+        CheckResult(name, verdict.result, verdict.evidence, verdict.is_needed) for name, verdict in verdicts.items()
+    )
+
+    observations = [outcome.observed for outcome in outcomes]
+    outages = [observed for observed in observations if isinstance(observed, Outage)]
     usage = outages[0].usage if outages else None
-    tried = {each.experiment.event for each in outcomes if not each.is_skipped}
-    omitted = omitted_failures(plan, usage, tried) if planned.dependency else ()
+    tried_events = {outcome.experiment.event for outcome in outcomes if not outcome.is_skipped}
+    omitted = omitted_failures(plan, usage, tried_events) if planned.dependency else ()
+
     return replace(
         planned,
-        evidence="; ".join(dict.fromkeys(each.evidence for each in shown)),
-        weaknesses=tuple(_weakness(name, each, plan, outcomes) for name, each in found.items()),
+        evidence=_evidence(verdicts),
+        weaknesses=weaknesses,
         omitted=omitted,
         uncovered=tuple(outcome.uncovered for outcome in outcomes if outcome.uncovered),
         warnings=find_warnings(outages),
         # A weakness from an earlier version has no experiment of its own, so only a whole test can close it.
         ruled_out=() if omitted else _ruled_out(verdicts),
-        is_complete=not missing and bool(found or passes),
-        checks=tuple(CheckResult(name, each.result, each.evidence, each.is_needed) for name, each in verdicts.items()),
-        facts=worker_facts(planned, [each.observed for each in outcomes]) if plan.jobs else _facts(plan, outcomes),
-        experiments=tuple(result for each in ended for result in each.results()),
+        is_complete=_is_complete(verdicts),
+        checks=check_results,
+        facts=worker_facts(planned, observations) if plan.jobs else _facts(plan, outcomes),
+        experiments=tuple(_finished_results(outcomes)),
     )
+
+
+def _evidence(verdicts: Verdicts) -> str:
+    """Return a test's one-line result: its weaknesses and untested checks, or else its most notable passes."""
+    problems = list(failures_in(verdicts).values())
+    problems += [verdict for verdict in verdicts.values() if verdict.is_missing]
+    passes = [verdict for verdict in verdicts.values() if verdict.result == "passed"]
+    notable_passes = [verdict for verdict in passes if verdict.is_shown]
+
+    shown = problems or notable_passes or passes or verdicts.values()
+    distinct_evidence = dict.fromkeys(verdict.evidence for verdict in shown)
+    return "; ".join(distinct_evidence)
+
+
+def _is_complete(verdicts: Verdicts) -> bool:
+    """Return whether every check that applies has passed or failed, and at least one applies."""
+    if any(verdict.is_missing for verdict in verdicts.values()):
+        return False
+    return any(verdict.result in ("passed", "failed") for verdict in verdicts.values())
+
+
+def _finished_results(outcomes: Sequence[Outcome]) -> Iterator[ExperimentResult]:
+    for outcome in outcomes:
+        if outcome.problem != UNFINISHED and not outcome.is_skipped:
+            yield from outcome.results()
 
 
 def _interrupted(verdict: Verdict, problem: str) -> Verdict:
@@ -154,15 +193,19 @@ def _interrupted(verdict: Verdict, problem: str) -> Verdict:
 
 
 def _worst(verdicts: Sequence[Verdict]) -> Verdict:
+    """Return a failure if there is one, then a missing result, and only then a verdict that rules the weakness out."""
+
     def rank(verdict: Verdict) -> tuple[object, ...]:
+        is_failed = verdict.result == "failed"
         is_passed = verdict.result == "passed"
-        return verdict.result == "failed", verdict.is_missing, not verdict.rules_out, is_passed, verdict.weight
+        leaves_doubt = not verdict.rules_out
+        return is_failed, verdict.is_missing, leaves_doubt, is_passed, verdict.weight
 
     return max(verdicts, key=rank)
 
 
 def _ruled_out(verdicts: Verdicts) -> tuple[str, ...]:
-    return tuple(name for name, each in verdicts.items() if each.rules_out)
+    return tuple(name for name, verdict in verdicts.items() if verdict.rules_out)
 
 
 def _weakness(name: str, verdict: Verdict, plan: Plan, outcomes: Sequence[Outcome]) -> Weakness:
@@ -177,11 +220,11 @@ def _weakness(name: str, verdict: Verdict, plan: Plan, outcomes: Sequence[Outcom
 
 def _server(plan: Plan, outcomes: Sequence[Outcome]) -> Software | None:
     """Return the software of the dependency that the experiments are about, if it is known."""
-    for each in outcomes:
-        if isinstance(each.observed, Outage):
-            return each.observed.usage.server
+    for outcome in outcomes:
+        if isinstance(outcome.observed, Outage):
+            return outcome.observed.usage.server
     name = outcomes[0].experiment.dependency
-    return next((each.software for each in plan.dependencies if each.name == name), None)
+    return next((dependency.software for dependency in plan.dependencies if dependency.name == name), None)
 
 
 def _facts(plan: Plan, outcomes: Sequence[Outcome]) -> DependencyFacts | None:
@@ -190,13 +233,15 @@ def _facts(plan: Plan, outcomes: Sequence[Outcome]) -> DependencyFacts | None:
     if not outages:
         return None
     usage = outages[-1].usage
-    failures = [each for each in all_failures().values() if each.applies_to(usage) and each.can_run(plan)]
-    columns = tuple(dict.fromkeys(each.column for each in failures if each.column))
+    failures = [failure for failure in all_failures().values() if failure.applies_to(usage) and failure.can_run(plan)]
+    columns = tuple(dict.fromkeys(failure.column for failure in failures if failure.column))
+    pool = next((outage.pool for outage in outages if outage.pool), None)
+    facts = DependencyFacts(usage.name, label=usage.label, declared=usage.dependency.need, columns=columns, pool=pool)
+
     inapplicable = [all_failures()[outcome.experiment.event].column for outcome in outcomes if outcome.uncovered]
     empty_row = {column.key: Cell.not_applicable() if column in inapplicable else None for column in columns}
     cells = {route.path: dict(empty_row) for route in usage.routes}
-    pool = next((each.pool for each in outages if each.pool), None)
-    facts = DependencyFacts(usage.name, label=usage.label, declared=usage.dependency.need, columns=columns, pool=pool)
+    measurements: list[Measurement] = []
     for outage in outages:
         failure = all_failures()[outage.experiment.event]
         if failure.column:
@@ -204,7 +249,13 @@ def _facts(plan: Plan, outcomes: Sequence[Outcome]) -> DependencyFacts | None:
                 cells[route.path][failure.column.key] = cell
         if failure.add_facts:
             facts = failure.add_facts(facts, outage)
-    used = usage.affected_routes
-    rows = (RouteFacts.of(route.path, cells[route.path], uses=route in used) for route in usage.routes if route.path)
-    measurements = tuple(each for outage in outages for each in outage.measurements)
-    return replace(facts, routes=tuple(rows), protocol=usage.protocol, measurements=measurements)
+        measurements += outage.measurements
+
+    return replace(facts, routes=_rows(usage, cells), protocol=usage.protocol, measurements=tuple(measurements))
+
+
+def _rows(usage: Usage, cells: Mapping[str, Mapping[str, Cell | None]]) -> tuple[RouteFacts, ...]:
+    """Return a row for each route that has a path. ``cells`` is keyed by path, and then by column."""
+    affected = usage.affected_routes
+    routes = [route for route in usage.routes if route.path]
+    return tuple(RouteFacts.of(route.path, cells[route.path], uses=route in affected) for route in routes)

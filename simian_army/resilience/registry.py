@@ -21,9 +21,10 @@ if TYPE_CHECKING:
 @cache
 def all_checks() -> Mapping[str, Check[Any]]:
     """Return the ``CHECK`` of each module in ``checks/``, by ID, in the order in which they are reported."""
-    found = [module.CHECK for module in _modules_of(checks)]
-    found.sort(key=lambda check: ((STARTUP, SHUTDOWN, DEPENDENCY).index(check.test), check.order))
-    return {check.id: check for check in found}
+    test_order = (STARTUP, SHUTDOWN, DEPENDENCY)
+    unordered = [module.CHECK for module in _modules_of(checks)]
+    ordered = sorted(unordered, key=lambda check: (test_order.index(check.test), check.order))
+    return {check.id: check for check in ordered}
 
 
 def advice_of(weakness: Weakness) -> Advice:
@@ -40,8 +41,9 @@ def checks_of(test: str, *, is_worker: bool = False) -> list[Check[Any]]:
 @cache
 def all_failures() -> Mapping[str, Failure]:
     """Return the ``FAILURE`` of each module in ``failures/``, by name, in the order in which they are tried."""
-    found = sorted((module.FAILURE for module in _modules_of(failures)), key=lambda failure: failure.order)
-    return {failure.name: failure for failure in found}
+    unordered = [module.FAILURE for module in _modules_of(failures)]
+    ordered = sorted(unordered, key=lambda failure: failure.order)
+    return {failure.name: failure for failure in ordered}
 
 
 def per_route_failures() -> set[str]:

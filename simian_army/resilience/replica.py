@@ -27,6 +27,9 @@ from simian_army.resilience.observations.timeline import Period, Restart, Timeli
 POLL_EVERY = 0.5
 POLL_RARELY = 3.0
 
+_POLL_SHARE = 1 / 8
+"""The interval between polls as a share of the wait so far, which limits how late a wait can end."""
+
 STEP_TIMEOUT = 90.0
 """How long to wait for the sidecar to begin a step. In a pod, this can take as long as the kubelet's sync period."""
 
@@ -196,10 +199,14 @@ class Replica(ABC):
         """
         began = self.clock.monotonic()
         while not condition():
-            if (waited := self.clock.monotonic() - began) >= seconds:
+            waited = self.clock.monotonic() - began
+            if waited >= seconds:
                 return False
-            interval = every or max(POLL_EVERY, waited / 8) / self.poll_speed
-            self.pause(min(interval, POLL_RARELY, seconds - waited + TICK))
+
+            growing_interval = max(POLL_EVERY, waited * _POLL_SHARE) / self.poll_speed
+            until_last_report = seconds - waited + TICK
+            self.pause(min(every or growing_interval, POLL_RARELY, until_last_report))
+
             self._poll()
             self.timeline.add_state(self.unready, self.restarts() - self._failed_starts)
             if self.tick.writes.is_exhausted and not self.is_out_of_writes:

@@ -83,9 +83,8 @@ class Runner(Struct):
     @property
     def tracker(self) -> ProgressTracker:
         """The numbers and expected durations of the experiments."""
-        self._tracker = self._tracker or (
-            self.parallel_results.tracker if self.parallel_results else ProgressTracker(self.clock)
-        )
+        if self._tracker is None:
+            self._tracker = self.parallel_results.tracker if self.parallel_results else ProgressTracker(self.clock)
         return self._tracker
 
     def run(self) -> None:
@@ -116,29 +115,33 @@ class Runner(Struct):
             Overlapped: a fault has not ended in time.
             FailedFast: a weakness has ended the run.
         """
-        needed = self.context.needed
+
+        def postpone(overlap: str) -> None:
+            self._publish(result_of(planned, self.plan, (), overlap))
+
+        needed_before = len(self.context.needed)
         try:
-            active_test = self._between_faults(
-                lambda: self._active_test_for(planned),
-                lambda overlap: self._publish(result_of(planned, self.plan, (), overlap)),
-            )
+            active_test = self._between_faults(partial(self._active_test_for, planned), postpone)
         except CANNOT_TEST as error:
-            self._publish(self._timed(result_of(planned, self.plan, (), str(error))))
+            not_tested = result_of(planned, self.plan, (), str(error))
+            self._publish(self._timed(not_tested))
             return
         self._active_tests[planned.title] = active_test
         self._run_experiments(active_test)
+
+        nouns = self.plan.nouns
         if not self.context.has_served:
             self.cannot_start = (
-                f"the {self.plan.nouns.test_replica} failed to serve requests; see the result of the {planned.name} "
-                "test"
+                f"the {nouns.test_replica} failed to serve requests; see the result of the {planned.name} test"
             )
-        if added := self.context.needed[len(needed) :]:
-            note = (
-                f"The {self.plan.nouns.replica} starts slowly, so the remaining tests ran with {added[0].summary} "
+        if newly_needed := self.context.needed[needed_before:]:
+            self._note(
+                f"The {nouns.replica} starts slowly, so the remaining tests ran with {newly_needed[0].summary} "
                 "that allows more time."
             )
-            self._note(note)
-        if self.plan.has_manifest and active_test.found and not self.context.breakdown:
+
+        can_try_fixes = self.plan.has_manifest and not self.context.breakdown
+        if can_try_fixes and active_test.found:
             self._between_faults(partial(self._try_fixes, active_test))
 
     def _run_tests(self, reporter: ContextReporter) -> None:
@@ -147,7 +150,8 @@ class Runner(Struct):
         while self.report.finished < len(self.report.tests):
             planned = self._current
             self._began = self.clock.monotonic() - planned.seconds
-            if self.report.overlap and self._began > self._last_start:  # waiting has used up the time
+            has_waited_too_long = self.report.overlap and self._began > self._last_start
+            if has_waited_too_long:
                 self._has_given_up = True
             if problem := self._why_skipped(planned):
                 self._publish(result_of(planned, self.plan, (), problem))
@@ -157,16 +161,20 @@ class Runner(Struct):
                     self.run_test(planned)
             self.report = replace(self.report, finished=self.report.finished + 1)
             self._add_findings(reporter)
-            if self.report.finished == len(self.report.tests) and not self._has_given_up:
+            is_last_test = self.report.finished == len(self.report.tests)
+            if is_last_test and not self._has_given_up:  # whatever a fault overlapped has been repeated
                 self.report = replace(self.report, overlap="")
             self._update()
 
     def _order_tests(self) -> None:
         """Give the dependencies for which an earlier run had no time their turn first."""
-        if self.plan.settings.timeout or self.plan.expected > self.plan.time_limit or self.overlaps.cut_last_run:
-            tests = sorted(
-                self.report.tests, key=lambda test: (test.dependency and self.progress.last_tested(test.title)) or 0
-            )
+
+        def last_tested(test: ResilienceTest) -> float:
+            return self.progress.last_tested(test.title) if test.dependency else 0.0  # startup and shutdown stay first
+
+        may_run_out_of_time = self.plan.settings.timeout or self.plan.expected > self.plan.time_limit
+        if may_run_out_of_time or self.overlaps.cut_last_run:
+            tests = sorted(self.report.tests, key=last_tested)
             self.report = replace(self.report, tests=tuple(tests))
 
     def _active_test_for(self, planned: ResilienceTest) -> ActiveTest:
@@ -192,12 +200,12 @@ class Runner(Struct):
 
     def _carry_out(self, active_test: ActiveTest, experiment: Experiment) -> TestProcedure:
         """Publish an experiment's outcome as it grows, and return the procedure with what it has learned."""
-        attempt = copy(active_test.procedure)  # what it learns during a fault must not reach later experiments
+        procedure = copy(active_test.procedure)  # what it learns during a fault must not reach later experiments
         active_test.reset()
-        if first := active_test.stuck.pop(experiment, None):
-            outcomes = confirm_stuck(attempt, experiment, first, active_test.found)
+        if parallel_outcome := active_test.stuck.pop(experiment, None):
+            outcomes = confirm_stuck(procedure, experiment, parallel_outcome, active_test.found)
         else:
-            outcomes = run_experiment(attempt, experiment, active_test.found)
+            outcomes = run_experiment(procedure, experiment, active_test.found)
         self.tracker.begin(active_test, experiment, is_alone=bool(self.parallel_results))
         self._experiment = experiment
         try:
@@ -213,7 +221,7 @@ class Runner(Struct):
         finally:
             self._experiment = None
             self.tracker.end(active_test, experiment)
-        return attempt
+        return procedure
 
     def _between_faults(self, work: Callable[[], _Result], postpone: Callable[[str], None] | None = None) -> _Result:
         """Repeat ``work`` until no fault overlaps it. ``postpone`` publishes the result that holds in the meantime.
@@ -271,6 +279,7 @@ class Runner(Struct):
         self.report = with_notes(self.report, *notes)
 
     def _why_skipped(self, planned: ResilienceTest) -> str:
+        """Return why a test cannot begin; empty if it can."""
         if planned.experiments:  # the results of the parallel run must not be replaced
             return ""
         if self._has_given_up:
@@ -281,16 +290,21 @@ class Runner(Struct):
             return problem
         if not planned.dependency:
             return self.cannot_start
-        problem = next(each.problem for each in self.plan.dependencies if each.name == planned.dependency)
-        is_late = self.clock.monotonic() > self._last_start
-        late = f"too little time was left; raise {setting('resilience.timeout')}" if is_late else ""
-        return problem or self.cannot_start or late
+
+        dependency = next(known for known in self.plan.dependencies if known.name == planned.dependency)
+        return dependency.problem or self.cannot_start or self._why_too_late()
+
+    def _why_too_late(self) -> str:
+        if self.clock.monotonic() <= self._last_start:
+            return ""
+        return f"too little time was left; raise {setting('resilience.timeout')}"
 
     def _announce(self, activity: str) -> None:
         self._count_writes()
         self._note(*broker_warnings(self.context))  # before a dependency fails, which is when jobs are lost
-        trial = f"trying {self.context.fixes_under_test[-1].summary}: " if self.context.fixes_under_test else ""
-        self._activity = f"{trial}{activity}".removesuffix(": ")
+        if fixes := self.context.fixes_under_test:
+            activity = f"trying {fixes[-1].summary}: {activity}"
+        self._activity = activity.removesuffix(": ")
         self._update(self._activity)
 
     def _show_wait(self, subject: str, seconds: float) -> None:
@@ -300,11 +314,11 @@ class Runner(Struct):
         self._update(self._activity)
 
     def _publish(self, test: ResilienceTest) -> None:
+        """Store the current test's result, and report it if its weaknesses or experiments have changed."""
         self._count_writes()
-        tests = self.report.tests
-        index = self.report.finished
-        has_news = test.weaknesses != tests[index].weaknesses or test.experiments != tests[index].experiments
-        self.report = with_test(self.report, index, test)
+        previous = self._current
+        has_news = test.weaknesses != previous.weaknesses or test.experiments != previous.experiments
+        self.report = with_test(self.report, self.report.finished, test)
         if has_news:
             self._update(self._activity)
 
@@ -315,11 +329,16 @@ class Runner(Struct):
         return replace(test, seconds=round(self.clock.monotonic() - self._began, 1))
 
     def _try_fixes(self, active_test: ActiveTest) -> None:
-        found = {weakness.id for test in self.report.tests for weakness in test.weaknesses}
+        """Retest with the fix for each weakness, and publish each patch that works, with the plots of its retest."""
+        known_weaknesses: set[str] = set()
+        for published in self.report.tests:
+            known_weaknesses.update(weakness.id for weakness in published.weaknesses)
+
         test = active_test.result
-        for trial in try_fixes(active_test.procedure, active_test.outcomes, found):
+        for fix_result in try_fixes(active_test.procedure, active_test.outcomes, known_weaknesses):
             self.overlaps.check()
-            for each in trial.retests:
-                self.report = with_plots(self.report, test.title, each, trial.patch.fixed if trial.patch else ())
-            test = trial.amend(test)
+            fixed = fix_result.patch.fixed if fix_result.patch else ()
+            for retest in fix_result.retests:
+                self.report = with_plots(self.report, test.title, retest, fixed)
+            test = fix_result.amend(test)
             self._publish(self._timed(test))

@@ -51,9 +51,8 @@ def run_tests(
     report = subject.report
     parallel_results = None
     if subject.replicas > 1 and report.tests:
-        parallel = ParallelRun(
-            subject.plan, report, ParallelReplicas(subject.open_replicas, progress), clock, subject.replicas
-        )
+        sources = ParallelReplicas(subject.open_replicas, progress)
+        parallel = ParallelRun(subject.plan, report, sources, clock, subject.replicas)
         try:
             parallel_results = parallel.run()
         except Stopped:

@@ -36,6 +36,12 @@ SHORTEST_SLOWED = 0.35
 SLOWED = 2.0
 """How long a request should take at the stop signal. Some servers run for another second, and then just exit."""
 
+_BUSY_UNTIL = 1
+"""A request that ends this close to the end of the grace period shows that the connection was in use until then."""
+
+_EXIT_TIME_ERROR = 2
+"""How much shorter than it was a shutdown can appear, because exit times are truncated to seconds."""
+
 _LATE_START = 0.125
 """How much later than planned a request may start. The sidecar checks every 0.05 s whether one is due."""
 
@@ -101,17 +107,19 @@ class Shutdown(Value):
     @property
     def within_drain(self) -> list[Request]:
         """The requests on new connections that began early enough for a real client to send them."""
-        return [each for each in self.requests if not each.position and each.start < self.deleted + self.drain]
+        drained = self.deleted + self.drain
+        return [request for request in self.requests if not request.position and request.start < drained]
 
     @property
     def persistent(self) -> list[Request]:
         """The requests on persistent connections."""
-        return [each for each in self.requests if each.position]
+        return [request for request in self.requests if request.position]
 
     @property
     def stopped_listening(self) -> float:
         """When the first connection was refused; infinite if none was."""
-        return min((each.start for each in self.requests if each.error == REFUSED), default=float("inf"))
+        refused = [request for request in self.requests if request.error == REFUSED]
+        return min((request.start for request in refused), default=float("inf"))
 
     @property
     def signalled(self) -> float:
@@ -126,19 +134,27 @@ class Shutdown(Value):
     @property
     def cut_in_flight(self) -> list[Request]:
         """The requests that the server had to finish, but cut off or answered with an error."""
-        waited = [request for request in self._owed if request.end - request.written >= IN_FLIGHT]
-        finite = (route for route in self.routes if not route.is_endless)
-        return sorted(each for route in finite for each in route.own(waited) if self._is_lost(route, each))
+        in_flight = [request for request in self._owed if request.end - request.written >= IN_FLIGHT]
+        cut = []
+        for route in self.routes:
+            if not route.is_endless:
+                cut += [request for request in route.own(in_flight) if self._is_lost(route, request)]
+        return sorted(cut)
 
     @property
     def finished_in_flight(self) -> list[Request]:
         """The requests to slow routes that the server had to finish, and answered after it had begun to stop."""
         if self._has_missed_signal:
             return []
-        stopping = self.dropped[0].start if self.dropped and not self.is_direct else self.signalled
-        slow = (request for request in self._owed if request.seconds >= self._shortest)
-        late = [request for request in slow if request.end > stopping + IN_FLIGHT]
-        return [each for route in self.slow_routes for each in route.own(late) if route.works(each)]
+        # Without a direct signal, the first dropped request is the best evidence of when the server began to stop.
+        began_to_stop = self.dropped[0].start if self.dropped and not self.is_direct else self.signalled
+        slow = [request for request in self._owed if request.seconds >= self._shortest]
+        ended_later = [request for request in slow if request.end > began_to_stop + IN_FLIGHT]
+
+        completed = []
+        for route in self.slow_routes:
+            completed += [request for request in route.own(ended_later) if route.works(request)]
+        return completed
 
     @property
     def lacks_requests_in_flight(self) -> bool:
@@ -150,15 +166,15 @@ class Shutdown(Value):
     def sleep_outlasts_requests(self) -> bool:
         """True if all requests within the drain ended during the preStop sleep, as slower ones would have."""
         has_room = self.is_delayed and self.sleep >= self.drain + LONG_ENOUGH
-        return has_room and all(each.end <= self.signalled + IN_FLIGHT for each in self.within_drain)
+        return has_room and all(request.end <= self.signalled + IN_FLIGHT for request in self.within_drain)
 
     @property
     def needs_slower_requests(self) -> bool:
         """True if no request was cut, but a slower one might be."""
         if self.cut_in_flight or self.sleep_outlasts_requests or self.termination.killed:
             return False
-        answered = self.finished_in_flight
-        if any(route.usual_latency >= SLOWED and route.own(answered) for route in self.routes):
+        completed = self.finished_in_flight
+        if any(route.usual_latency >= SLOWED and route.own(completed) for route in self.routes):
             return False
         return any(route.can_be_cut for route in self.routes)
 
@@ -166,19 +182,12 @@ class Shutdown(Value):
     def dropped(self) -> list[Request]:
         """The requests of the route that first began to fail within the drain and never recovered, unless in flight."""
         cut = self.cut_in_flight
-        earliest = list[Request]()
-        for route in (Route(), *self.routes):
-            own = [each for each in route.own(self.requests) if each not in cut]
-            if route.path in self.readiness_paths:  # a draining application returns an error there on purpose
-                own = [each for each in own if each.error or not each.has_failed]
-            last_success = max((number for number, each in enumerate(own) if not each.has_failed), default=-1)
-            lost = own[last_success + 1 :]
-            # Behind a sleep that covers the drain, an unread request can only have queued behind our other requests.
-            is_queued = self.is_delayed and not any(each.error in ("", REFUSED) for each in lost[:1])
-            is_certain = len(lost) >= ENOUGH or any(each.error for each in lost)
-            if lost and lost[0].start < self.deleted + self.drain and is_certain and not is_queued:
-                earliest = min(earliest or lost, lost, key=lambda requests: requests[0].end)
-        return earliest
+        drops = []
+        for route in (Route(), *self.routes):  # the first stands for plain connections
+            failures = self._final_failures(route, ignored=cut)
+            if self._is_drop(failures):
+                drops.append(failures)
+        return min(drops, key=lambda failures: failures[0].end, default=[])
 
     @property
     def is_delayed(self) -> bool:
@@ -188,11 +197,10 @@ class Shutdown(Value):
     @property
     def served_until_the_end(self) -> bool:
         """True if each route answered a request from the end of the drain, or was still accepting one."""
-        late = self.deleted + self.drain - LAST_CALL
-        accepted = [each for each in self.requests if each.start >= late and not (each.has_failed or each.position)]
-        accepted += self.cut_in_flight
-        indexes = {CONNECT, *(route.index for route in self.routes)}
-        return indexes <= {each.route for each in accepted if each.start >= late}
+        last_call = self.deleted + self.drain - LAST_CALL
+        accepted = [*self._successful, *self.cut_in_flight]
+        served_routes = {request.route for request in accepted if request.start >= last_call}
+        return CONNECT in served_routes and all(route.index in served_routes for route in self.routes)
 
     @property
     def is_too_late(self) -> bool:
@@ -200,8 +208,8 @@ class Shutdown(Value):
         began = self.termination.began
         if self.is_delayed or began < self.deleted + LAST_CALL:
             return False
-        connected = (each.start for each in self.requests if not (each.has_failed or each.position))
-        return max(connected, default=0.0) < began + self.drain - LAST_CALL / 2
+        last_success = max((request.start for request in self._successful), default=0.0)
+        return last_success < began + self.drain - LAST_CALL / 2
 
     @property
     def hook_at_fault(self) -> HookFailure | None:
@@ -212,14 +220,15 @@ class Shutdown(Value):
     @property
     def was_kept_busy(self) -> bool:
         """True if our persistent connection was in use until the end, which may have kept the server from exiting."""
-        return any(each.end >= self.deleted + self.termination.grace - 1 for each in self.persistent)
+        grace_ended = self.deleted + self.termination.grace
+        return any(request.end >= grace_ended - _BUSY_UNTIL for request in self.persistent)
 
     @property
     def needs_more_time(self) -> bool:
         """True if a container was killed, and the next one took about as long or longer to exit cleanly."""
         if not self.longer or not self.longer.ended or self.longer.killed:
             return False
-        return self.longer_took >= self.termination.grace - 2  # exit times are truncated to seconds
+        return self.longer_took >= self.termination.grace - _EXIT_TIME_ERROR
 
     def describe_kill(self) -> str:
         """Return which containers were killed, and when."""
@@ -229,11 +238,12 @@ class Shutdown(Value):
 
     def describe_drop(self) -> str:
         """Return how and when the replica began to lose requests. ``dropped`` must not be empty."""
-        lost = self.dropped
+        first_lost = self.dropped[:ENOUGH]
         # The very first request may have been in the accept queue, which a closing listener resets.
-        is_refused = any(each.error == REFUSED for each in lost[:ENOUGH])
-        what = "refuses connections" if is_refused else f"fails requests ({usual_error(lost[:ENOUGH])})"
-        return f"{what} {max(0.0, lost[0].start - self.deleted):.2f} s after {self.nouns.stop}"
+        is_refused = any(request.error == REFUSED for request in first_lost)
+        symptom = "refuses connections" if is_refused else f"fails requests ({usual_error(first_lost)})"
+        delay = max(0.0, first_lost[0].start - self.deleted)
+        return f"{symptom} {delay:.2f} s after {self.nouns.stop}"
 
     @property
     def _is_hook_sound(self) -> bool:
@@ -242,6 +252,11 @@ class Shutdown(Value):
     @property
     def _shortest(self) -> float:
         return SHORTEST_SLOWED if self.slowed_by else LONG_ENOUGH
+
+    @property
+    def _successful(self) -> list[Request]:
+        """The requests on new connections that did not fail."""
+        return [request for request in self.requests if not request.position and not request.has_failed]
 
     @property
     def _owed(self) -> list[Request]:
@@ -265,6 +280,31 @@ class Shutdown(Value):
                 if is_recent or is_queued:
                     return False
         return True
+
+    def _final_failures(self, route: Route, ignored: Sequence[Request]) -> list[Request]:
+        """Return a route's requests after its last successful one."""
+        failures: list[Request] = []
+        for request in route.own(self.requests):
+            # A draining application returns an error status on its readiness path on purpose.
+            reports_unready = route.path in self.readiness_paths and request.has_failed and not request.error
+            if request in ignored or reports_unready:
+                continue
+            if request.has_failed:
+                failures.append(request)
+            else:
+                failures.clear()
+        return failures
+
+    def _is_drop(self, failures: Sequence[Request]) -> bool:
+        """Return whether a route's final failures show that the server stopped serving within the drain."""
+        if not failures or failures[0].start >= self.deleted + self.drain:
+            return False
+        # Behind a sleep that covers the drain, an unread request can only have queued behind our other requests.
+        was_unread = failures[0].error not in ("", REFUSED)
+        if self.is_delayed and was_unread:
+            return False
+        # A connection error is conclusive, but a few error statuses may be chance.
+        return len(failures) >= ENOUGH or any(request.error for request in failures)
 
     def _was_accepted(self, request: Request) -> bool:
         """Return whether the server had accepted a connection. If unknown, assume so unless a request was ahead."""

@@ -24,6 +24,12 @@ SLOW = 1.0
 STALLED = 3.0
 """How much longer than usual a request must take to count as stalled."""
 
+_BLOCKS_PROBE = SLOW / 2
+"""How long a request must occupy a worker to endanger a probe, whose default timeout is 1 s."""
+
+_MOSTLY = 0.9
+"""The share of a route's requests that must work. A stray error does not show that it needs the dependency."""
+
 _LEAD_IN = 10.0
 """How much healthy traffic a plot shows before a failure."""
 
@@ -75,14 +81,17 @@ class Period(Value):
     @property
     def has_occupied_workers(self) -> bool:
         """True if a request took long enough to keep a worker from answering a probe."""
-        return any(each.seconds >= SLOW / 2 for each in self.requests)
+        return any(request.seconds >= _BLOCKS_PROBE for request in self.requests)
 
     @property
     def first_response(self) -> float:
         """The time from the period's first request until any of its requests was answered, or until it ended."""
-        own = [each for each in (*self.requests, *self.throttled) if each.start >= self.began]
-        answered = min((each.end for each in own if each.error not in (WAITING, TIMEOUT)), default=self.ended)
-        return answered - min(own).start if own else 0.0
+        begun = [request for request in (*self.requests, *self.throttled) if request.start >= self.began]
+        if not begun:
+            return 0.0
+        first_start = min(request.start for request in begun)
+        first_end = min((request.end for request in _with_response(begun)), default=self.ended)
+        return first_end - first_start
 
     def wait_of(self, request: Request) -> float:
         """Return how long a request was in flight during this period."""
@@ -94,18 +103,19 @@ class Period(Value):
 
     def waited(self, route: Route) -> list[Request]:
         """Return a route's finished requests that had clearly waited for the dependency."""
-        return [each for each in finished(route.own(self.requests)) if self.wait_of(each) >= route.latency + SLOW]
+        requests = finished(route.own(self.requests))
+        return [request for request in requests if self.wait_of(request) >= route.latency + SLOW]
 
     def silence(self, route: Route) -> float:
         """Return how long a route had been answering none of its waiting requests when the period ended.
 
         Once any request has been answered with an error, there is a timeout, and the others may just be queueing.
         """
-        answered = [each for each in self.requests if each.error not in (WAITING, TIMEOUT)]
-        if any(each.has_failed for each in answered):
+        responded = _with_response(self.requests)
+        if any(request.has_failed for request in responded):
             return 0.0
-        latest = max((each.end for each in route.own(answered)), default=self.began)
-        return min(self.ended - latest, self.longest_wait(route))
+        last_response = max((request.end for request in route.own(responded)), default=self.began)
+        return min(self.ended - last_response, self.longest_wait(route))
 
     def affects(self, route: Route, request: Request) -> bool:
         """Return whether a finished request failed, or was clearly slower than usual."""
@@ -121,15 +131,16 @@ class Period(Value):
         later = requests[len(requests) // 2 :]
         if self.restart or not later or self.is_throttled(route):
             return False
-        return sum(map(route.works, later)) >= 0.9 * len(later)
+        working = sum(map(route.works, later))
+        return working >= _MOSTLY * len(later)
 
     def recovered_after(self, route: Route) -> float | None:
         """Return how long it took until a route worked reliably again, or None if it did not."""
-        since = [each for each in self.requests if each.start >= self.began]
-        if not route.is_served(since):
+        begun = [request for request in self.requests if request.start >= self.began]
+        if not route.is_served(begun):
             return None
-        streak = route.streak(since)
-        is_stuck_again = any(each.start > streak[-1].start for each in self._stalled(route))
+        streak = route.streak(begun)
+        is_stuck_again = any(request.start > streak[-1].start for request in self._stalled(route))
         return None if is_stuck_again else streak[0].start - self.began
 
     def serves(self, routes: Sequence[Route]) -> bool:
@@ -139,19 +150,24 @@ class Period(Value):
     def late_requests(self, route: Route) -> list[Request]:
         """Return a route's requests that finished in the last half of the period, or were stalled at its end."""
         middle = self.began + self.seconds / 2
-        return [each for each in finished(route.own(self.requests)) if each.end >= middle] + self._stalled(route)
+        finished_late = [request for request in finished(route.own(self.requests)) if request.end >= middle]
+        return finished_late + self._stalled(route)
 
     def cell(self, route: Route, hangs_after: float) -> Cell | None:
         """Return whether a route works, fails, or waits for at least ``hangs_after``; None if it was not requested."""
         if not route.own([*self.requests, *self.throttled]):
             return None
         longest = self.longest_wait(route)
+        if longest >= hangs_after:
+            return Cell("hangs", round(longest, 1))
         outcome = "works" if self.mostly_works(route) else "fails"
-        return Cell("hangs" if longest >= hangs_after else outcome, round(longest, 1))
+        return Cell(outcome, round(longest, 1))
 
     def _stalled(self, route: Route) -> list[Request]:
-        waiting = (each for each in route.own(self.requests) if each.error == WAITING)
-        return [each for each in waiting if each.seconds >= 2 * route.latency + STALLED]
+        """Return a route's requests that were still waiting at the end, and had taken far longer than usual."""
+        limit = 2 * route.latency + STALLED  # a slow route also varies more
+        waiting = [request for request in route.own(self.requests) if request.error == WAITING]
+        return [request for request in waiting if request.seconds >= limit]
 
 
 class _Totals(Value):
@@ -184,8 +200,10 @@ class Timeline(Struct):
         """Record a report of the sidecar."""
         self.tick = tick
         for request in tick.requests:
-            is_throttled = request.status == HTTPStatus.TOO_MANY_REQUESTS
-            (self._throttled if is_throttled else self._finished).append(request)
+            if request.status == HTTPStatus.TOO_MANY_REQUESTS:
+                self._throttled.append(request)
+            else:
+                self._finished.append(request)
         self._totals.append(_Totals(tick.time, tick.opened, tick.unreachable, tick.network.refusals, len(tick.waiting)))
 
     def add_state(self, unready: Sequence[str], exits: int) -> None:
@@ -196,34 +214,56 @@ class Timeline(Struct):
 
     def requests(self, since: float = 0.0) -> list[Request]:
         """Return the requests that began at or after ``since``, oldest first, including those still in flight."""
-        return sorted(each for each in (*self._finished, *self.tick.waiting) if each.start >= since)
+        return sorted(request for request in (*self._finished, *self.tick.waiting) if request.start >= since)
 
     def since(self, began: float) -> Period:
         """Return the period from a time until now. An exit is part of every later period, so none can overlook it."""
-        ended = self.tick.time
-        recent = sorted(each for each in (*self._finished, *self.tick.waiting) if each.end > began - _LEAD_IN)
-        before = bisect_left(self._totals, began, key=attrgetter("time")) - 1
-        totals = self._totals[before:] if before >= 0 else [_Totals(), *self._totals]
+        all_requests = (*self._finished, *self.tick.waiting)
+        recent = sorted(request for request in all_requests if request.end > began - _LEAD_IN)
+
+        totals = self._totals_since(began)
         first = totals[0]
         middle = totals[len(totals) // 2]
         last = totals[-1]
-        turned, container = next((each for each in self._readiness if each[0] >= began and each[1]), (began, ""))
+        can_count_refusals = first.refusals >= 0
+        refusals_by_half = (middle.refusals - first.refusals, last.refusals - middle.refusals)
+
+        turned_unready, container = self._first_unready(began)
         return Period(
             began,
-            ended,
-            requests=[each for each in recent if each.end > began],
+            self.tick.time,
+            requests=[request for request in recent if request.end > began],
             restart=self.restart,
             unready=container,
-            unready_after=turned - began,
+            unready_after=turned_unready - began,
             ends_ready=not self._unready,
             opened=last.opened - first.opened,
             unreachable=last.unreachable - first.unreachable,
-            refusals=(middle.refusals - first.refusals, last.refusals - middle.refusals) if first.refusals >= 0 else (),
-            most_waiting=max((each.waiting for each in totals[1:]), default=0),
-            throttled=[each for each in self._throttled if each.end > began],
-            before=[each for each in recent if each.end <= began],
+            refusals=refusals_by_half if can_count_refusals else (),
+            most_waiting=max((counters.waiting for counters in totals[1:]), default=0),
+            throttled=[request for request in self._throttled if request.end > began],
+            before=[request for request in recent if request.end <= began],
         )
+
+    def _totals_since(self, began: float) -> list[_Totals]:
+        """Return the counters since a time, starting with the last ones before it."""
+        earlier = bisect_left(self._totals, began, key=attrgetter("time"))
+        if not earlier:
+            return [_Totals(), *self._totals]
+        return self._totals[earlier - 1 :]
+
+    def _first_unready(self, began: float) -> tuple[float, str]:
+        """Return when a container first turned unready since ``began``, and its name, which is empty if none did."""
+        for time, container in self._readiness:
+            if time >= began and container:
+                return time, container
+        return began, ""
 
     @property
     def _unready(self) -> str:
         return self._readiness[-1][1] if self._readiness else ""
+
+
+def _with_response(requests: Sequence[Request]) -> list[Request]:
+    """Return the requests that the service has ended, even with an error. The sidecar's own timeout does not count."""
+    return [request for request in requests if request.error not in (WAITING, TIMEOUT)]

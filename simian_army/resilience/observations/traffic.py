@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from itertools import takewhile
 
 from simian_army.core.resilience.discovery import Source
 from simian_army.core.resilience.nouns import Nouns
@@ -80,7 +81,7 @@ class Route(Value):
 
     def own(self, requests: Iterable[Request]) -> list[Request]:
         """Return the route's requests on new connections."""
-        return [each for each in requests if each.route == self.index and not each.position]
+        return [request for request in requests if request.route == self.index and not request.position]
 
     def works(self, request: Request) -> bool:
         """Return whether a request got a complete response with a status of the baseline, or any 2xx for a 2xx."""
@@ -96,15 +97,19 @@ class Route(Value):
 
     def streak(self, requests: Iterable[Request]) -> list[Request]:
         """Return the finished requests after the last one that did not work."""
-        own = finished(self.own(requests))
-        last_failure = max((number for number, each in enumerate(own) if not self.works(each)), default=-1)
-        return own[last_failure + 1 :]
+        latest_first = reversed(finished(self.own(requests)))
+        working = list(takewhile(self.works, latest_first))
+        return working[::-1]
 
     def is_served(self, requests: Iterable[Request]) -> bool:
         """Return whether the latest requests have worked for long enough. A slow route needs fewer of them."""
         streak = self.streak(requests)
-        seconds = streak[-1].end - streak[0].start if streak else 0.0
-        return seconds >= (BASELINE if len(streak) >= ENOUGH else 2 * BASELINE)
+        if not streak:
+            return False
+        seconds = streak[-1].end - streak[0].start
+        if len(streak) >= ENOUGH:
+            return seconds >= BASELINE
+        return seconds >= 2 * BASELINE  # a longer time makes up for too few requests
 
 
 def describe_missing_path(nouns: Nouns) -> str:
@@ -114,22 +119,27 @@ def describe_missing_path(nouns: Nouns) -> str:
 
 def finished(requests: Iterable[Request]) -> list[Request]:
     """Return the requests that are no longer in flight."""
-    return [each for each in requests if each.error != WAITING]
+    return [request for request in requests if request.error != WAITING]
 
 
 def has_error_status(failures: Iterable[Request]) -> bool:
-    """Return whether any of these requests got a whole response, whose error a real dependency may have caused."""
-    return any(not each.error for each in failures)
+    """Return whether any of these requests got a complete response, whose error a real dependency may have caused."""
+    return any(not request.error for request in failures)
 
 
 def usual_error(failures: Sequence[Request]) -> str:
     """Return the most frequent problem of these requests."""
-    return Counter(map(_describe_error, failures)).most_common(1)[0][0] if failures else "no response"
+    if not failures:
+        return "no response"
+    counts = Counter(map(_describe_error, failures))
+    most_frequent, _count = counts.most_common(1)[0]
+    return most_frequent
 
 
 def failed_share(requests: Sequence[Request], noun: str) -> str:
     """Return a phrase such as ``2 of 60 requests failed``."""
-    return f"{sum(each.has_failed for each in requests)} of {len(requests)} {noun} failed"
+    failed = sum(request.has_failed for request in requests)
+    return f"{failed} of {len(requests)} {noun} failed"
 
 
 def _describe_error(request: Request) -> str:

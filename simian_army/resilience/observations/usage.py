@@ -12,6 +12,9 @@ from simian_army.resilience.observations.traffic import Route, describe_missing_
 from simian_army.resilience.planning import software
 from simian_army.resilience.planning.plan import Dependency
 
+_SUFFERING_SHARE = 1 / 4
+"""The share of a route's requests that must fail to show a use of the dependency. Fewer may be stray errors."""
+
 _SERVERS = {
     POSTGRESQL: (software.POSTGRESQL,),
     MYSQL: (software.MYSQL, software.MARIADB),
@@ -116,10 +119,13 @@ class Usage(Value):
         If a path that no user has chosen works without it, the service's other routes may still need it. A write that
         reports success may have been lost.
         """
+        if self.dependency.need:
+            return False
+        if self.no_route:
+            return True
         is_guessed = any(route.found_in for route in self.routes)
         has_writes = any(route.is_write for route in self.used_routes)
-        is_unclear = self._works_without and (is_guessed or has_writes)
-        return not self.dependency.need and (bool(self.no_route) or is_unclear)
+        return self._works_without and (is_guessed or has_writes)
 
     @property
     def why_dispensable(self) -> str:
@@ -130,11 +136,13 @@ class Usage(Value):
 
     def after_refusal(self, period: Period) -> Usage:
         """Return the usage with what a period of refused connections has shown."""
+        usual_refusals = self.idle_refusals * period.seconds
+        extra_refusals = round(sum(period.refusals) - usual_refusals)
         return replace(
             self,
             suffering=frozenset(route.index for route in self.routes if self._suffers(route, period)),
             coping=frozenset(route.index for route in self.routes if _copes(route, period)),
-            attempts=max(0, round(sum(period.refusals) - self.idle_refusals * period.seconds)),
+            attempts=max(0, extra_refusals),
         )
 
     @property
@@ -146,10 +154,10 @@ class Usage(Value):
         if period.restart:
             return False
         requests = finished(route.own(period.requests))
-        failures = [each for each in requests if not route.works(each)]
+        failures = [request for request in requests if not route.works(request)]
         # With several routes, one that only waits may be queueing behind another.
         is_waiting = len(self.routes) == 1 and period.longest_wait(route) >= route.latency + STALLED
-        return is_waiting or len(failures) > len(requests) / 4
+        return is_waiting or len(failures) > _SUFFERING_SHARE * len(requests)
 
 
 def _copes(route: Route, period: Period) -> bool:

@@ -49,11 +49,11 @@ def format_command(options: TestOptions, *, with_outputs: bool = False, for_flee
         shown = replace(shown, report=(), as_json=False, dry_run=False, fail_on=None)
 
     if for_fleet:
-        arguments = list(_arguments(replace(shown, config=None, kube_context=None, namespace=None)))
-        template = "".join(f" {option} {{}}" if values else f" {option}" for option, *values in arguments)
-        return simian("test {}" + template, options.workload, *(values for _, *values in arguments if values))
+        return _fleet_command(shown)
 
-    words = ["simian", "test", *filter(None, [options.workload])]
+    words = ["simian", "test"]
+    if options.workload:
+        words.append(options.workload)
     for argument in _arguments(shown):
         words += argument
     if options.command:
@@ -63,11 +63,28 @@ def format_command(options: TestOptions, *, with_outputs: bool = False, for_flee
 
 def without_passwords(words: Sequence[str]) -> Iterator[str]:
     """Yield a command's words, with a placeholder for each recognisable password."""
-    for previous, word in zip(("", *words), words, strict=False):
-        if _SECRET_OPTION.fullmatch(previous) and not word.startswith("-"):
+    previous = ""
+    for word in words:
+        is_secret_value = _SECRET_OPTION.fullmatch(previous) and not word.startswith("-")
+        if is_secret_value:
             yield "PASSWORD"
         else:
-            yield _SECRET_VALUE.sub(r"\1PASSWORD", _URL_PASSWORD.sub(r"\1PASSWORD", word))
+            without_url_password = _URL_PASSWORD.sub(r"\1PASSWORD", word)
+            yield _SECRET_VALUE.sub(r"\1PASSWORD", without_url_password)
+        previous = word
+
+
+def _fleet_command(options: TestOptions) -> str:
+    """Return the command for the current fleet or cluster, which replaces the options that name a place."""
+    without_place = replace(options, config=None, kube_context=None, namespace=None)
+    template = "test {}"
+    option_values = []
+    for option, *values in _arguments(without_place):
+        template += f" {option}"
+        if values:
+            template += " {}"
+            option_values.append(values)
+    return simian(template, options.workload, *option_values)
 
 
 def _names_only_files(command: str) -> bool:

@@ -11,6 +11,9 @@ from simian_army.core.text import join_first
 from simian_army.core.values import Value
 from simian_army.resilience.planning.plan import Dependency
 
+_MOST_LISTED = 10
+"""One cloud API can have dozens of addresses, which would bury the advice in the note."""
+
 
 class Peer(NamedTuple):
     """The IP address and port of a server to which a replica has connected."""
@@ -41,22 +44,23 @@ class Discovery(Protocol):
         ...
 
 
-def describe_path(found: RequestPath) -> str:
+def describe_path(chosen: RequestPath) -> str:
     """Return which path the tests have chosen, and what it cannot prove."""
-    if found.source.kind == "probe":
+    if chosen.source.kind == "probe":
         return (
-            f"The tests request {found.path}, the path of {found.source}. It cannot show that the service is ready in "
-            "time, has timeouts or recovers; for that, add --request with a path that does real work."
+            f"The tests request {chosen.path}, the path of {chosen.source}. It cannot show that the service is ready "
+            "in time, has timeouts or recovers; for that, add --request with a path that does real work."
         )
     return (
-        f"The tests request {found.path}, because no path was given. It proves nothing about other routes; "
+        f"The tests request {chosen.path}, because no path was given. It proves nothing about other routes; "
         "to test those, add --request."
     )
 
 
 def describe_outside(peers: Sequence[Peer]) -> str:
     """Return the addresses that are listed without being tested, and how to test one."""
+    addresses = join_first([str(peer) for peer in peers], _MOST_LISTED)
     return (
-        f"Not tested: the connections to {join_first([str(each) for each in peers], 10)}, outside the cluster or in a "
-        "namespace whose Services cannot be listed. To test one, name its host with --dependency HOST:PORT."
+        f"Not tested: the connections to {addresses}, outside the cluster or in a namespace whose Services cannot "
+        "be listed. To test one, name its host with --dependency HOST:PORT."
     )

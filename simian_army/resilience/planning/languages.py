@@ -36,9 +36,10 @@ def infer_language(words: Iterable[str], variables: Iterable[str] = ()) -> Langu
     ``words`` are those of a command, or the names of processes. ``variables`` are the names that an image or a manifest
     sets. Do not pass a developer's environment, which describes every language on the machine.
     """
-    programs = {_program(part) for word in words for part in word.split()}  # `sh -c` takes a command as one word
-    found = _suggested(_PROGRAMS, programs) or _suggested(_VARIABLES, set(variables))
-    return found[0] if len(found) == 1 else ""
+    parts = " ".join(words).split()  # `sh -c` takes a command as one word
+    programs = {_program(part) for part in parts}
+    languages = _suggested(_PROGRAMS, programs) or _suggested(_VARIABLES, set(variables))
+    return languages[0] if len(languages) == 1 else ""
 
 
 def _program(word: str) -> str:

@@ -65,7 +65,12 @@ def encode_options(options: TestOptions) -> dict[str, Any]:
     values["requests"] = routes.names[1:]
     values[PAYLOADS] = routes.payloads
     values["successors"] = routes.successors
-    return {key: list(value) if isinstance(value, tuple) else value for key, value in values.items() if _is_set(value)}
+
+    params = {}
+    for key, value in values.items():
+        if _is_set(value):
+            params[key] = list(value) if isinstance(value, tuple) else value
+    return params
 
 
 def decode_options(params: Json) -> TestOptions:

@@ -26,7 +26,9 @@ from simian_army.resilience.planning.software import Software, identify
 
 CLUSTER_ONLY = "this depends on the pod's manifest, so test the Deployment in a cluster"
 NOT_RUN = "the test has not run"
+
 MAX_ROUTES = MAX_DEPENDENCIES = 10
+"""Each further route or dependency adds minutes to a run."""
 
 UNKNOWN_PORT = -1
 """The port of a local process whose replicas get or choose theirs only when they start."""
@@ -35,10 +37,22 @@ _EXPECTED = {STARTUP: 15, SHUTDOWN: 15, DEPENDENCY: 215}
 """Without the outage, and with probes that have the default timing."""
 
 _EXPECTED_PER_ROUTE = 85
+"""For each route after the first, because some failures are tried once per route."""
+
 _EXPECTED_DEMOTION = 20
+"""Only a process or a Compose service that gets requests has this experiment."""
+
 _EXPECTED_SEARCH = 15
+"""To find a path that works, or the dependencies of a service that names none."""
+
 _MAX_CANDIDATES = 4
+"""Enough for ``/`` and the paths of a container's three probes."""
+
+_LIFECYCLE_LIMIT = 600
+"""The part of the time limit that does not grow with the dependencies, for the startup and shutdown tests."""
+
 _LONGEST_LIMIT = 4 * 3600
+"""A stuck run keeps its replica until the limit, and the worst cases of many dependencies add up to far longer."""
 
 _LIFECYCLE_WRITES = 3000
 """For the startup or the shutdown test: 150 s of their traffic, which allows for late readiness and a fix's trial."""
@@ -79,7 +93,7 @@ class Endpoint(Value):
     @property
     def possible_paths(self) -> Sequence[str]:
         """The path of each route that the sidecar may request, by the route's index."""
-        return self.paths or [each.path for each in self.candidates]
+        return self.paths or [candidate.path for candidate in self.candidates]
 
     @property
     def possible_requests(self) -> Sequence[HttpRequest]:
@@ -89,15 +103,17 @@ class Endpoint(Value):
     @property
     def writes(self) -> list[str]:
         """The names of the routes that may change data."""
-        return [each.name for each in self.requests if each.is_write]
+        return [request.name for request in self.requests if request.is_write]
 
 
 def candidate_paths(probes: Iterable[RequestPath]) -> tuple[RequestPath, ...]:
     """Return the paths to try if none was given: ``/``, and then those of the probes, each only once."""
     by_path: dict[str, RequestPath] = {}
-    for each in probes:
-        by_path.setdefault(each.path, each)
-    return (by_path.pop("/", RequestPath("/", Source("default"))), *by_path.values())[:_MAX_CANDIDATES]
+    for probe in probes:
+        by_path.setdefault(probe.path, probe)
+    root = by_path.pop("/", RequestPath("/", Source("default")))
+    candidates = (root, *by_path.values())
+    return candidates[:_MAX_CANDIDATES]
 
 
 class Dependency(Value):
@@ -191,13 +207,14 @@ class Plan(Value):
     @property
     def tests(self) -> tuple[ResilienceTest, ...]:
         """The planned tests, none of which has a result yet."""
-        own = (ResilienceTest(name, evidence=NOT_RUN) for name in (STARTUP, SHUTDOWN) if name in self.names)
-        return (*own, *(each.test for each in self.dependencies))
+        lifecycle_tests = [ResilienceTest(name, evidence=NOT_RUN) for name in (STARTUP, SHUTDOWN) if name in self.names]
+        dependency_tests = [dependency.test for dependency in self.dependencies]
+        return (*lifecycle_tests, *dependency_tests)
 
     @property
     def testable(self) -> list[Dependency]:
         """The dependencies that can be tested."""
-        return [each for each in self.dependencies if not each.problem]
+        return [dependency for dependency in self.dependencies if not dependency.problem]
 
     @property
     def is_empty(self) -> bool:
@@ -216,18 +233,25 @@ class Plan(Value):
             return 0
         if self.options.max_writes:
             return self.options.max_writes
+
         # Without either test, a replica may still be started to look for dependencies.
         lifecycle_tests = max(1, len({STARTUP, SHUTDOWN}.intersection(self.names)))
-        dependencies = max(len(self.testable), self.watches_connections)
-        per_dependency = _WRITE_MARGIN * (self.settings.rate * self.expected_for(DEPENDENCY) + self.settings.burst)
-        return lifecycle_tests * _LIFECYCLE_WRITES + int(round(dependencies * per_dependency, -2))
+        dependency_tests = len(self.testable)
+        if self.watches_connections:  # which may reveal a first dependency
+            dependency_tests = max(1, dependency_tests)
+
+        usual_writes = self.settings.rate * self.expected_for(DEPENDENCY) + self.settings.burst
+        dependency_writes = dependency_tests * _WRITE_MARGIN * usual_writes
+        rounded_to_hundreds = int(round(dependency_writes, -2))
+        return lifecycle_tests * _LIFECYCLE_WRITES + rounded_to_hundreds
 
     def expected_for(self, name: str) -> int:
         """Return how long one test usually takes on a sound service that starts quickly."""
         if name != DEPENDENCY:
             return _EXPECTED[name]
         demotion = _EXPECTED_DEMOTION if self._may_demote else 0
-        return _EXPECTED[name] + demotion + self._outage + len(self.endpoint.paths[1:]) * _EXPECTED_PER_ROUTE
+        further_routes = len(self.endpoint.paths[1:])
+        return _EXPECTED[name] + demotion + self._outage + further_routes * _EXPECTED_PER_ROUTE
 
     @property
     def expected(self) -> int:
@@ -267,8 +291,10 @@ class Plan(Value):
                 f"More dependencies may be found in the {self.nouns.test_replica}'s connections, and are then tested "
                 "too."
             )
-        if not (self.testable or self.watches_connections):
-            return
+        if self.testable or self.watches_connections:
+            yield from self._notes_on_dependencies()
+
+    def _notes_on_dependencies(self) -> Iterator[str]:
         scope = f"try only {', '.join(self.failures)}" if self.failures else f"refuse connections for {self._outage} s"
         yield (
             f"Dependency tests send at most {self.settings.rate:g} requests a second, "
@@ -280,7 +306,8 @@ class Plan(Value):
                 "To fill the connection pool before a failover and before requests pile up, they also send a burst of "
                 f"up to {counted(burst, 'request')}, {pace} (resilience.burst)."
             )
-        covered = max(0, int(self.time_limit - self._expected_for_lifecycle) // self.expected_for(DEPENDENCY))
+        time_for_dependencies = int(self.time_limit - self._expected_for_lifecycle)
+        covered = max(0, time_for_dependencies // self.expected_for(DEPENDENCY))
         if covered < len(self.testable):
             yield (
                 f"The time limit of {counted(round(self.time_limit / 60), 'minute')} covers at most {covered} of "
@@ -294,10 +321,13 @@ class Plan(Value):
         reconnect = self.settings.reconnect.total_seconds()
         routes = len(self.endpoint.paths or self.endpoint.candidates[:1])
         # Each route may wait in two failures, three kinds of recovery may fail, and a new pod may wait out an outage.
-        # A demotion adds a recovery. Doubling that leaves time for the controls.
+        # A demotion adds a recovery.
         waits = 5 if self._may_demote else 4
         longest = self.expected_for(DEPENDENCY) + 2 * routes * hang + waits * reconnect + self._outage
-        return min(max(SHORTEST_TIME_LIMIT.total_seconds(), 600 + 2 * longest * dependencies), _LONGEST_LIMIT)
+        with_controls = 2 * longest  # a control may repeat any experiment
+        needed = _LIFECYCLE_LIMIT + with_controls * dependencies
+        shortest_limit = SHORTEST_TIME_LIMIT.total_seconds()
+        return min(max(shortest_limit, needed), _LONGEST_LIMIT)
 
     @property
     def _may_demote(self) -> bool:

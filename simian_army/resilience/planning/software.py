@@ -50,7 +50,7 @@ def identify(scheme: str, ports: Collection[int]) -> Software | None:
     The scheme may include a driver, as ``jdbc:postgresql`` and ``postgresql+asyncpg`` do.
     """
     words = set(re.split(r"[:+]", scheme.lower()))
-    by_scheme = [each for each in _KNOWN if words.intersection(each.schemes)]
-    by_port = [each for each in _KNOWN if set(ports).intersection(each.ports)]
-    found = by_scheme or by_port
-    return found[0] if len(found) == 1 else None
+    by_scheme = [software for software in _KNOWN if words.intersection(software.schemes)]
+    by_port = [software for software in _KNOWN if set(ports).intersection(software.ports)]
+    matches = by_scheme or by_port
+    return matches[0] if len(matches) == 1 else None

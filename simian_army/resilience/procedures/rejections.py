@@ -13,7 +13,7 @@ from simian_army.resilience.observations.traffic import Route
 def rejection_remedy(route: Route, requests: Sequence[Request]) -> str:
     """Return the next step for a constant 401, 403, 404, 405 or server error; empty for any other responses."""
     is_get = route.path.startswith("/")
-    match sorted({each.status for each in requests}):
+    match sorted({request.status for request in requests}):
         case [HTTPStatus.UNAUTHORIZED | HTTPStatus.FORBIDDEN]:
             return (
                 "the route needs valid credentials, and perhaps a CSRF token; pass them as in --header "

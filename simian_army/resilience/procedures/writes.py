@@ -91,10 +91,14 @@ class WriteBudget(Struct):
             return
         if self._replica.tick.database.demoted:  # its read-only connections can cause any status
             return
+
         requests = self._replica.requests()
-        for route in (each for each in routes if each.is_write):
-            latest = [each.status for each in route.own(requests) if each.status][-CONSTANT:]
-            if len(latest) == CONSTANT and all(status in _HINTS for status in latest):
+        write_routes = [route for route in routes if route.is_write]
+        for route in write_routes:
+            statuses = [request.status for request in route.own(requests) if request.status]
+            latest = statuses[-CONSTANT:]
+            is_always_rejected = len(latest) == CONSTANT and all(status in _HINTS for status in latest)
+            if is_always_rejected:
                 self._end(f"{route.path} keeps returning HTTP {latest[-1]}; {_HINTS[latest[-1]]}")
 
     def _end(self, problem: str) -> NoReturn:

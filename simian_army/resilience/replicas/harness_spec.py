@@ -47,11 +47,11 @@ def harness_spec(  # noqa: PLR0913 - only a test pod needs the keyword arguments
     )
 
 
-def _head(request: HttpRequest, given: Mapping[str, str], omitted: Sequence[str]) -> str:
+def _head(request: HttpRequest, overrides: Mapping[str, str], omitted: Sequence[str]) -> str:
     headers = {"Host": "", "User-Agent": "simian-army", "Accept": "*/*"}
     if _is_json(request.body):
         headers["Content-Type"] = "application/json"
-    headers |= {name.title(): value for name, value in given.items()}
+    headers |= {name.title(): value for name, value in overrides.items()}
     if request.body or request.is_write:
         # With any other framing, the server could read the body as further, uncounted requests.
         headers["Content-Length"] = str(len(with_uuid(request.body)))

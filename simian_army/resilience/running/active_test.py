@@ -73,10 +73,10 @@ class ActiveTest(Struct):
 
     def reset(self, reason: str = UNFINISHED) -> None:
         """Discard whatever the pending experiments have observed."""
-        for each in self.pending:
-            self.record(each, Outcome.unobserved(each, not_tested(reason)))
+        for experiment in self.pending:
+            self.record(experiment, Outcome.unobserved(experiment, not_tested(reason)))
 
     def repeat(self, experiments: Iterable[Experiment]) -> None:
         """Make the experiments that have the same events as these pending again."""
-        events = {each.event for each in experiments}
-        self.pending = [each for each in self._outcomes if each in self.pending or each.event in events]
+        events = {experiment.event for experiment in experiments}
+        self.pending = [planned for planned in self._outcomes if planned in self.pending or planned.event in events]

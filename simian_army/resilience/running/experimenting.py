@@ -65,7 +65,7 @@ def procedure_of(test: ResilienceTest, context: ExperimentContext) -> TestProced
         return WorkerProcedure.prepare(context, jobs, test.dependency)
     if not test.dependency:
         return LifecycleProcedure(context, START if test.name == STARTUP else STOP)
-    dependency = next(each for each in context.plan.testable if each.name == test.dependency)
+    dependency = next(testable for testable in context.plan.testable if testable.name == test.dependency)
     return DependencyProcedure.prepare(context, dependency, all_failures())
 
 
@@ -83,12 +83,16 @@ def run_experiment(
         for observed in _observe(procedure, experiment, known):
             context.writes.expect_accepted(context.routes)
             verdicts = judge(experiment.event, observed, context.plan.unobservable)
-            outcome = Outcome(replace(experiment, routes=experiment.routes or context.paths), verdicts, observed)
+            with_routes = replace(experiment, routes=experiment.routes or context.paths)
+            outcome = Outcome(with_routes, verdicts, observed)
             yield outcome.interrupted(UNFINISHED)
-        if confirms and any(each.needs_repeat for each in outcome.verdicts.values()):
-            outcome = _with_control(outcome, _control(procedure, experiment, outcome, known), context.nouns)
+        needs_control = any(verdict.needs_repeat for verdict in outcome.verdicts.values())
+        if confirms and needs_control:
+            control = _control(procedure, experiment, outcome, known)
+            outcome = _with_control(outcome, control, context.nouns)
     except NotApplicable as reason:
-        outcome = replace(Outcome.unobserved(experiment, not_applicable(str(reason))), uncovered=reason.uncovered)
+        skipped = Outcome.unobserved(experiment, not_applicable(str(reason)))
+        outcome = replace(skipped, uncovered=reason.uncovered)
     except CANNOT_TEST as error:
         outcome = outcome.interrupted(str(error))
     yield outcome
@@ -112,12 +116,14 @@ def confirm_stuck(
 def _control(procedure: TestProcedure, experiment: Experiment, first: Outcome, known: Collection[str]) -> Verdicts:
     """Repeat an experiment on a fresh replica, and return the verdicts on that."""
     known = {*known, *failures_in(first.verdicts)}
-    if first.is_stuck and (experiment.conditions.reconnect or 0.0) > SHORT_CONTROL:
-        short = replace(experiment, conditions=replace(experiment.conditions, reconnect=SHORT_CONTROL))
-        verdicts = _repeat(procedure, short, known)
+    recovery_seconds = experiment.conditions.reconnect or 0.0
+    if first.is_stuck and recovery_seconds > SHORT_CONTROL:
+        short_conditions = replace(experiment.conditions, reconnect=SHORT_CONTROL)
+        verdicts = _repeat(procedure, replace(experiment, conditions=short_conditions), known)
         recoveries = [verdicts[name] for name, verdict in first.verdicts.items() if verdict.is_stuck]
         # A pool that is only partly stuck can need the full time to show that.
-        if all(verdict.is_stuck or not verdict.is_missing for verdict in recoveries):
+        is_conclusive = all(verdict.is_stuck or not verdict.is_missing for verdict in recoveries)
+        if is_conclusive:
             return verdicts
     return _repeat(procedure, experiment, known)
 
@@ -140,12 +146,13 @@ def _observe(procedure: TestProcedure, experiment: Experiment, known: Collection
 
 
 def _confirmed(first: Verdict, again: Verdict, nouns: Nouns) -> Verdict:
+    """Combine a check's verdicts on two replicas. A finding that needs a repetition counts only if both have it."""
     if first.needs_repeat and again.needs_repeat:
         return replace(first, result="failed", needs_repeat=False)
-    for each in (first, again):
-        if each.result == "failed":
-            return each
-    for each in (first, again):
-        if each.needs_repeat:
-            return not_tested(f"{each.evidence}, but only on one of two {nouns.replicas}; run the test again")
+    for verdict in (first, again):
+        if verdict.result == "failed":
+            return verdict
+    for verdict in (first, again):
+        if verdict.needs_repeat:
+            return not_tested(f"{verdict.evidence}, but only on one of two {nouns.replicas}; run the test again")
     return first

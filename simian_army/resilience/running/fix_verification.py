@@ -35,33 +35,40 @@ class FixResult(Value):
         return replace(weakness, advice=f"{weakness.advice} {rejection}") if weakness.id == self.weakness else weakness
 
 
-def try_fixes(procedure: TestProcedure, outcomes: Sequence[Outcome], found: Collection[str]) -> Iterator[FixResult]:
+def try_fixes(procedure: TestProcedure, outcomes: Sequence[Outcome], known: Collection[str]) -> Iterator[FixResult]:
     """Try each weakness's fix on top of those that have worked, so that the last patch contains them all.
 
-    ``found`` has the IDs of all weaknesses that the run has found so far, none of which a fix can have caused.
+    ``known`` has the IDs of all weaknesses that the run has found so far, none of which a fix can have caused.
     """
     before = combine(outcomes)
-    kept: tuple[Fix, ...] = ()
+    weaknesses = failures_in(before)
+    working_fixes: tuple[Fix, ...] = ()
     fixed: tuple[str, ...] = ()
-    for name in failures_in(before):
+    for name in weaknesses:
         check = all_checks()[name]
-        fix = check.fix(_showing(outcomes, {name})[0].observed) if check.fix and name not in fixed else None
-        if fix is None or not (patch := procedure.context.replicas.patch([*kept, fix])):
+        if not check.fix or name in fixed:
             continue
-        retests, starts = _retest(procedure, (*kept, fix), outcomes, {name, *fixed})
-        again = combine([*starts, *retests])
-        if problem := _why_rejected(name, before, again, found):
+        first_outcome = _showing(outcomes, {name})[0]
+        fix = check.fix(first_outcome.observed)
+        if fix is None:
+            continue
+        fixes = (*working_fixes, fix)
+        patch = procedure.context.replicas.patch(fixes)
+        if not patch:
+            continue
+
+        retests, starts = _retest(procedure, fixes, outcomes, {name, *fixed})
+        after = combine([*starts, *retests])
+        if problem := _why_rejected(name, before, after, known):
             yield FixResult(name, fix, problem=problem)
             continue
-        kept += (fix,)
-        fixed = tuple(each for each in failures_in(before) if _is_fixed(each, outcomes, retests))
-        patch = replace(
-            patch,
-            verified=f"with {' and '.join(each.summary for each in kept)} it {again[name].evidence}",
-            fixed=fixed,
-            remaining=tuple(each for each in failures_in(before) | failures_in(again) if each not in fixed),
-            caveat=check.caveat,
-        )
+
+        working_fixes = fixes
+        fixed = tuple(weakness for weakness in weaknesses if _is_fixed(weakness, outcomes, retests))
+        remaining = tuple(weakness for weakness in weaknesses | failures_in(after) if weakness not in fixed)
+        changes = " and ".join(change.summary for change in fixes)
+        evidence = f"with {changes} it {after[name].evidence}"
+        patch = replace(patch, verified=evidence, fixed=fixed, remaining=remaining, caveat=check.caveat)
         yield FixResult(name, fix, patch, retests)
 
 
@@ -69,35 +76,57 @@ def _retest(
     procedure: TestProcedure, fixes: tuple[Fix, ...], outcomes: Sequence[Outcome], names: set[str]
 ) -> tuple[list[Outcome], list[Outcome]]:
     """Return the outcomes of the experiments that showed these weaknesses, and of a start if the fixes affect it."""
-    context = procedure.context
     affects_start = any(isinstance(fix, TcpProbe) and fix.probe == "readiness" for fix in fixes)
-    cold_starts = [each for each in outcomes if isinstance(each.observed, Outage) and each.observed.start]
-    repeated = [*_showing(outcomes, names), *(cold_starts if affects_start else ())]
-    known = failures_in(combine(outcomes)).keys() - names
+    to_repeat = _showing(outcomes, names)
+    if affects_start:
+        to_repeat += filter(_is_cold_start, outcomes)
+    experiments = [outcome.experiment for outcome in to_repeat]
+    other_weaknesses = failures_in(combine(outcomes)).keys() - names
 
-    def run(own: TestProcedure, experiments: Sequence[Experiment]) -> list[Outcome]:
-        return [[*run_experiment(own, each, known)][-1] for each in dict.fromkeys(experiments)]
+    with procedure.context.trying(fixes):
+        starts = []
+        if affects_start:
+            startup = LifecycleProcedure(procedure.context, START)
+            starts = _final_outcomes(startup, startup.experiments(), other_weaknesses)
+        retests = _final_outcomes(procedure.restarted(), experiments, other_weaknesses)
+    return retests, starts
 
-    with context.trying(fixes):
-        start = LifecycleProcedure(context, START)
-        starts = run(start, start.experiments()) if affects_start else []
-        return run(procedure.restarted(), [each.experiment for each in repeated]), starts
+
+def _final_outcomes(
+    procedure: TestProcedure, experiments: Sequence[Experiment], known: Collection[str]
+) -> list[Outcome]:
+    """Carry out each distinct experiment once."""
+    outcomes = []
+    for experiment in dict.fromkeys(experiments):
+        *_, final = run_experiment(procedure, experiment, known)
+        outcomes.append(final)
+    return outcomes
+
+
+def _is_cold_start(outcome: Outcome) -> bool:
+    return isinstance(outcome.observed, Outage) and outcome.observed.start is not None
 
 
 def _showing(outcomes: Sequence[Outcome], names: set[str]) -> list[Outcome]:
-    return [each for each in outcomes if not names.isdisjoint(failures_in(each.verdicts))]
+    """Return the outcomes that show any of these weaknesses."""
+    return [outcome for outcome in outcomes if names.intersection(failures_in(outcome.verdicts))]
 
 
 def _is_fixed(name: str, outcomes: Sequence[Outcome], retests: Sequence[Outcome]) -> bool:
     """Return whether every experiment that showed a weakness has now ruled it out."""
-    passed = {each.experiment for each in retests if name in each.verdicts and each.verdicts[name].rules_out}
-    return all(each.experiment in passed for each in _showing(outcomes, {name}))
+    judged = [retest for retest in retests if name in retest.verdicts]
+    passed = {retest.experiment for retest in judged if retest.verdicts[name].rules_out}
+    return all(outcome.experiment in passed for outcome in _showing(outcomes, {name}))
 
 
-def _why_rejected(name: str, before: Verdicts, again: Verdicts, found: Collection[str]) -> str:
+def _why_rejected(name: str, before: Verdicts, after: Verdicts, known: Collection[str]) -> str:
     """Return why a fix must not be suggested: it did not remove its weakness, or it caused another one."""
-    new = {other: each.evidence for other, each in failures_in(again).items() if other not in found}
-    if not again[name].rules_out:
-        return next(iter(new.values()), again[name].evidence)
-    was_hidden = {other for other, each in before.items() if each.result == "not tested"}
-    return next((evidence for other, evidence in new.items() if other not in was_hidden), "")
+    new_weaknesses = [other for other in failures_in(after) if other not in known]
+    if not after[name].rules_out:
+        cause = new_weaknesses[0] if new_weaknesses else name
+        return after[cause].evidence
+
+    # A weakness that could not be tested before may have been there all along.
+    untested_before = {other for other, verdict in before.items() if verdict.result == "not tested"}
+    caused = [other for other in new_weaknesses if other not in untested_before]
+    return after[caused[0]].evidence if caused else ""

@@ -83,14 +83,16 @@ class ParallelRun:
         return ParallelResults(self._active_tests, self._first, self._tracker)
 
     def _run_together(self, first: ExperimentContext) -> None:
-        testable = {each.name for each in self._plan.testable}
+        """Run the remaining tests side by side, and wait for all of them. ``first`` has started one replica alone."""
+        testable = {dependency.name for dependency in self._plan.testable}
+        # The dependencies go first, since their tests take longest.
+        tests = sorted(self.report.tests, key=lambda test: not test.dependency)
         with self._pool:
-            # The dependencies go first, since their tests take longest.
-            for test in sorted(self.report.tests, key=lambda each: not each.dependency):
-                is_testable = test.dependency in testable if test.dependency else test.name != STARTUP
-                if is_testable and first.has_served:
+            for test in tests:
+                is_due = test.dependency in testable if test.dependency else test.name != STARTUP
+                if is_due and first.has_served:
                     self._submit(partial(self._run_test, test))
-            while self._jobs:
+            while self._jobs:  # a running job may submit further ones
                 self._jobs.popleft().result()
         if self._sources.is_closed:
             raise Stopped
@@ -130,20 +132,32 @@ class ParallelRun:
     def _run_test(self, planned: ResilienceTest, context: ExperimentContext) -> None:
         """Carry out the experiments that share a replica, and hand the others to further replicas."""
         self._began[planned.title] = self._clock.monotonic()
-        active_test = self._active_tests[planned.title] = ActiveTest.prepare(planned, context)
+        active_test = ActiveTest.prepare(planned, context)
+        self._active_tests[planned.title] = active_test
         procedure = active_test.procedure
         if not isinstance(procedure, DependencyProcedure):
             self._carry_out(active_test, procedure, list(active_test.pending))
             return
-        failures = {each: procedure.failures[each.event] for each in active_test.pending}
-        refusal = [each for each, failure in failures.items() if failure.is_refusal]
-        shared = [each for each, failure in failures.items() if failure.shares_replica and each not in refusal]
-        separate = [each for each, failure in failures.items() if not failure.shares_replica]
-        later = [each for each in separate if needs_refusal(failures[each], procedure.usage, self._plan)]
-        self._hand_over(active_test, [each for each in separate if each not in later])
-        if self._carry_out(active_test, procedure, refusal):
-            self._hand_over(active_test, later)
-            self._carry_out(active_test, procedure, shared)
+
+        refusals = []
+        on_this_replica = []
+        independent = []
+        after_refusal = []  # these need to know what the refusal shows
+        for experiment in active_test.pending:
+            failure = procedure.failures[experiment.event]
+            if failure.is_refusal:
+                refusals.append(experiment)
+            elif failure.shares_replica:
+                on_this_replica.append(experiment)
+            elif needs_refusal(failure, procedure.usage, self._plan):
+                after_refusal.append(experiment)
+            else:
+                independent.append(experiment)
+
+        self._hand_over(active_test, independent)
+        if self._carry_out(active_test, procedure, refusals):
+            self._hand_over(active_test, after_refusal)
+            self._carry_out(active_test, procedure, on_this_replica)
 
     def _hand_over(self, active_test: ActiveTest, experiments: Sequence[Experiment]) -> None:
         def run(experiment: Experiment, context: ExperimentContext) -> None:
@@ -192,10 +206,10 @@ class ParallelRun:
         title = active_test.planned.title
         active_test.record(experiment, outcome)
         seconds = round(self._clock.monotonic() - self._began[title], 1)
+        result = replace(active_test.result, seconds=seconds)
         index = [test.title for test in self.report.tests].index(title)
-        self.report = with_test(
-            with_plots(self.report, title, outcome), index, replace(active_test.result, seconds=seconds)
-        )
+        report = with_plots(self.report, title, outcome)
+        self.report = with_test(report, index, result)
         if ends_run(outcome, self._plan):
             self._has_failed_fast = True
             raise FailedFast
@@ -211,18 +225,20 @@ class ParallelRun:
 
 def could_be_load(outcome: Outcome) -> bool:
     """Return whether other replicas could explain a finding, or why a check was not tested."""
-    if failures_in(outcome.verdicts).keys() - _NOT_FROM_LOAD or _unconfirmed(outcome):
+    load_sensitive = failures_in(outcome.verdicts).keys() - _NOT_FROM_LOAD
+    if load_sensitive or _unconfirmed(outcome):
         return True
-    if isinstance(outage := outcome.observed, Outage):
-        if outage.is_probe_removed:  # because of a restart that may not be confirmed
+    observed = outcome.observed
+    if isinstance(observed, Outage):
+        if observed.is_probe_removed:  # because of a restart that may not be confirmed
             return True
-        if outage.usage.no_route and not outcome.problem:  # it would be the same alone
+        if observed.usage.no_route and not outcome.problem:  # it would be the same alone
             return False
-    return any(each.is_missing for each in outcome.verdicts.values())
+    return any(verdict.is_missing for verdict in outcome.verdicts.values())
 
 
 def _unconfirmed(outcome: Outcome) -> set[str]:
-    return {name for name, each in outcome.verdicts.items() if each.needs_repeat}
+    return {name for name, verdict in outcome.verdicts.items() if verdict.needs_repeat}
 
 
 def _needs_only_a_control(outcome: Outcome) -> bool:

@@ -89,4 +89,7 @@ class _ThreadReplicas(Struct):
 
 def _has_started(replica: Replica) -> bool:
     """Return whether a replica has served something. Many servers open their port before they load the application."""
-    return bool(replica.ready) and any(not each.has_failed for each in finished(replica.requests(replica.ready)))
+    if not replica.ready:
+        return False
+    since_ready = finished(replica.requests(replica.ready))
+    return any(not request.has_failed for request in since_ready)

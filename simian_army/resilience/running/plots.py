@@ -22,6 +22,10 @@ _STEPS = (0.1, 0.2, 0.25, 0.5, 1.0, 2.0, 3.0, 5.0, 10.0)
 """The lengths of a bucket. Longer ones are multiples of the last."""
 
 _BEFORE_DELETION = 2.0
+"""How much healthy traffic a shutdown's plot shows first, for comparison."""
+
+_SPARE_BUCKETS = 2
+"""Aligning the buckets with the origin can add one at each end."""
 
 
 def plots_of(observed: Observations) -> list[Plot]:
@@ -29,7 +33,7 @@ def plots_of(observed: Observations) -> list[Plot]:
     if isinstance(observed, Startup):
         plots = list(_startup(observed))
     elif isinstance(observed, Shutdown):
-        plots = [_shutdown(each) for each in (observed, observed.slowed) if each]
+        plots = [_shutdown(shutdown) for shutdown in (observed, observed.slowed) if shutdown]
     elif isinstance(observed, Outage):
         plots = list(_outage(observed))
     else:  # a worker gets no requests
@@ -50,11 +54,12 @@ def _shutdown(shutdown: Shutdown) -> Plot:
     marks = {"deletion": deleted, "drained": deleted + shutdown.drain}
     if termination.ended:
         # Kubernetes truncates exit times to seconds, and a process cannot have exited before its last response.
-        answered = (each.end for each in shutdown.requests if not each.has_failed)
-        marks["kill" if termination.killed else "exit"] = max(termination.ended, deleted, *answered)
-    before = [each for each in shutdown.before if each.end >= deleted - _BEFORE_DELETION]
+        response_times = [request.end for request in shutdown.requests if not request.has_failed]
+        ending = "kill" if termination.killed else "exit"
+        marks[ending] = max(termination.ended, deleted, *response_times)
+    lead_in = [request for request in shutdown.before if request.end >= deleted - _BEFORE_DELETION]
     stage = "slowed_shutdown" if shutdown.slowed_by else "shutdown"
-    return _plot(stage, shutdown.routes, [*before, *shutdown.within_drain, *shutdown.persistent], marks)
+    return _plot(stage, shutdown.routes, [*lead_in, *shutdown.within_drain, *shutdown.persistent], marks)
 
 
 def _outage(outage: Outage) -> Iterator[Plot]:
@@ -69,16 +74,22 @@ def _outage(outage: Outage) -> Iterator[Plot]:
 
 
 def _failure(stage: str, routes: Sequence[Route], period: Period, recovery: Period | None = None) -> Plot:
-    requested = {each.route for each in period.requests}
-    during = [*period.requests, *(each for each in (recovery.requests if recovery else ()) if each.route in requested)]
+    """Plot the routes that were requested during a failure: before it, during it, and in the recovery."""
+    requested = {request.route for request in period.requests}
+
     # The lead-in shows these routes when healthy, so it starts after the last trace of the previous failure.
-    own = [each for each in period.before if each.route in requested]
-    known = _by_index(routes)
-    since = max((each.end for each in own if period.affects(known[each.route], each)), default=0.0)
+    before = [request for request in period.before if request.route in requested]
+    routes_by_index = _by_index(routes)
+    affected = [request for request in before if period.affects(routes_by_index[request.route], request)]
+    healthy_since = max((request.end for request in affected), default=0.0)
+    lead_in = [request for request in before if request.end > healthy_since]
+
+    requests = [*lead_in, *period.requests]
     marks = {"outage": period.began, **_effects(period)}
     if recovery:
+        requests += [request for request in recovery.requests if request.route in requested]
         marks |= {"return": recovery.began} | _effects(recovery)
-    return _plot(stage, routes, [*(each for each in own if each.end > since), *during], marks)
+    return _plot(stage, routes, requests, marks)
 
 
 def _cold_start(stage: str, outage: Outage, start: ColdStart) -> Plot:
@@ -101,48 +112,101 @@ def _effects(period: Period) -> dict[str, float]:
 def _plot(stage: str, routes: Sequence[Route], requests: Sequence[Request], marks: Mapping[str, float]) -> Plot:
     """Count the requests in buckets. The first mark is the origin, and a time of 0 stands for no mark."""
     times = {kind: time for kind, time in marks.items() if time}
-    origin = next(iter(times.values()), min(requests).start if requests else 0.0)
-    # A request that spans two periods appears in both, and its later state counts.
-    latest = {(each.start, each.route, each.position): each for each in sorted(requests, key=lambda each: each.end)}
-    shown = [each for each in latest.values() if "start" not in times or each.end >= origin]
-    moments = [0.0, *(time - origin for time in (*times.values(), *(each.end for each in shown)))]
-    shortest = (max(moments) - min(moments)) / (MAX_BUCKETS - 2)
-    step = next((each for each in _STEPS if each >= shortest), math.ceil(shortest / _STEPS[-1]) * _STEPS[-1])
-    begin = math.floor(min(moments) / step) * step
-    edges = [origin + begin + step * number for number in range(int((max(moments) - begin) / step) + 1)]
-    known = _by_index(routes)
-    keys = sorted({(each.route, bool(each.position)) for each in shown}, key=lambda key: (key[0] == CONNECT, key))
-    lanes = [
-        _lane(known[key[0]], [each for each in shown if (each.route, bool(each.position)) == key], edges, step)
-        for key in keys
-    ]
-    troubled = sorted(lanes, key=lambda lane: not any((*lane.failed, *lane.waiting)))[:MAX_ROUTES]
-    events = sorted((Mark(kind, round(time - origin, 2)) for kind, time in times.items()), key=lambda mark: mark.at)
-    return Plot(stage, round(begin, 2), step, tuple(lane for lane in lanes if lane in troubled), tuple(events))
+    first_request = min(requests).start if requests else 0.0
+    origin = next(iter(times.values()), first_request)
+
+    shown = _latest_states(requests)
+    if "start" in times:  # nothing precedes a replica's start
+        shown = [request for request in shown if request.end >= origin]
+
+    moments = [origin, *times.values(), *(request.end for request in shown)]
+    earliest = min(moments) - origin
+    latest = max(moments) - origin
+    step = _bucket_length(latest - earliest)
+    begin = math.floor(earliest / step) * step
+    bucket_count = int((latest - begin) / step) + 1
+    edges = [origin + begin + step * number for number in range(bucket_count)]
+
+    counts = _count_routes(routes, shown, edges, step)
+    relative_marks = [Mark(kind, round(time - origin, 2)) for kind, time in times.items()]
+    relative_marks.sort(key=lambda mark: mark.at)
+    return Plot(stage, round(begin, 2), step, _most_troubled(counts), tuple(relative_marks))
 
 
-def _lane(route: Route, requests: Sequence[Request], edges: Sequence[float], step: float) -> RouteCounts:
+def _latest_states(requests: Sequence[Request]) -> list[Request]:
+    """Return each request once. One that spans two periods appears in both, and its later state counts."""
+    latest = {}
+    for request in sorted(requests, key=lambda request: request.end):
+        latest[request.start, request.route, request.position] = request
+    return list(latest.values())
+
+
+def _bucket_length(seconds: float) -> float:
+    """Return the shortest round length with which a plot of this duration has at most ``MAX_BUCKETS``."""
+    shortest = seconds / (MAX_BUCKETS - _SPARE_BUCKETS)
+    for step in _STEPS:
+        if step >= shortest:
+            return step
+    return math.ceil(shortest / _STEPS[-1]) * _STEPS[-1]
+
+
+def _count_routes(
+    routes: Sequence[Route], requests: Sequence[Request], edges: Sequence[float], step: float
+) -> list[RouteCounts]:
+    """Count each route's requests, separately for persistent connections. Plain connections come last."""
+    groups = defaultdict[tuple[int, bool], list[Request]](list)
+    for request in requests:
+        is_persistent = bool(request.position)
+        groups[request.route, is_persistent].append(request)
+
+    routes_by_index = _by_index(routes)
+    counts = []
+    for index, is_persistent in sorted(groups, key=lambda group: (group[0] == CONNECT, group)):
+        counts.append(_count_route(routes_by_index[index], groups[index, is_persistent], edges, step))
+    return counts
+
+
+def _most_troubled(counts: Sequence[RouteCounts]) -> tuple[RouteCounts, ...]:
+    """Return the routes that fit in a plot, in their order. Those with failed or waiting requests take priority."""
+
+    def is_healthy(route: RouteCounts) -> bool:
+        return not any(route.failed) and not any(route.waiting)
+
+    chosen = sorted(counts, key=is_healthy)[:MAX_ROUTES]
+    return tuple(route for route in counts if route in chosen)
+
+
+def _count_route(route: Route, requests: Sequence[Request], edges: Sequence[float], step: float) -> RouteCounts:
+    """Count one route's requests in the buckets that begin at ``edges``."""
+
     def bucket(time: float) -> int:
-        return min(max(int((time - edges[0]) / step), 0), len(edges) - 1)
+        number = int((time - edges[0]) / step)
+        return min(max(number, 0), len(edges) - 1)
 
     ok = [0] * len(edges)
     failed = [0] * len(edges)
     waiting = [0] * len(edges)
     failures = []
-    for each in requests:
+    for request in requests:
+        last_bucket = bucket(request.end)
         # The sidecar's own timeout is not a response: the request was still waiting.
-        is_answered = each.error not in (WAITING, TIMEOUT)
-        if is_answered and route.works(each):
-            ok[bucket(each.end)] += 1
-        elif is_answered:
-            failed[bucket(each.end)] += 1
-            failures.append(each)
-        if (overdue := each.start + route.latency + SLOW) <= each.end:
-            for number in range(bucket(overdue), bucket(each.end) + (not is_answered)):
+        is_still_waiting = request.error in (WAITING, TIMEOUT)
+        if not is_still_waiting and route.works(request):
+            ok[last_bucket] += 1
+        elif not is_still_waiting:
+            failed[last_bucket] += 1
+            failures.append(request)
+
+        overdue = request.start + route.latency + SLOW
+        if overdue <= request.end:
+            waited_until = last_bucket + 1 if is_still_waiting else last_bucket
+            for number in range(bucket(overdue), waited_until):
                 waiting[number] += 1
-    longest = round(max(each.seconds for each in requests), 2)
+
+    longest = round(max(request.seconds for request in requests), 2)
     error = usual_error(failures) if failures else ""
-    return RouteCounts(route.path, tuple(ok), tuple(failed), tuple(waiting), longest, error, bool(requests[0].position))
+    is_persistent = bool(requests[0].position)
+    return RouteCounts(route.path, tuple(ok), tuple(failed), tuple(waiting), longest, error, is_persistent)
 
 
 def _by_index(routes: Sequence[Route]) -> Mapping[int, Route]:

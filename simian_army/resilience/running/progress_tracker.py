@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 
 from msgspec import Struct, field
 
 from simian_army.core.clock import Clock
 from simian_army.core.resilience.experiments import Experiment, Position, RunningExperiment, Wait
-from simian_army.core.resilience.model import ResilienceReport
+from simian_army.core.resilience.model import ResilienceReport, ResilienceTest
 from simian_army.core.values import Value, replace
 from simian_army.resilience.estimates import SURVEY, Work, duration_of, event_seconds, work_of
 from simian_army.resilience.planning.plan import Plan
@@ -62,36 +63,50 @@ class ProgressTracker(Struct):
 
     def with_position(self, report: ResilienceReport, plan: Plan) -> ResilienceReport:
         """Return the report with the position of its run, unless that has ended."""
-        tests = report.tests[report.finished :]
-        if not tests:
+        unfinished = report.tests[report.finished :]
+        if not unfinished:
             return report
-        seconds = event_seconds(plan)
-        waiting: list[Work] = []
-        for test in tests:
-            if test.title in self._waiting:
-                events = [each.event for each in self._waiting[test.title] if each not in self._running]
-                waiting += [Work(test.title, event, seconds[event]) for event in events]
-            else:
-                waiting += work_of(plan, test)
-        now = self.clock.monotonic()
-        running = [
-            Work(each.test, experiment.event, max(0.0, each.at + seconds[experiment.event] - now))
-            for experiment, each in self._running.items()
-        ]
+        waiting = self._waiting_work(unfinished, plan)
+        waiting_experiments = [step for step in waiting if step.event != SURVEY]
         position = Position(
             begun=self._begun,
-            total=self._begun + sum(each.event != SURVEY for each in waiting),
-            running=tuple(each.shown for each in self._running.values()),
-            remaining=duration_of([*running, *waiting], self.replicas),
-            at_least=duration_of([each for each in waiting if each.event != SURVEY], self.replicas),
+            total=self._begun + len(waiting_experiments),
+            running=tuple(begun.shown for begun in self._running.values()),
+            remaining=duration_of([*self._running_work(plan), *waiting], self.replicas),
+            at_least=duration_of(waiting_experiments, self.replicas),
             waits=tuple(self._waits.values()),
         )
         return replace(report, position=position)
 
+    def _waiting_work(self, tests: Sequence[ResilienceTest], plan: Plan) -> list[Work]:
+        """Return the steps that have not begun. They are only predicted for a test that has not been prepared."""
+        seconds = event_seconds(plan)
+        work = []
+        for test in tests:
+            if test.title not in self._waiting:
+                work += work_of(plan, test)
+                continue
+            for experiment in self._waiting[test.title]:
+                if experiment not in self._running:
+                    work.append(Work(test.title, experiment.event, seconds[experiment.event]))
+        return work
+
+    def _running_work(self, plan: Plan) -> list[Work]:
+        """Return what is left of each running experiment."""
+        seconds = event_seconds(plan)
+        now = self.clock.monotonic()
+        work = []
+        for experiment, begun in self._running.items():
+            expected_end = begun.at + seconds[experiment.event]
+            work.append(Work(begun.test, experiment.event, max(0.0, expected_end - now)))
+        return work
+
 
 def _describe(active_test: ActiveTest, experiment: Experiment) -> str:
+    """Return an experiment's subject for the progress line: the replica, or the dependency that fails."""
     context = active_test.procedure.context
     if not experiment.dependency:
         return f"the {context.plan.nouns.test_replica}"
-    route = f", requesting {experiment.routes[0]}" if len(experiment.routes) == 1 < len(context.paths) else ""
-    return f"{active_test.planned.label or experiment.dependency}{route}"
+    dependency = active_test.planned.label or experiment.dependency
+    is_one_of_several_routes = len(experiment.routes) == 1 and len(context.paths) > 1
+    return f"{dependency}, requesting {experiment.routes[0]}" if is_one_of_several_routes else dependency
