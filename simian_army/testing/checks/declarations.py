@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import TypeAlias
+from typing import TypeAlias, cast
 
 from simian_army.core.fault_options import FaultOptions
 from simian_army.core.model import Fault, Json, Mark, Target
 from simian_army.core.protocols import FaultKind
+from simian_army.core.proxy_faults import PROXY_POD_FAULTS, ProxyPodFault
 from simian_army.testing.diff import json_error
 from simian_army.testing.lifecycle import FaultHarness, expect
 
@@ -66,8 +67,7 @@ def check_permissions(harness: FaultHarness) -> None:
     """The declared permissions exactly match those used across all test cases.
 
     The class's `permissions` must list every permission that the fault uses at any stage, but may omit read
-    access to targets. Its `revert_permissions` must list those that the revert uses. Its `optional_permissions` may
-    go unused.
+    access to targets. Its `revert_permissions` must list those that the revert uses.
     """
     used, used_by_reverts = _used_permissions(harness)
     # Read this last: it includes read access to each kind of target that has been created so far.
@@ -76,8 +76,7 @@ def check_permissions(harness: FaultHarness) -> None:
     declared = {tuple(permission) for permission in kind.permissions}
     _expect_none(used - always_granted - declared, "the fault uses permissions that it does not declare")
     if not FaultOptions.of(kind).run_tests:  # the suite only creates and deletes a test pod, and runs no tests on it
-        optional = {tuple(permission) for permission in FaultOptions.of(kind).optional_permissions}
-        _expect_none(declared - optional - always_granted - used, "the fault declares `permissions` that it never uses")
+        _expect_none(declared - always_granted - used, "the fault declares `permissions` that it never uses")
     revert_permissions = FaultOptions.of(kind).revert_permissions
     if kind.reversible and revert_permissions is not None:
         declared_for_reverts = {tuple(permission) for permission in revert_permissions}
@@ -131,6 +130,9 @@ def _inject_and_find(harness: FaultHarness, target: Target) -> tuple[Fault, Mark
     harness.settled(lambda: kind.observe(fault))
     if ends_because := FaultOptions.of(kind).ends_because:
         ends_because(fault)
+    if kind.name in PROXY_POD_FAULTS:  # before it restarts the callers, the engine waits for the Service to switch
+        checks = iter([False])  # stop waiting after the first check
+        cast("ProxyPodFault", kind).wait_for_switch(fault, lambda: next(checks, True))
     if kind.reversible:
         harness.world.found(FaultOptions.of(kind).marked_kinds)
     return fault, mark, before
