@@ -68,11 +68,13 @@ class HaltReader(Struct):
         self._await(reading for reading, _ in reads)
 
         halts: list[Halt] = []
+        unknown: list[Halt] = []
         for reading, wanted in reads:
-            halts += _halts_in(reading, wanted)
-        unknown = [
-            self._unknown_halt(reading.source, reading.trouble, wanted) for reading, wanted in reads if reading.trouble
-        ]
+            # Look only once: a read that has timed out may still finish at any moment.
+            if trouble := reading.trouble:
+                unknown.append(self._unknown_halt(reading.source, trouble, wanted))
+            else:
+                halts += [halt for scope, halt in reading.found.items() if scope in wanted]
         return _summarize(halts, unknown)
 
     def last_read(self, platform: str = "", scopes: Collection[str] = (), max_wait: float = 0.0) -> HaltState:
@@ -127,8 +129,9 @@ class HaltReader(Struct):
 
         results = []
         for reading in readings:
-            halts = () if reading.trouble else tuple(reading.found.values())
-            results.append(SourceAnswer(reading.source, halts, reading.trouble))
+            trouble = reading.trouble  # only once, as in ``read_now``
+            halts = () if trouble else tuple(reading.found.values())
+            results.append(SourceAnswer(reading.source, halts, trouble))
         return results
 
     def close(self) -> None:
@@ -200,10 +203,6 @@ def _wanted_scopes(state: SourceState, platform: str, scopes: Collection[str]) -
     if not state.source.platform:
         return FLEET
     return frozenset(scopes) if state.source.platform == platform else frozenset()
-
-
-def _halts_in(reading: SourceReading, scopes: frozenset[str]) -> list[Halt]:
-    return [] if reading.trouble else [halt for scope, halt in reading.found.items() if scope in scopes]
 
 
 def _summarize(halts: Sequence[Halt], unknown: Sequence[Halt]) -> HaltState:

@@ -159,3 +159,18 @@ def test_a_slow_read_changes_nothing_that_a_newer_one_found(
         state.learn(reading, 100.0)
     newest = {scope: reading for reading in readings for scope in reading.scopes or ()}
     assert set(state.found) == {scope for scope, reading in newest.items() if scope in reading.found}
+
+
+def test_halt_from_a_read_that_ends_just_after_its_timeout_is_not_lost(monkeypatch) -> None:
+    hung = FakeSource("file")
+    late = FakeSource("ledger")
+    late.halt("incident 7")
+    reads = []
+
+    def finish_late_read(_scope: str) -> str:
+        reads[1]()
+        return "end file"
+
+    monkeypatch.setattr(hung, "command", finish_late_read)  # called while the results are being collected
+    halt = halt_reader(hung, late, spawn=reads.append).read_now().halt
+    assert halt and halt.reason == "incident 7"
