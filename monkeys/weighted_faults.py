@@ -12,7 +12,10 @@ from simian_army import Fault, Json, Target
 from simian_army.core.values import Value
 
 NO_PARAMS: Json = {}
+
 MAX_WEIGHT = 1_000_000
+"""The largest weight of a fault. At a million to one, the other faults would in practice never be chosen."""
+
 _KEYS = ("fault", "weight", "params")
 _ITEM = "{fault: NAME, weight: N, params: {...}}"
 

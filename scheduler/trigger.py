@@ -28,7 +28,11 @@ from simian_army.core.threads import PeriodicTask
 from simian_army.core.values import Value
 
 MAX_DELAY = timedelta(seconds=10)
-"""How late a scheduled run may start before it is skipped and reported as missed."""
+"""How late a scheduled run may start before it is skipped and reported as missed.
+
+This tolerates a busy process, but a fault never comes long after the time at which its owners expect it.
+"""
+
 SOON = timedelta(seconds=6)
 """How far in advance the scheduler calls ``Callbacks.soon``, which lets the agent prepare for a run."""
 PAUSE = timedelta(seconds=0.3)

@@ -21,7 +21,10 @@ MAX_DAYS = 366
 
 Anything rarer than once a year is as good as never, for which a rate of 0 exists.
 """
+
 MAX_WORKING_DAYS = 60
+"""The longest cooldown in working days, which is about a quarter. The days are counted one by one for each check."""
+
 MAX_DAYS_OFF = 400  # after more than a year of consecutive days off, assume that the calendar has no working days
 
 

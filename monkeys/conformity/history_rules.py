@@ -14,6 +14,7 @@ from simian_army.monkeys.conformity.proofs import command_for, describe_fault
 from simian_army.monkeys.conformity.rule import ALL_WORKLOADS, Problem, Rule
 
 DEFAULT_DAYS = 30
+"""The days after which a workload counts as untested. A month spans several runs of even a weekly monkey."""
 
 # The sample sizes for detecting that a workload recovers more slowly than it used to.
 #

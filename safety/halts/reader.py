@@ -17,7 +17,8 @@ from simian_army.safety.halts.recorder import HaltRecorder
 from simian_army.safety.halts.sources import BrokenSource, HaltSource
 from simian_army.safety.halts.state import FLEET, TIMEOUT, SourceReading, SourceState
 
-CLOSING = 2.0  # seconds that close() waits for reads in progress
+CLOSING = 2.0
+"""The seconds that ``close`` waits for reads in progress. A hung source must not keep the process from exiting."""
 
 
 class SourceAnswer(Value):

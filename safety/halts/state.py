@@ -12,9 +12,17 @@ from simian_army.core.model import Halt
 from simian_army.safety.halts.sources import HaltSource
 
 TIMEOUT = 5.0
-"""How many seconds to wait for a halt source to respond before treating it as unreadable."""
+"""How many seconds to wait for a halt source to respond before treating it as unreadable.
+
+Every injection waits for this read, so a hung source must turn into a denial soon.
+"""
+
 INTEREST = 10.0
-"""How many seconds to keep polling a namespace for halts after the last query about it."""
+"""How many seconds to keep polling a namespace for halts after the last query about it.
+
+Active faults query far more often, so only namespaces without a fault stop being polled.
+"""
+
 FLEET = frozenset({""})
 """The ``scopes`` argument for reading a fleet-wide halt source.
 

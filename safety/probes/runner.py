@@ -20,14 +20,18 @@ FRESH = 3.0
 
 This lets the candidates of one run share a check. If the result is older, the probe runs again.
 """
+
 RENEW = 1.0
-"""The interval, in seconds, at which a check is repeated while a fault is active."""
+"""The seconds between checks while a fault is active, and so about how long a failure can go unnoticed."""
+
 KEPT = 10.0
-"""How long a cached probe result may still be used while it is being refreshed, in seconds."""
+"""How many seconds a cached result may be used while it is being refreshed, so that one slow check ends no fault."""
+
 FORGET = 60.0
 """Seconds after which a result is removed from the cache, so that results for former targets do not accumulate."""
+
 THREADS = 8
-"""The maximum number of checks that run at the same time. Further checks are queued."""
+"""The most checks that run at the same time. Further checks are queued, so that hung probes cannot pile up threads."""
 
 Key: TypeAlias = tuple[str, ...]
 

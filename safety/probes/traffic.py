@@ -22,7 +22,7 @@ from simian_army.results.request_stream import TOO_MANY_REQUESTS, RequestSource,
 from simian_army.results.requests import Unit
 
 TIMEOUT = 2.0
-"""The timeout of each request, in seconds. A slower response counts as a failure."""
+"""The timeout of each request, in seconds. A slower response counts as a failure, so that a hang is noticed quickly."""
 
 SUCCESS = range(200, 400)
 """The status codes that count as success, as in the kubelet's HTTP probes. Redirects are not followed."""

@@ -20,6 +20,8 @@ from simian_army.core.text import decode, one_line
 from simian_army.core.values import Value
 
 MAX_EVENTS = 5000
+"""The most events in one calendar. This bounds the work of expanding them, and allows one a day for over 13 years."""
+
 MAX_REPETITIONS = 1_000_000
 """The limit on the total number of recurrences in a calendar, up to the end of the current year.
 

@@ -26,10 +26,16 @@ if TYPE_CHECKING:
     from simian_army.scheduler.calendars.events import CalendarEvents, Event
 from simian_army.scheduler.local_time import round_up_to_minute
 
-ANSWER_TIMEOUT = 5.0  # seconds that a caller waits for a fetch
+ANSWER_TIMEOUT = 5.0
+"""The seconds that a caller waits for a fetch. The blackout guard is such a caller, and holds up a run meanwhile."""
+
 PARSE_TIMEOUT = 30.0  # further seconds for parsing: 1 MiB takes about 2 s of CPU time, and the agent may be busy
-RETRY_DELAY = 10.0  # minimum seconds between the starts of two fetches after a failure
-HUNG_AFTER = 60.0  # seconds after which a running fetch is abandoned and another may start
+
+RETRY_DELAY = 10.0
+"""The fewest seconds between the starts of two fetches after a failure, so that a failing server is not flooded."""
+
+HUNG_AFTER = 60.0
+"""The seconds after which a running fetch is abandoned and another may start. This exceeds both timeouts together."""
 
 
 class CalendarFeed(Struct, eq=False):
