@@ -47,14 +47,18 @@ class CommandBuilder(Value):
             command = _kubectl_label(target, place, key, value)
         elif target.platform == "aws":
             command = tag_command(target, place, key, value)
+        if command:
+            return command
+
         where = " ".join(map(maybe_quoted, place))
-        return command or (f"set {key}={value} on {where}" if value else f"remove {key} from {where}")
+        return f"set {key}={value} on {where}" if value else f"remove {key} from {where}"
 
     def proxy(self, name: str, *, allowed: bool) -> str:
         """Return the ``platforms.toxiproxy.opt_in`` configuration line that opts the named proxy in or out."""
-        kept = [pattern for pattern in self.proxies if pattern not in (f"!{name}", name)]
-        patterns = ", ".join(f'"{pattern}"' for pattern in [*kept, name if allowed else f"!{name}"])
-        return f"{PROXY_OPT_IN}: [{patterns}]"
+        patterns = [pattern for pattern in self.proxies if pattern not in (f"!{name}", name)]
+        patterns.append(name if allowed else f"!{name}")
+        listed = ", ".join(f'"{pattern}"' for pattern in patterns)
+        return f"{PROXY_OPT_IN}: [{listed}]"
 
 
 def changes(target: Target, denied: Sequence[Verdict], commands: CommandBuilder) -> list[Change]:
@@ -89,8 +93,8 @@ def owned(target: Target, commands: CommandBuilder) -> str:
 
 def has_opted_out(target: Target) -> bool:
     """Return True if the target, one of its owners or its namespace has the opt-out label."""
-    labels = (target.labels, *(level.labels or {} for level in target.levels))
-    return any(of_place.get(OPT_OUT, "false") != "false" for of_place in labels)
+    label_sets = (target.labels, *(level.labels or {} for level in target.levels))
+    return any(labels.get(OPT_OUT, "false") != "false" for labels in label_sets)
 
 
 def nowhere(scope: str, platform: str, commands: CommandBuilder) -> str:
@@ -137,13 +141,18 @@ def _owner(target: Target) -> tuple[str, str]:
     The owner is preferred because a label on a single pod or instance is lost when that target is replaced.
     """
     names = group_names(target)
-    kind, _, name = names[0].removeprefix(f"{target.scope}/").partition("/") if names else ("", "", "")
+    owner = names[0].removeprefix(f"{target.scope}/") if names else ""
+    kind, _, name = owner.partition("/")
+
     if target.platform == "aws":  # a level's name is already in the form that the tag command needs
-        above = [(level.kind, level.name) for level in target.levels if level.kind == kind]
-        if above:
-            return above[0]
+        for level in target.levels:
+            if level.kind == kind:
+                return level.kind, level.name
+
     can_be_labelled = target.platform == "kubernetes" or kind == "AutoScalingGroup"
-    return (kind, name) if names and can_be_labelled else (target.kind, target.name)
+    if names and can_be_labelled:
+        return kind, name
+    return target.kind, target.name
 
 
 def _kubectl_label(target: Target, place: tuple[str, str], key: str, value: str | None) -> str:

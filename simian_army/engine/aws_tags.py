@@ -17,18 +17,18 @@ def tag_command(target: Target, place: tuple[str, str], key: str, value: str | N
     """
     kind, name = place
     region = target.scope.partition("/")[2]
-    tag = {"Key": key, **({"Value": value} if value else {})}
+    tag = {"Key": key, "Value": value} if value else {"Key": key}
     if kind == "instance":
         verb = "create-tags" if value else "delete-tags"
         return aws(f"ec2 {verb} --region {{}} --resources {{}} --tags {{}}", region, name, aws_fields(**tag))
     if kind not in ("asg", "AutoScalingGroup"):
         arn = target.id if kind == target.kind else name
         return _in_ecs(region, arn, key, value) if ":ecs:" in arn else _by_arn(kind, region, arn, key, value)
-    on_group = {"ResourceId": name, "ResourceType": "auto-scaling-group", **tag}
+    group_tag = {"ResourceId": name, "ResourceType": "auto-scaling-group", **tag}
     if value:
         command = "autoscaling create-or-update-tags --region {} --tags {}"
-        return aws(command, region, aws_fields(**on_group, PropagateAtLaunch="false"))
-    return aws("autoscaling delete-tags --region {} --tags {}", region, aws_fields(**on_group))
+        return aws(command, region, aws_fields(**group_tag, PropagateAtLaunch="false"))
+    return aws("autoscaling delete-tags --region {} --tags {}", region, aws_fields(**group_tag))
 
 
 def _by_arn(kind: str, region: str, arn: str, key: str, value: str | None) -> str:
@@ -44,11 +44,12 @@ def _by_arn(kind: str, region: str, arn: str, key: str, value: str | None) -> st
 
 
 def _in_ecs(region: str, arn: str, key: str, value: str | None) -> str:
-    if arn.count("/") < 2 and ":cluster/" not in arn:
-        why = f"{maybe_quoted(arn.rpartition(':')[2])} uses the old ARN format, which does not support tags"
-        return (
-            f"{why}: migrate to the long ARN format, then {f'add tag {key}={value}' if value else f'remove tag {key}'}"
-        )
+    has_old_format = arn.count("/") < 2 and ":cluster/" not in arn  # the long format is TYPE/CLUSTER/NAME
+    if has_old_format:
+        resource = maybe_quoted(arn.rpartition(":")[2])
+        why = f"{resource} uses the old ARN format, which does not support tags"
+        change = f"add tag {key}={value}" if value else f"remove tag {key}"
+        return f"{why}: migrate to the long ARN format, then {change}"
     if value:
         command = "ecs tag-resource --region {} --resource-arn {} --tags {}"
         return aws(command, region, arn, aws_fields(key=key, value=value))

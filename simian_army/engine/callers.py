@@ -28,8 +28,10 @@ def read_callers(context: CheckContext, entry: ConfiguredMonkey, fault: Fault, r
     # An external host has no pods, so the workloads in its blast radius do not provide it.
     providers = () if fault.kind == "dependency-latency" else [target.group, *(pod.group for pod in reach)]
     deadline = context.clock.now() + fault.hold
+    members_by_group = _read_members(entry.platform, search.groups.difference(providers))
+
     callers = dict[Caller, Sequence[Target]]()
-    for _, members in sorted(_read_members(entry.platform, search.groups.difference(providers)).items()):
+    for _, members in sorted(members_by_group.items()):
         member = members[0]
         caller = Caller(
             workload=_reference(member),
@@ -38,7 +40,9 @@ def read_callers(context: CheckContext, entry: ConfiguredMonkey, fault: Fault, r
             is_hidden=entry.only_in not in ("", member.scope),
         )
         callers[caller] = members
-    return KnownCallers(callers, (HIDDEN_GAP,) if search.gaps and entry.only_in else search.gaps)
+    if search.gaps and entry.only_in:
+        return KnownCallers(callers, (HIDDEN_GAP,))
+    return KnownCallers(callers, search.gaps)
 
 
 def reread_callers(entry: ConfiguredMonkey, fault: Fault) -> KnownCallers:

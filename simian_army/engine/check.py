@@ -74,10 +74,11 @@ def check_namespace(entry: ConfiguredMonkey, scene: Scene) -> Sequence[Verdict]:
         return ()
     if (target.platform, target.scope) != ("kubernetes", namespace):
         return (denial(NAMESPACE, f"the target {target.kind} is not in namespace {namespace}"),)
-    if kinds := sorted({plural(other.kind) for other in scene.blast_radius or () if other.scope != namespace}):
+    kinds_outside = sorted({plural(other.kind) for other in scene.blast_radius or () if other.scope != namespace})
+    if kinds_outside:
         reason = (
-            f"the fault also affects {' and '.join(kinds)} outside namespace {namespace}, but a GameDay is restricted "
-            "to its own namespace"
+            f"the fault also affects {' and '.join(kinds_outside)} outside namespace {namespace}, but a GameDay is "
+            "restricted to its own namespace"
         )
         return (denial(NAMESPACE, reason),)
     return (Verdict(NAMESPACE, allowed=True, reason=f"all affected targets are in namespace {namespace}"),)
@@ -150,8 +151,9 @@ def scene_of(
 
 def history_start(context: CheckContext, now: datetime) -> datetime:
     """Return the start of the lookback window in which the guards search for past faults."""
-    starts = (options.looks_back_to for options in context.guards.options)
-    return min([now - LOOK_BACK, *(start(now) for start in starts if start)])
+    starts = [now - LOOK_BACK]
+    starts += [options.looks_back_to(now) for options in context.guards.options if options.looks_back_to]
+    return min(starts)
 
 
 def find_reach(context: CheckContext, entry: ConfiguredMonkey, fault: Fault) -> Sequence[Target]:
@@ -161,9 +163,13 @@ def find_reach(context: CheckContext, entry: ConfiguredMonkey, fault: Fault) -> 
         PlatformError: the platform could not be read.
     """
     reach = context.kinds[fault.kind].blast_radius(fault)
-    selectors = (reach,) if isinstance(reach, Selector) else reach or ()
-    found = {other.id: other for selector in selectors for other in entry.platform.find(selector)}
-    others = [other for other in found.values() if other.id != fault.target.id]
+    selectors = (reach,) if isinstance(reach, Selector) else reach
+
+    affected: dict[str, Target] = {}  # by ID, because several selectors may match the same object
+    for selector in selectors or ():
+        affected |= {other.id: other for other in entry.platform.find(selector)}
+
+    others = [other for other in affected.values() if other.id != fault.target.id]
     return context.kinds.options[fault.kind].mark_swept(fault, others)
 
 

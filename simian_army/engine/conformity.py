@@ -40,18 +40,19 @@ def check_platforms(context: EngineContext, platforms: Mapping[str, Platform]) -
         PlatformError: a platform could not be read.
         LedgerError: a rule needs the fault history, and the ledger could not be read.
     """
-    reporting = [entry for entry in context.monkeys.values() if not entry.monkey.needs.faults]
+    read_only = [entry for entry in context.monkeys.values() if not entry.monkey.needs.faults]
+    entries = read_only or _default_monkeys(context, platforms)
+
     checked: dict[str, Target] = {}
     findings: dict[tuple[str, str, str], Finding] = {}
     gaps: list[str] = []
-    affected = {each.kind for entry in context.monkeys.values() for each in entry.selectors}
-    for entry in reporting or [_for_all(name, platform, affected) for name, platform in platforms.items()]:
-        targets, missing = entry.search()
-        selected = screen_targets(context, entry, targets).eligible if reporting else targets
+    for entry in entries:
+        targets, unreadable = entry.search()
+        selected = screen_targets(context, entry, targets).eligible if read_only else targets
         targets = add_history(context, entry, selected)
         checked |= {target.id: target for target in targets}
-        findings |= {_key(found): found for found in _findings(entry.monkey, targets)}
-        gaps += missing
+        findings |= {_key(finding): finding for finding in _findings(entry.monkey, targets)}
+        gaps += unreadable
     return Findings(list(checked.values()), list(findings.values()), list(dict.fromkeys(gaps)))
 
 
@@ -69,24 +70,32 @@ def check_manifests(
         monkey = pick("monkey", CONFORMITY).create_monkey(with_, KUBERNETES)
         targets = find_in_manifests(manifests, _selectors(monkey, KUBERNETES), namespace)
         checked |= {target.id: target for target in targets}
-        for found in _findings(monkey, targets):
-            manifest = manifests[int(found.target.id)]
-            lines = sorted({manifest.line_of(part) for part in found.parts})
+        for finding in _findings(monkey, targets):
+            manifest = manifests[int(finding.target.id)]
+            lines = sorted({manifest.line_of(part) for part in finding.parts})
             place = {FILE: manifest.file, LINE: manifest.line, LINES: lines}
-            target = replace(found.target, facts={**found.target.facts, **place})
+            target = replace(finding.target, facts={**finding.target.facts, **place})
             # No remedy command: the fix belongs in the file, not in the cluster.
-            findings[_key(found)] = replace(found, target=target, remedy="")
+            findings[_key(finding)] = replace(finding, target=target, remedy="")
     return Findings(list(checked.values()), list(findings.values()))
 
 
 def _findings(monkey: Monkey, targets: Sequence[Target]) -> list[Finding]:
     proposals = monkey.propose(targets, Random(0))  # noqa: S311 - it selects nothing
-    return [found for found in proposals if isinstance(found, Finding)]
+    return [proposal for proposal in proposals if isinstance(proposal, Finding)]
 
 
-def _key(found: Finding) -> tuple[str, str, str]:
+def _key(finding: Finding) -> tuple[str, str, str]:
     """Return a key for deduplicating findings. It includes the detail, since one rule may report several problems."""
-    return found.target.id, found.rule, found.detail
+    return finding.target.id, finding.rule, finding.detail
+
+
+def _default_monkeys(context: EngineContext, platforms: Mapping[str, Platform]) -> list[ConfiguredMonkey]:
+    """Return a default conformity monkey for each platform."""
+    targeted_kinds = set[str]()
+    for entry in context.monkeys.values():
+        targeted_kinds.update(selector.kind for selector in entry.selectors)
+    return [_for_all(name, platform, targeted_kinds) for name, platform in platforms.items()]
 
 
 def _for_all(name: str, platform: Platform, affected: Collection[str]) -> ConfiguredMonkey:

@@ -12,7 +12,7 @@ from msgspec import Struct, field
 
 from simian_army.core.backends import Ledger
 from simian_army.core.errors import AlreadyThere
-from simian_army.core.events import NO_RUN, AuditEvent, EventFactory, Phase
+from simian_army.core.events import NO_RUN, Attempt, AuditEvent, EventFactory, Phase
 from simian_army.core.model import Fault, Finding, Target
 from simian_army.core.origin import seen_from
 from simian_army.core.payloads import FindingData
@@ -59,14 +59,15 @@ class Due(Value):
         """
         if not self.groups:
             return proposals
-        in_order = list(proposals)
-        rounds = _rounds(in_order, self.groups)
-        front = sorted(rounds, key=lambda index: rounds[index])  # stable, so the order within a round is preserved
+        proposed = list(proposals)
+        round_of = _rounds(proposed, self.groups)
+        overdue = sorted(round_of, key=lambda index: round_of[index])  # stable, so each round keeps its order
         if not want:
-            return [in_order[index] for index in front]
-        front = front[:FIRST]
-        rest = set(range(len(in_order))) - set(front)
-        return [in_order[index] for index in (*front, *sorted(rest))]
+            return [proposed[index] for index in overdue]
+
+        front = overdue[:FIRST]
+        rest = sorted(set(range(len(proposed))) - set(front))
+        return [proposed[index] for index in (*front, *rest)]
 
 
 class DueAfter(Value):
@@ -97,30 +98,35 @@ class DueAfter(Value):
         Raises:
             LedgerError: the ledger cannot be read.
         """
-        limits = [(self.fleet, ""), (self.monkeys.get(entry), entry)]
+        limits = [(self.fleet, ""), (self.monkeys.get(entry), entry)]  # the fleet's limit names no monkey
         configured = [(limit, monkey) for limit, monkey in limits if limit is not None]
-        groups = dict.fromkeys(target.group for target in candidates if target.group) if configured else {}
+        if not configured:
+            return Due()
+        groups = dict.fromkeys(target.group for target in candidates if target.group)
         if not groups:
             return Due()
-        opted_in = self.opted.all()
+
+        opted_in_since = self.opted.all()
         longest = max(limit for limit, _ in configured)
-        attempts = [attempt for attempt in self.ledger.attempts(now - longest) if attempt.phase is not Phase.DENIED]
-        attempts = [attempt for attempt in attempts if not attempt.is_restart]  # a restart tests nothing
-        attempts = seen_from(self.cluster_uid, attempts)
+        attempts = self._faults_since(now - longest)
+
         due: dict[str, str] = {}
         for limit, monkey in configured:
-            recent = {
-                attempt.group
-                for attempt in attempts
-                if monkey in ("", attempt.entry) and (attempt.open or now - attempt.at < limit)
-            }
-            without_fault = [group for group in groups if group not in recent and group in opted_in]
-            due |= {
-                group: _reason(opted_in[group], limit, monkey)
-                for group in without_fault
-                if now - opted_in[group] >= limit
-            }
+            by_monkey = [attempt for attempt in attempts if monkey in ("", attempt.entry)]
+            had_fault = {attempt.group for attempt in by_monkey if attempt.open or now - attempt.at < limit}
+            for group in groups:
+                since = opted_in_since.get(group)
+                if since is None or group in had_fault:
+                    continue
+                if now - since >= limit:
+                    due[group] = _reason(since, limit, monkey)
         return Due(due)
+
+    def _faults_since(self, since: datetime) -> Sequence[Attempt]:
+        """Return this cluster's faults, without denied ones and without restarts of callers, which test nothing."""
+        attempts = self.ledger.attempts(since)
+        faults = [attempt for attempt in attempts if attempt.phase is not Phase.DENIED and not attempt.is_restart]
+        return seen_from(self.cluster_uid, faults)
 
 
 class _LastEvent(Value):
@@ -203,7 +209,12 @@ class OptInHistory(Struct):
 
 
 def _event(rule: str, group: str, last: _LastEvent | None, event_factory: EventFactory, entry: str) -> AuditEvent:
-    detail = f"{group} opted {'out' if rule == OPTED_OUT else 'in'}{' again' if last and rule == OPTED_IN else ''}"
+    if rule == OPTED_OUT:
+        detail = f"{group} opted out"
+    elif last:
+        detail = f"{group} opted in again"
+    else:
+        detail = f"{group} opted in"
     key = f"{rule}/{group}/after-{last.seq}" if last else f"{rule}/{group}"
     run = replace(NO_RUN, entry=entry)
     data = FindingData(rule=rule, severity="info", group=group, detail=detail)

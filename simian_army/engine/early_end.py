@@ -28,12 +28,12 @@ from simian_army.engine.guards import ask_guards, denials
 from simian_army.engine.revert import MAX_UNCHECKED, OpenFault
 
 MAX_HALT_UNKNOWN = 30.0
-"""If the halt state cannot be read for this many seconds, all active faults are reverted."""
+"""If the halt state cannot be read for this many seconds, all active faults are reverted, since a halt may be set."""
 
 CONFIRM_EVERY = 10.0
 """Seconds between calls to a fault kind's ``confirm`` method while its fault is active.
 
-The calls act as a heartbeat: some faults end automatically if the calls stop.
+The calls act as a heartbeat: a proxy pod ends its fault after 60 s without one, so a few of them may fail.
 """
 
 
@@ -138,11 +138,14 @@ def consent_objection(context: CheckContext, entry: ConfiguredMonkey, fault: Fau
         callers=callers,
     )
     denied = denials((*ask_guards(context.guards.while_held, scene), *check_namespace(entry, scene)))
+    if not denied:
+        return NO_REASON
+
     text = "; ".join(f"{denial.guard}: {explain(denial)}" for denial in denied)
-    halt = next((denial for denial in denied if denial.code in (Code.HALTED, Code.HALT_UNKNOWN)), None)
-    if halt:
-        return Reason(Code.HALTED, text, scope=halt.scope)
-    return Reason(Code.DENIED, text) if denied else NO_REASON
+    for denial in denied:
+        if denial.code in (Code.HALTED, Code.HALT_UNKNOWN):
+            return Reason(Code.HALTED, text, scope=denial.scope)
+    return Reason(Code.DENIED, text)
 
 
 def check_consent(open_fault: OpenFault, objection: Callable[[HeldFault], Reason]) -> Reason:
@@ -229,9 +232,9 @@ class SleepDetector(Struct):
         If it was, return the reason for ending all active faults. Otherwise, return ``NO_REASON``.
         """
         now = self.clock.monotonic()
-        last = self._last
+        elapsed = now - self._last
         self._last = now
-        if now - last < MAX_UNCHECKED:
+        if elapsed < MAX_UNCHECKED:
             return NO_REASON
-        text = f"the agent was unresponsive for {now - last:.0f} s, so the safety checks did not run"
+        text = f"the agent was unresponsive for {elapsed:.0f} s, so the safety checks did not run"
         return Reason(Code.CONSENT_UNCHECKED, text)

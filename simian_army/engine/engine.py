@@ -76,11 +76,11 @@ class Engine(Value):
         """
         run = new_run(self.context, entry, at, request)
         try:
-            found = find_candidates(self.context, entry, only)
+            candidates = find_candidates(self.context, entry, only)
         except PlatformError as error:
             record_find_error(self.context, run, error)
             return Outcome(run, Candidates.none(), error=str(error))
-        return self.fire_among(found, entry, run, on_warnings)
+        return self.fire_among(candidates, entry, run, on_warnings)
 
     def fire_at(
         self,
@@ -100,8 +100,8 @@ class Engine(Value):
             PlatformError: no targets could be read.
             LedgerError: the ledger cannot be written; nothing more is injected.
         """
-        found = find_candidates(self.context, entry, named=name)
-        return self.fire_among(found, entry, new_run(self.context, entry, at, request), on_warnings)
+        candidates = find_candidates(self.context, entry, named=name)
+        return self.fire_among(candidates, entry, new_run(self.context, entry, at, request), on_warnings)
 
     def fire_among(
         self,
@@ -143,7 +143,8 @@ class Engine(Value):
             reports=reports_only,
             gaps=found.gaps,
         )
-        if outcome.denied or not (outcome.taken or outcome.waiting or reports_only):
+        has_result = outcome.taken or outcome.waiting or reports_only
+        if outcome.denied or not has_result:
             record_summary(context, outcome)
         if context.leads:
             context.publish(outcome)
@@ -190,11 +191,13 @@ class Engine(Value):
         takes_baseline = self.fault_holder.measurements.takes_baseline(run)
         measured = self.fault_holder.measurements.begin(run, fault, peers)
         with self.in_flight.under_way(run.id, fault.target.id), measured as problem:
-            why = self._reason_to_stop(run)  # again, because a baseline takes seconds
-            if why or problem:
-                return checked.denied(fault.kind, why, final=True) if why else checked.denied("probes", problem)
+            if why := self._reason_to_stop(run):  # again, because a baseline takes seconds
+                return checked.denied(fault.kind, why, final=True)
+            if problem:
+                return checked.denied("probes", problem)
             if takes_baseline:  # meanwhile an owner may have opted out, or a pod may have failed
-                checked = replace(check(replace(fault, undo=None)), approved=checked.approved)
+                rechecked = check(replace(fault, undo=None))
+                checked = replace(rechecked, approved=checked.approved)
             return self._record_and_inject(run, checked) if checked.taken else checked
 
     def _record_and_inject(self, run: Run, checked: CheckedFault) -> CheckedFault:
@@ -208,11 +211,14 @@ class Engine(Value):
             self.fault_holder.release(held)
             record_withdrawal(context, held, injection.refused)
             return checked.denied(fault.kind, injection.refused)
-        if injection.done and fault.is_test:
+        if not injection.done:  # it may have been applied, so the holder already has it
+            return checked
+
+        if fault.is_test:
             self.fault_holder.tests.start(held)
-        elif injection.done and checked.restarts:
+        elif checked.restarts:
             self._start_restarts(held, checked.restarts)
-        elif injection.done and not is_followed(context, fault):
+        elif not is_followed(context, fault):
             self.fault_holder.expect_effect(held)
             if evidence := observe_effect(context, held, lambda: self.fault_holder.was_stopped(held)):
                 self.fault_holder.note_effect(held, evidence)
@@ -238,4 +244,6 @@ class Engine(Value):
     def _reason_to_stop(self, run: Run) -> str:
         """Return why a run must stop injecting, or an empty string if it may continue."""
         ended = self.fault_holder.why_ended(run.id)
-        return STOPPING if self.context.stopping.is_set() else ended.text and f"the run was stopped: {ended}"
+        if self.context.stopping.is_set():
+            return STOPPING
+        return f"the run was stopped: {ended}" if ended.text else ""

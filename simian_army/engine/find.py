@@ -29,10 +29,10 @@ def find_and_warn(entry: ConfiguredMonkey) -> list[Target]:
     Raises:
         PlatformError: no namespace, region or server could be read.
     """
-    found, gaps = entry.search()
+    targets, gaps = entry.search()
     if gaps:
         warn("some targets could not be read", monkey=entry.name, missing="; ".join(gaps))
-    return found
+    return targets
 
 
 def find_targets(entry: ConfiguredMonkey) -> tuple[list[Target], list[str]]:
@@ -41,8 +41,8 @@ def find_targets(entry: ConfiguredMonkey) -> tuple[list[Target], list[str]]:
     Raises:
         PlatformError: no namespace, region or server could be read.
     """
-    found, gaps = entry.search()
-    return sorted_by_id(found), gaps
+    targets, gaps = entry.search()
+    return sorted_by_id(targets), gaps
 
 
 def find_selected(entry: ConfiguredMonkey, name: str, found: Sequence[Target]) -> Target:
@@ -100,20 +100,21 @@ def find_candidates(context: CheckContext, entry: ConfiguredMonkey, only: str = 
         only = _find_named(entry, named, targets, gaps).id
         if entry.use == RESILIENCE:  # a test concerns one workload, so other kinds and namespaces are irrelevant
             gaps = []
-    everyone = add_history(context, entry, targets)
-    found = [target for target in everyone if only in ("", target.id, target.group)]
-    candidates = screen_targets(context, entry, found)
+    all_targets = add_history(context, entry, targets)
+    matching = [target for target in all_targets if only in ("", target.id, target.group)]
+    candidates = screen_targets(context, entry, matching)
     if only:
-        candidates = replace(candidates, around=everyone)  # a percentage of a group still counts all its members
-    return FoundCandidates(candidates, Neighbours.of(candidates), digest(found), gaps, not (only or gaps))
+        candidates = replace(candidates, around=all_targets)  # a percentage of a group still counts all its members
+    is_complete = not only and not gaps
+    return FoundCandidates(candidates, Neighbours.of(candidates), digest(matching), gaps, is_complete)
 
 
 def _find_named(entry: ConfiguredMonkey, name: str, targets: Sequence[Target], gaps: Sequence[str]) -> Target:
+    if not gaps:
+        return find_selected(entry, name, targets)
     try:
-        return find_by_name(name, targets) if gaps else find_selected(entry, name, targets)
+        return find_by_name(name, targets)
     except UsageError as error:
-        if not gaps:
-            raise
         raise UsageError(
             f"{error}\nThe target may be in a namespace, region or server that could not be read: {'; '.join(gaps)}"
         ) from error
@@ -127,6 +128,6 @@ def _is_excluded(entry: ConfiguredMonkey, name: str) -> bool:
     scopes = (entry.only_in or "*",)
     unfiltered = tuple(dict.fromkeys(Selector(selector.kind, scopes) for selector in entry.selectors))
     with suppress(PlatformError):
-        found, _ = replace(entry, selectors=unfiltered).search()
-        return any(is_called(name, target) for target in found)
+        targets, _ = replace(entry, selectors=unfiltered).search()
+        return any(is_called(name, target) for target in targets)
     return False

@@ -41,7 +41,10 @@ Within these limits, the interval is one fifth of the time since the fault ended
 """
 
 MAX_GROUPS = 50
-"""The maximum number of groups checked in one pass. Those with the earliest deadline come first."""
+"""The maximum number of groups checked in one pass. Those with the earliest deadline come first.
+
+The groups are read one after another, and no outcome is written until the pass is over.
+"""
 
 MAX_NAMED = 5
 """The maximum number of affected groups that a message lists."""
@@ -91,8 +94,9 @@ class PendingResult(Struct):
 
         A group that was still unhealthy at the last regular check before the limit is not excused by a later error.
         """
-        _, longest = CHECK_EVERY
-        return bool(self.reads.error) and self.reads.unhealthy_at < self.since + self.limit - longest
+        _, longest_interval = CHECK_EVERY
+        last_regular_check = self.since + self.limit - longest_interval
+        return bool(self.reads.error) and self.reads.unhealthy_at < last_regular_check
 
     @property
     def key(self) -> Key:
@@ -150,10 +154,11 @@ class GroupRecoveryCheck(Struct):
 
         Return a JUDGED event for each fault whose outcome is already known.
         """
-        new = [update for update in updates if not update[0].judged]
-        return self._known(
-            [event for open_fault, phase, data in new for event in self._judge_end(open_fault, phase, data)]
-        )
+        unjudged = [(open_fault, phase, data) for open_fault, phase, data in updates if not open_fault.judged]
+        outcomes = list[AuditEvent]()
+        for open_fault, phase, data in unjudged:
+            outcomes += self._judge_end(open_fault, phase, data)
+        return self._known(outcomes)
 
     def overdue(self, open_fault: OpenFault) -> list[AuditEvent]:
         """Check whether a group has missed its deadline to recover from an irreversible fault, such as an eviction.
@@ -172,15 +177,23 @@ class GroupRecoveryCheck(Struct):
         Raises:
             LedgerError: the ledger cannot be read.
         """
-        known = self._unwritten()
+        ours = self._unwritten()
         unjudged = [(intent, end) for intent, end in self.context.ledger.without_outcome() if end]
-        known |= self._unwritten()  # read again: results may have been written, and faults ended, since
-        new = [(intent, end) for intent, end in unjudged if (intent.run, intent.target) not in known]
+        ours |= self._unwritten()  # read again: results may have been written, and faults ended, since
+        abandoned = [(intent, end) for intent, end in unjudged if (intent.run, intent.target) not in ours]
+
         # A workload of the same name in this cluster says nothing about a fault in another cluster.
-        new = [(intent, end) for intent, end in new if not was_injected_elsewhere(self.context.kinds.platforms, intent)]
-        for run in {intent.run: run_of(intent) for intent, _ in new}.values():
+        platforms = self.context.kinds.platforms
+        abandoned = [(intent, end) for intent, end in abandoned if not was_injected_elsewhere(platforms, intent)]
+
+        runs = {intent.run: run_of(intent) for intent, _ in abandoned}
+        for run in runs.values():
             self.measurements.resume(run)
-        self.write(*self._known([event for intent, end in new for event in self._take_over(intent, end)]))
+
+        outcomes = list[AuditEvent]()
+        for intent, end in abandoned:
+            outcomes += self._take_over(intent, end)
+        self.write(*self._known(outcomes))
 
     def _unwritten(self) -> set[Key]:
         """Return the keys of the faults that have ended, but whose outcome this process has yet to record."""
@@ -247,10 +260,10 @@ class GroupRecoveryCheck(Struct):
         """
         with self._lock:
             waiting = dict(self._waiting)
-        over = {key: event for key, event in waiting.items() if self._closed or not self.waits_for_pods(event)}
-        self.write(*[event for event in over.values() if not self.measurements.keep(event)])
+        released = {key: event for key, event in waiting.items() if self._closed or not self.waits_for_pods(event)}
+        self.write(*[event for event in released.values() if not self.measurements.keep(event)])
         with self._lock:
-            self._waiting = {key: event for key, event in self._waiting.items() if key not in over}
+            self._waiting = {key: event for key, event in self._waiting.items() if key not in released}
 
     def close(self) -> None:
         """Stop checking for recovery. The next Simian Army process takes over any unfinished checks."""
@@ -268,10 +281,12 @@ class GroupRecoveryCheck(Struct):
         return [event for event in known if not self.measurements.keep(event)]
 
     def _must_wait(self, now: float) -> bool:
+        """Return True while reverts are running, unless they have delayed the checks for ``MAX_REVERT_WAIT``."""
         if not self.is_reverting():
             self._waiting_since = None
             return False
-        self._waiting_since = now if self._waiting_since is None else self._waiting_since
+        if self._waiting_since is None:
+            self._waiting_since = now
         return now - self._waiting_since < MAX_REVERT_WAIT
 
     def _due_groups(self) -> list[list[PendingResult]]:
@@ -281,9 +296,12 @@ class GroupRecoveryCheck(Struct):
         with self._lock:
             for pending in sorted(self._pending.values(), key=lambda pending: pending.since + pending.limit):
                 groups.setdefault(pending.group, []).append(pending)
-        return [faults for faults in groups.values() if any(now >= pending.next_check for pending in faults)][
-            :MAX_GROUPS
-        ]
+
+        def is_due(faults: Sequence[PendingResult]) -> bool:
+            return any(now >= pending.next_check for pending in faults)
+
+        due = [faults for faults in groups.values() if is_due(faults)]
+        return due[:MAX_GROUPS]
 
     def _check_group(self, faults: Sequence[PendingResult]) -> dict[Key, AuditEvent]:
         try:
@@ -296,9 +314,15 @@ class GroupRecoveryCheck(Struct):
 
     def _reach_health(self, faults: Sequence[PendingResult]) -> Mapping[str, Health]:
         """Return the health of each group that these faults affected indirectly and that has not yet recovered."""
-        missing = sorted({name for pending in faults for name in pending.missing})
+        unrecovered = set[str]()
+        for pending in faults:
+            unrecovered.update(pending.missing)
+        if not unrecovered:
+            return {}
+
+        missing = sorted(unrecovered)
         try:
-            return self.groups_health(faults[0].target.platform, missing) if missing else {}
+            return self.groups_health(faults[0].target.platform, missing)
         except Exception as error:  # noqa: BLE001 - a group that cannot be checked has not recovered
             detail = f"the health of {missing[0]} could not be read: {error}"
             return dict.fromkeys(missing, UnreadHealth(whole=False, ready=0, wanted=0, detail=detail))
@@ -306,27 +330,34 @@ class GroupRecoveryCheck(Struct):
     def _judge(self, pending: PendingResult, health: Health, reach: Mapping[str, Health]) -> AuditEvent | None:
         """Return the fault's JUDGED event if its outcome is known, or else schedule the next check."""
         now = self.context.clock.monotonic()
-        passed = now - pending.since
+        elapsed = now - pending.since
+        is_overdue = elapsed > pending.limit
         awaited = [health, *(reach.get(name) for name in pending.missing)]
         _note_reads(pending.reads, awaited, now)
-        uncounted = [each.detail for each in awaited if each and each.is_uncounted]
-        if passed > pending.limit and uncounted and all(each and each.whole is not False for each in awaited):
+
+        # If the only obstacle is a group whose desired size is unknown, the outcome is inconclusive.
+        uncounted = [group.detail for group in awaited if group and group.is_uncounted]
+        none_is_unhealthy = all(group and group.whole is not False for group in awaited)
+        if is_overdue and uncounted and none_is_unhealthy:
             unseen = Reason(Code.RECOVERY_UNSEEN, f"recovery could not be confirmed: {uncounted[0]}")
             pending.inconclusive = pending.inconclusive or unseen
-            return self._results.clean(pending, health, passed)
-        if passed > pending.limit and (pending.missing or health.whole is not None):
-            first = (
-                "" if pending.checked else f" (the first health check did not run until {passed:.0f} s after the fault)"
-            )
-            return self._results.late(pending, _unhealthy_groups(pending, health, reach) + first)
+            return self._results.clean(pending, health, elapsed)
+
+        expects_recovery = pending.missing or health.whole is not None
+        if is_overdue and expects_recovery:
+            detail = _unhealthy_groups(pending, health, reach)
+            if not pending.checked:
+                detail += f" (the first health check did not run until {elapsed:.0f} s after the fault)"
+            return self._results.late(pending, detail)
+
         # A group whose health can never be known, such as a bare Job, must not stop the fault from being judged.
         recovered = [name for name in pending.missing if name in reach and _is_settled(reach[name])]
-        pending.recovered |= dict.fromkeys(recovered, max(0.0, passed))
+        pending.recovered |= dict.fromkeys(recovered, max(0.0, elapsed))
         if _is_settled(health) and not pending.missing:
-            return self._results.clean(pending, health, passed)
-        shortest, longest = CHECK_EVERY
+            return self._results.clean(pending, health, elapsed)
+
         pending.checked = True
-        pending.next_check = now + min(longest, max(shortest, passed / 5))
+        pending.next_check = now + _check_interval(elapsed)
         return None
 
     def _judge_end(self, open_fault: OpenFault, phase: Phase, data: EndData) -> Iterator[AuditEvent]:
@@ -352,8 +383,8 @@ class GroupRecoveryCheck(Struct):
             )
             return
         # Clamp to 0, so that a wall clock that was set back does not give the group extra time.
-        passed = max(0.0, (self.context.clock.now() - end.at).total_seconds())
-        since = self.context.clock.monotonic() - passed
+        elapsed = max(0.0, (self.context.clock.now() - end.at).total_seconds())
+        since = self.context.clock.monotonic() - elapsed
         pending = PendingResult(
             run, fault.target, fault.kind, since, seconds, fault.groups, cluster=cluster_of(fault.origin)
         )
@@ -388,9 +419,12 @@ class ResultWriter(Value):
         if phase is Phase.CLOSED and not data.is_forced:
             return self._of_recovery(pending, detail, data.recovered)
         # The outcome is bad, so that the group gets no more faults, but no harm has been shown.
-        result = OutcomeData(result="inconclusive" if phase is Phase.UNKNOWN else "")
-        code = Code.INJECTION_UNKNOWN if phase is Phase.UNKNOWN else Code.NOT_REVERTED
-        text = "; ".join(filter(None, (_end_in_words(phase, data), detail)))
+        is_unknown = phase is Phase.UNKNOWN
+        result = OutcomeData(result="inconclusive" if is_unknown else "")
+        code = Code.INJECTION_UNKNOWN if is_unknown else Code.NOT_REVERTED
+        text = _end_in_words(phase, data)
+        if detail:
+            text += f"; {detail}"
         return self.note(pending, BAD, Reason(code, text), more=result)
 
     def clean(self, pending: PendingResult, health: Health, passed: float) -> AuditEvent:
@@ -403,8 +437,11 @@ class ResultWriter(Value):
             return self.note(pending, outcome, pending.inconclusive, passed if health.whole else None)
         if health.whole:
             return self.note(pending, CLEAN, Reason(Code.RECOVERED, health.detail), passed)
-        count = len(pending.groups)
-        recovered = f"{count} affected group{'s' * (count > 1)} recovered" if count else health.detail
+        # The target, such as a node, has no health of its own, so there is no recovery time.
+        recovered = health.detail
+        if count := len(pending.groups):
+            noun = "groups" if count > 1 else "group"
+            recovered = f"{count} affected {noun} recovered"
         return self.note(pending, CLEAN, Reason(Code.RECOVERED, f"reverted; {recovered}", recovered))
 
     def late(self, pending: PendingResult, detail: str) -> AuditEvent:
@@ -472,6 +509,12 @@ def _note_reads(reads: HealthReads, awaited: Sequence[Health | None], now: float
         reads.error = unconfirmed[0].detail
 
 
+def _check_interval(elapsed: float) -> float:
+    """Return the seconds until the next health check, which grow with the time since the fault ended."""
+    shortest, longest = CHECK_EVERY
+    return min(longest, max(shortest, elapsed / 5))
+
+
 def _is_settled(health: Health) -> bool:
     """Return True if there is no need to wait for the group to recover.
 
@@ -493,7 +536,14 @@ def _end_in_words(phase: Phase, data: EndData) -> str:
 
 def _unhealthy_groups(pending: PendingResult, health: Health, reach: Mapping[str, Health]) -> str:
     """Return a message that describes the health of each group that has not recovered."""
-    details = [health.detail] if health.whole is False or not pending.missing else []
-    details += [reach[name].detail if name in reach else f"{name}: no response" for name in pending.missing[:MAX_NAMED]]
-    more = len(pending.missing) - MAX_NAMED
-    return "; ".join(details) + (f"; and {counted(more, 'more affected group')}" if more > 0 else "")
+    details = list[str]()
+    if health.whole is False or not pending.missing:
+        details.append(health.detail)
+    for name in pending.missing[:MAX_NAMED]:
+        group_health = reach.get(name)
+        details.append(group_health.detail if group_health else f"{name}: no response")
+
+    unnamed = len(pending.missing) - MAX_NAMED
+    if unnamed > 0:
+        details.append(f"and {counted(unnamed, 'more affected group')}")
+    return "; ".join(details)

@@ -68,12 +68,14 @@ def add_history(context: CheckContext, entry: ConfiguredMonkey, targets: Sequenc
 
 def _with_last_tests(context: CheckContext, workloads: Sequence[Target]) -> list[Target]:
     tested = read_tests(context.ledger, context.cluster_uid, context.clock.now() - HISTORY_DAYS * DAY)
-    last = {
-        group: (tests.last_run.timestamp(), None if tests.is_due_again else tests.last_revision)
-        for group, tests in tested.items()
-        if tests.last_run
-    }
-    return [replace(each, facts={**each.facts, LAST_TEST: last.get(each.group)}) for each in workloads]
+    last_tests = dict[str, tuple[float, str | None]]()
+    for group, tests in tested.items():
+        if tests.last_run:
+            revision = None if tests.is_due_again else tests.last_revision
+            last_tests[group] = (tests.last_run.timestamp(), revision)
+    return [
+        replace(workload, facts={**workload.facts, LAST_TEST: last_tests.get(workload.group)}) for workload in workloads
+    ]
 
 
 def read_faults(
@@ -89,30 +91,49 @@ def read_faults(
         LedgerError: the ledger cannot be read.
     """
     since = now - HISTORY_DAYS * DAY
+    steady_states, requests = _read_conclusions(ledger, since)
+
+    faults: dict[tuple[str, str, str], PastFault] = {}  # by group, run and target, oldest first
+    for event in ledger.read({"phase": Phase.JUDGED}, since=since):
+        if event.embedded != embedded or event.dry_run or event.run in ignored:
+            continue
+        steady_state = steady_states.get(event.run, "")
+        has_requests_by_workload = any(totals.group for totals in requests.get(event.run, ()))
+        if has_requests_by_workload and OutcomeData.of(event).outcome == CLEAN:
+            steady_state = "held"  # at most the Service of another fault's workload failed
+        days_ago = max(0.0, (now - event.at) / DAY)
+        for group, outcome, seconds in _outcomes(event, steady_state):
+            key = group, event.run, event.target
+            faults.pop(key, None)  # harm detected later replaces the first outcome
+            faults[key] = PastFault(OutcomeData.of(event).fault, event.run, days_ago, outcome, seconds, steady_state)
+    return _by_group(faults, requests)
+
+
+def _read_conclusions(ledger: Ledger, since: datetime) -> tuple[Mapping[str, str], Mapping[str, list[RequestTotals]]]:
+    """Return each run's steady-state result and its measured requests, both by run ID."""
     steady_states = dict[str, str]()
     requests = defaultdict[str, list[RequestTotals]](list)
     for event in ledger.read({"phase": Phase.CONCLUDED}, since=since):
         data = SteadyStateData.of(event)
         steady_states[event.run] = data.result
-        for run in (event.run, *(data.runs if data.result == "held" else ())):
+        runs = [event.run]
+        if data.result == "held":  # the requests then count for every run of the game day
+            runs += data.runs
+        for run in runs:
             requests[run] += conclusion_of(event.data).requests
-    found: dict[tuple[str, str, str], PastFault] = {}
-    for event in ledger.read({"phase": Phase.JUDGED}, since=since):
-        if event.embedded != embedded or event.dry_run or event.run in ignored:
-            continue
-        steady_state = steady_states.get(event.run, "")
-        days = max(0.0, (now - event.at) / DAY)
-        if any(each.group for each in requests.get(event.run, ())) and OutcomeData.of(event).outcome == CLEAN:
-            steady_state = "held"  # at most the Service of another fault's workload failed
-        for group, outcome, seconds in _outcomes(event, steady_state):
-            fault = PastFault(OutcomeData.of(event).fault, event.run, days, outcome, seconds, steady_state)
-            key = group, event.run, event.target
-            found.pop(key, None)  # harm detected later replaces the first outcome
-            found[key] = fault
+    return steady_states, requests
+
+
+def _by_group(
+    faults: dict[tuple[str, str, str], PastFault], requests: Mapping[str, list[RequestTotals]]
+) -> Mapping[str, Sequence[PastFault]]:
+    """List each group's faults, newest first, and add the requests that were sent to the group in each fault's run."""
+    affected = {(group, run) for group, run, _ in faults}
+    groups_per_run = Counter(run for _, run in affected)
+
     by_group: defaultdict[str, list[PastFault]] = defaultdict(list)
-    workloads = Counter(run for _, run in {key[:2] for key in found})
-    for (group, run, _), fault in reversed(found.items()):
-        sent, probes = requests_to(group, requests.get(run, ()), is_alone=workloads[run] == 1)
+    for (group, run, _), fault in reversed(faults.items()):
+        sent, probes = requests_to(group, requests.get(run, ()), is_alone=groups_per_run[run] == 1)
         by_group[group].append(replace(fault, requests=sent, probes=probes))
     return by_group
 
@@ -139,13 +160,17 @@ def _outcomes(event: AuditEvent, steady_state: str) -> Iterator[tuple[str, str, 
     if data.only_callers_failed:  # the fault was cut short, but its target did not fail
         outcome = INCONCLUSIVE
     seconds = data.recovered
-    lost = data.unrecovered
-    reached = data.group_seconds
+    unrecovered = data.unrecovered
+    recovery_times = data.group_seconds
+
     if group := data.group:
         proves_nothing = outcome == CLEAN and seconds is None and steady_state != "held"
         yield group, INCONCLUSIVE if proves_nothing else outcome, seconds
-    for name in lost:
+    for name in unrecovered:
         yield name, BAD, None
-    for name, after in reached.items():
-        was_lost_elsewhere = outcome == BAD and lost and steady_state != "broken"
-        yield name, CLEAN if was_lost_elsewhere else outcome, after
+
+    # A group that recovered is not blamed for the groups that did not.
+    failed_elsewhere = outcome == BAD and unrecovered and steady_state != "broken"
+    outcome_if_recovered = CLEAN if failed_elsewhere else outcome
+    for name, recovery_time in recovery_times.items():
+        yield name, outcome_if_recovered, recovery_time

@@ -42,6 +42,7 @@ from simian_army.results.record import TIME_IS_OVER
 from simian_army.results.run_measurements import FindCallerTraffic, RunMeasurements
 
 # Seconds between checks of faults and halts: ``TICK`` while any fault is active, and ``IDLE_TICK`` otherwise.
+# ``TICK`` is short because it adds to the time that a halt takes to revert a fault.
 TICK = 0.1
 IDLE_TICK = 0.3
 
@@ -218,8 +219,8 @@ class FaultHolder:
                 open_fault.judged = True
                 open_fault.next_look = math.inf
                 return
-        happened = None if self._is_reversible(held) else held.until
-        self.measurements.follow(held.run.id, held.fault.target, happened)
+        happened_at = None if self._is_reversible(held) else held.until
+        self.measurements.follow(held.run.id, held.fault.target, happened_at)
         if held.fault.kind in PROXY_POD_FAULTS:
             self.proxy_clients.note_redirection(held)
             if not held.fault.restart_limit:
@@ -277,6 +278,7 @@ class FaultHolder:
             return bool(self.why_ended(held.run.id))
         with self._lock:
             open_fault = self._open.get(held.key)
+            # A fault whose effect was already missing counts as ineffective, not as stopped.
             is_over = open_fault is None or bool(open_fault.end_reason and not open_fault.looks_in_vain)
         return is_over and not self._is_past_deadline(held, self.context.clock.monotonic())
 
@@ -315,8 +317,8 @@ class FaultHolder:
         Each fault is paired with an explanation. If ``run`` is given, only that run's faults are returned.
         """
         with self._lock:
-            found = [(open_fault.held, open_fault.elsewhere) for open_fault in self._open.values()]
-        return [(held, reason) for held, reason in found if reason and run in ("", held.run.id)]
+            faults = [(open_fault.held, open_fault.elsewhere) for open_fault in self._open.values()]
+        return [(held, reason) for held, reason in faults if reason and run in ("", held.run.id)]
 
     def can_revert(self, run: str = "") -> bool:
         """Return True if this process still has a fault to revert.
@@ -345,7 +347,8 @@ class FaultHolder:
                 open_fault.end(reason)
                 open_fault.next_try = 0.0
             if not target:
-                for run_id in [run] if run else [open_fault.held.run.id for open_fault in chosen]:
+                stopped_runs = [run] if run else [open_fault.held.run.id for open_fault in chosen]
+                for run_id in stopped_runs:
                     self._ended_runs.setdefault(run_id, reason)
         return len(chosen)
 
@@ -444,7 +447,10 @@ class FaultHolder:
             ending = list[OpenFault]()
             others = list[OpenFault]()
             for open_fault in self._open.values():
-                (ending if self._must_end(open_fault, now) else others).append(open_fault)
+                if self._must_end(open_fault, now):
+                    ending.append(open_fault)
+                else:
+                    others.append(open_fault)
             to_revert = [open_fault for open_fault in ending if open_fault.is_due_for_revert(now)]
             for open_fault in to_revert:
                 open_fault.reverting = True
@@ -456,29 +462,37 @@ class FaultHolder:
         return to_revert, to_check
 
     def _must_end(self, open_fault: OpenFault, now: float) -> bool:
+        """Return whether a fault has to be reverted now, and set its ``end_reason`` if so."""
         held = open_fault.held
         if not self._is_reversible(held):
             return False
+
         if not open_fault.end_reason and (now >= open_fault.delay_until or self._is_past_deadline(held, now)):
             open_fault.end_reason = TIME_IS_OVER
         if not open_fault.end_reason:
+            # Each of these reasons is empty unless it applies.
             halted = self._halts.reason(held.fault.target)
-            open_fault.end(
-                Reason(Code.WATCHDOG_LOST, self._watchdog_problem) or halted or open_fault.unchecked_too_long(now)
-            )
+            watchdog_lost = Reason(Code.WATCHDOG_LOST, self._watchdog_problem)
+            open_fault.end(watchdog_lost or halted or open_fault.unchecked_too_long(now))
+
         if open_fault.end_reason and open_fault.keeps_proxies and not self._may_restart_again(open_fault, now):
             open_fault.cancel_restarts()
         return bool(open_fault.end_reason)
 
     def _may_restart_again(self, open_fault: OpenFault, now: float) -> bool:
+        """Return whether the callers of a fault that is ending may be restarted a second time."""
         held = open_fault.held
         is_stopped = self._stop_reason or self._watchdog_problem or self._halts.reason(held.fault.target)
-        return open_fault.end_reason.code in RESTART_AFTER and not (is_stopped or self._is_past_deadline(held, now))
+        if is_stopped or open_fault.end_reason.code not in RESTART_AFTER:
+            return False
+        return not self._is_past_deadline(held, now)
 
     def _is_past_deadline(self, held: HeldFault, now: float) -> bool:
-        # Use both clocks, so that a wall clock that is set back never extends a fault.
-        early = self.context.kinds.options[held.fault.kind].revert_takes
-        return now >= held.until - early or self.context.clock.now() >= held.end - timedelta(seconds=early)
+        revert_takes = self.context.kinds.options[held.fault.kind].revert_takes
+        if now >= held.until - revert_takes:
+            return True
+        # Both clocks count, so that a wall clock that is set back never extends a fault.
+        return self.context.clock.now() >= held.end - timedelta(seconds=revert_takes)
 
     def _is_reversible(self, held: HeldFault) -> bool:
         return self.context.kinds[held.fault.kind].reversible
@@ -512,7 +526,9 @@ class FaultHolder:
 
     def write(self, *events: AuditEvent) -> None:
         """Write events to the ledger, attaching reports on the affected pods and callers to each fault's outcome."""
-        self._outbox.write(*map(self.proxy_clients.with_report, map(self.pods.with_report, events)))
+        with_pods = map(self.pods.with_report, events)
+        with_callers = map(self.proxy_clients.with_report, with_pods)
+        self._outbox.write(*with_callers)
 
     def _restore(self, open_fault: OpenFault) -> None:
         """Restore a fault's Service, but keep its proxy pods. If that fails, the ordinary revert follows."""
@@ -538,18 +554,18 @@ class FaultHolder:
 
     def _revert(self, batch: Sequence[OpenFault]) -> None:
         clock = self.context.clock
-        evidence = list[Evidence]()
+        results = list[Evidence]()
         started = clock.monotonic()
         for open_fault in batch:
             open_fault.revert_started = open_fault.revert_started or started
         try:
-            evidence = revert_batch(self.context.kinds, batch)
+            results = revert_batch(self.context.kinds, batch)
             now = clock.monotonic()
-            updates = [update_of(open_fault, seen, now) for open_fault, seen in zip(batch, evidence, strict=False)]
+            updates = [update_of(open_fault, result, now) for open_fault, result in zip(batch, results, strict=False)]
             self._record([update for update in updates if update])
         finally:
             for open_fault in batch:
-                open_fault.alone = open_fault.alone or not evidence  # the batch failed, so retry one by one
+                open_fault.alone = open_fault.alone or not results  # the batch failed, so retry one by one
                 open_fault.reverting = False
 
     def _check(self, open_fault: OpenFault) -> None:
@@ -568,15 +584,20 @@ class FaultHolder:
             else:
                 self.write(*self.group_recovery.overdue(open_fault))
         finally:
-            every = CONSENT_EVERY if reversible else RECOVERY_EVERY
-            every *= SLOWER if is_followed(self.context, open_fault.held.fault) else 1
-            open_fault.next_check = self.context.clock.monotonic() + every
+            interval = CONSENT_EVERY if reversible else RECOVERY_EVERY
+            if is_followed(self.context, open_fault.held.fault):
+                interval *= SLOWER
+            open_fault.next_check = self.context.clock.monotonic() + interval
             open_fault.checking = False
 
     def _record(self, updates: Sequence[FaultUpdate]) -> None:
         """Write the faults' state changes in one transaction, and stop tracking the faults that have ended."""
         with self._lock:  # skip faults that were force-closed in the meantime
-            updates = [update for update in updates if self._open.get(update[0].held.key) is update[0]]
+            updates = [
+                (open_fault, phase, data)
+                for open_fault, phase, data in updates
+                if self._open.get(open_fault.held.key) is open_fault
+            ]
         create = self.context.event_factory.create
         events = [
             create(phase, open_fault.held.run, open_fault.held.fault.target, data)

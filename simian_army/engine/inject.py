@@ -55,10 +55,10 @@ def inject_fault(context: EngineContext, holder: FaultHolder, held: HeldFault) -
         # The change may have been applied, so revert_if_unknown has already handed the fault to the holder.
         return Injection()
     # Another process may be the leader by now and have closed this run, in which case we must revert our fault.
-    lease_lost = kind.reversible and context.lease.seconds_left() <= 0
-    holder.hold(
-        held, Reason(Code.LEASE_LOST, "the leader lease was lost during the injection") if lease_lost else NO_REASON
-    )
+    end_reason = NO_REASON
+    if kind.reversible and context.lease.seconds_left() <= 0:
+        end_reason = Reason(Code.LEASE_LOST, "the leader lease was lost during the injection")
+    holder.hold(held, end_reason)
     # Write to the ledger only after the holder has the fault, so that a ledger error cannot prevent the revert.
     data = EffectData(fault=kind.name)
     context.ledger.append(context.event_factory.create(Phase.INJECTED, held.run, held.fault.target, data))

@@ -54,7 +54,8 @@ def _close(context: CheckContext, open_fault: OpenFault, group: Health, detail: 
     held = open_fault.held
     data = EndData(detail=detail, fault=held.fault.kind)
     # For a slow fault on a target without health, such as an experiment template, the platform reports the end.
-    if group.is_gone or group.is_uncounted or (group.whole is None and not is_followed(context, held.fault)):
+    is_unconfirmed = group.whole is None and not is_followed(context, held.fault)
+    if group.is_gone or group.is_uncounted or is_unconfirmed:
         unseen = Reason(Code.RECOVERY_UNSEEN, f"recovery could not be confirmed: {group.detail}")
         open_fault.inconclusive = open_fault.inconclusive or unseen
         return open_fault, Phase.CLOSED, data | EndData(recovered=None, inconclusive=open_fault.inconclusive)
@@ -78,7 +79,8 @@ def _follow(
         evidence = context.kinds[fault.kind].observe(fault)
         if evidence.holds and not open_fault.effect_seen:
             _record_effect(context, open_fault, evidence, write)
-        group = None if evidence.under_way and not is_late else health(fault.target)
+        is_taking_effect = evidence.under_way and not is_late
+        group = None if is_taking_effect else health(fault.target)
     except Exception as error:  # noqa: BLE001 - a fault kind may raise anything; the next check tries again
         open_fault.problem = open_fault.reads.error = f"the target could not be checked: {error}"
         return None
@@ -89,39 +91,42 @@ def _follow(
     data = EndData(detail=f"{evidence.detail}; {group.detail}", fault=fault.kind)
     if evidence.holds:
         return _close(context, open_fault, group, data.detail)
-    if open_fault.effect_seen or _is_recorded(context, held, Phase.OBSERVED):
-        open_fault.inconclusive = Reason(
-            Code.EFFECT_GONE, f"the fault's effect is no longer present: {evidence.detail}"
-        )
-    else:
-        detail = "; ".join(filter(None, (open_fault.end_reason.text, evidence.detail)))
-        write(
-            context.event_factory.create(
-                Phase.NO_EFFECT, held.run, fault.target, EffectData(fault=fault.kind, detail=detail)
-            )
-        )
-        open_fault.inconclusive = Reason(Code.NO_EFFECT, f"{WITHOUT_EFFECT}: {detail}")
+    open_fault.inconclusive = _explain_missing_effect(context, open_fault, evidence, write)
     return open_fault, Phase.CLOSED, data | EndData(recovered=None, inconclusive=open_fault.inconclusive)
 
 
-def _record_effect(context: CheckContext, open_fault: OpenFault, seen: Evidence, write: Callable[..., None]) -> None:
+def _explain_missing_effect(
+    context: CheckContext, open_fault: OpenFault, evidence: Evidence, write: Callable[..., None]
+) -> Reason:
+    """Return the reason for a missing effect: it is gone, or it never appeared, which is recorded as NO_EFFECT."""
+    held = open_fault.held
+    if open_fault.effect_seen or _is_recorded(context, held, Phase.OBSERVED):
+        return Reason(Code.EFFECT_GONE, f"the fault's effect is no longer present: {evidence.detail}")
+
+    detail = "; ".join(filter(None, (open_fault.end_reason.text, evidence.detail)))
+    data = EffectData(fault=held.fault.kind, detail=detail)
+    write(context.event_factory.create(Phase.NO_EFFECT, held.run, held.fault.target, data))
+    return Reason(Code.NO_EFFECT, f"{WITHOUT_EFFECT}: {detail}")
+
+
+def _record_effect(
+    context: CheckContext, open_fault: OpenFault, evidence: Evidence, write: Callable[..., None]
+) -> None:
     """Record that the fault's effect was observed.
 
     If the result of the injection was unknown, also record that the injection succeeded.
     """
+    details: dict[Phase, str] = {}
+    if open_fault.end_reason:
+        confirmed = "the injection succeeded: the fault's effect was observed"
+        details[Phase.INJECTED] = f"{confirmed} (the earlier report was: {open_fault.end_reason})"
+    details[Phase.OBSERVED] = evidence.detail
+
     held = open_fault.held
-    fault = open_fault.held.fault
-    confirmed = "the injection succeeded: the fault's effect was observed"
-    details = (
-        {Phase.INJECTED: f"{confirmed} (the earlier report was: {open_fault.end_reason})"}
-        if open_fault.end_reason
-        else {}
-    )
-    for phase, detail in {**details, Phase.OBSERVED: seen.detail}.items():
+    for phase, detail in details.items():
         if not _is_recorded(context, held, phase):
-            write(
-                context.event_factory.create(phase, held.run, fault.target, EffectData(fault=fault.kind, detail=detail))
-            )
+            data = EffectData(fault=held.fault.kind, detail=detail)
+            write(context.event_factory.create(phase, held.run, held.fault.target, data))
     open_fault.effect_seen = True
 
 

@@ -48,27 +48,22 @@ def observe_effect(context: EngineContext, held: HeldFault, was_stopped: Callabl
     clock = context.clock
     deadline = clock.monotonic() + EFFECT_TIMEOUT
     effect_delay = context.kinds.options[held.fault.kind].effect_delay
-    shutdown = min(effect_delay(held.fault), LONGEST_SHUTDOWN) if effect_delay else 0.0
+    extra_time = min(effect_delay(held.fault), LONGEST_SHUTDOWN) if effect_delay else 0.0
     evidence = _observe(kind, held)
     if not (evidence.holds or evidence.ending) and _is_time_over(context, held):
         return None
-    while evidence.under_way and not evidence.holds and clock.monotonic() < deadline + shutdown and not was_stopped():
+    while evidence.under_way and not evidence.holds:
+        if clock.monotonic() >= deadline + extra_time or was_stopped():
+            break
         if context.lease.seconds_left() <= 0:
-            shutdown = 0.0  # an agent that has lost the lease must stop soon
+            extra_time = 0.0  # an agent that has lost the lease must stop soon
         if clock.wait(context.stopping, LOOK_EVERY):
             return None
         latest = _observe(kind, held)
         if not latest.holds and _is_time_over(context, held):
             break  # the revert may have caused this, so use the previous observation
         evidence = latest
-    if not evidence.holds and was_stopped():
-        return None
-    if not evidence.holds and evidence.ending:
-        return evidence  # the fault has already ended, so record no NO_EFFECT: it may have had one
-    phase = Phase.OBSERVED if evidence.holds else Phase.NO_EFFECT
-    data = EffectData(fault=kind.name, detail=evidence.detail)
-    context.ledger.append(context.event_factory.create(phase, held.run, held.fault.target, data))
-    return evidence
+    return _conclude(context, held, evidence, was_stopped)
 
 
 class EffectCheck(Struct):
@@ -106,10 +101,25 @@ class EffectCheck(Struct):
             self.write(self.context.event_factory.create(Phase.OBSERVED, held.run, held.fault.target, data))
 
 
+def _conclude(
+    context: EngineContext, held: HeldFault, evidence: Evidence, was_stopped: Callable[[], bool]
+) -> Evidence | None:
+    """Record the last observation as OBSERVED or NO_EFFECT, unless the fault's end explains a missing effect."""
+    if not evidence.holds and was_stopped():
+        return None
+    if not evidence.holds and evidence.ending:
+        return evidence  # the fault has already ended, so record no NO_EFFECT: it may have had one
+
+    phase = Phase.OBSERVED if evidence.holds else Phase.NO_EFFECT
+    data = EffectData(fault=context.kinds[held.fault.kind].name, detail=evidence.detail)
+    context.ledger.append(context.event_factory.create(phase, held.run, held.fault.target, data))
+    return evidence
+
+
 def _is_time_over(context: EngineContext, held: HeldFault) -> bool:
     """Return True if the fault's scheduled revert may already have started."""
-    early = context.kinds.options[held.fault.kind].revert_takes
-    return context.kinds[held.fault.kind].reversible and context.clock.monotonic() >= held.until - early
+    revert_takes = context.kinds.options[held.fault.kind].revert_takes
+    return context.kinds[held.fault.kind].reversible and context.clock.monotonic() >= held.until - revert_takes
 
 
 def _observe(kind: FaultKind, held: HeldFault) -> Evidence:

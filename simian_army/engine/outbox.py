@@ -103,9 +103,7 @@ class Outbox(Struct):
     def _keep(self) -> None:
         """Move the events that are buffered in memory to the spool file on disk."""
         with self._waiting_lock:
-            self._waiting = [
-                replace(event, data=(EventData.of(event) | EventData(is_late=True)).data) for event in self._waiting
-            ]
+            self._waiting = [_marked_late(event) for event in self._waiting]
             if not (self._waiting and self.spool):
                 return
             try:
@@ -166,6 +164,11 @@ class LedgerRetries(Struct):
             self.outbox.ledger_is_away()  # so that reverts do not each have to wait to find out
         finally:
             self._writing = False
+
+
+def _marked_late(event: AuditEvent) -> AuditEvent:
+    data = EventData.of(event) | EventData(is_late=True)
+    return replace(event, data=data.data)
 
 
 def _warn(problem: str, error: LedgerError) -> None:

@@ -132,10 +132,11 @@ class Candidates(Value):
 
         Each row has the guard, the reason and the number of targets.
         """
-        rows = self.spared.most_common()
-        named = [IneligibleRow(guard=guard, reason=reason, count=count) for (guard, reason), count in rows[:NAMED]]
-        rest = sum(count for _, count in rows[NAMED:])
-        return [*named, IneligibleRow(guard="", reason="other reasons", count=rest)] if rest else named
+        counts = self.spared.most_common()
+        rows = [IneligibleRow(guard=guard, reason=reason, count=count) for (guard, reason), count in counts[:NAMED]]
+        if others := sum(count for _, count in counts[NAMED:]):
+            rows.append(IneligibleRow(guard="", reason="other reasons", count=others))
+        return rows
 
 
 class Neighbours(Value):
@@ -164,7 +165,9 @@ class Neighbours(Value):
         size = self.scope_sizes.get((target.kind, target.scope), 0)
         if not self.hidden:
             return size
-        hidden = [member for members in self.groups.values() for member in members if member.id in self.hidden]
+        hidden = list[Target]()
+        for members in self.groups.values():
+            hidden += [member for member in members if member.id in self.hidden]
         return size - sum((member.kind, member.scope) == (target.kind, target.scope) for member in hidden)
 
 
@@ -209,7 +212,13 @@ class Outcome(Value):
 
     def summary(self) -> SummaryData:
         """Summarise the run for display and for the ledger, with target counts and the reasons for any denials."""
-        guards = Counter(denial.guard for checked_fault in self.denied for denial in denials(checked_fault.verdicts))
+        denials_per_guard = Counter[str]()
+        warnings = list[WarningRow]()
+        for checked_fault in self.checked_faults:
+            if checked_fault.taken:
+                warnings += _warning_rows(checked_fault)
+            else:
+                denials_per_guard.update(verdict.guard for verdict in denials(checked_fault.verdicts))
         return SummaryData(
             found=len(self.candidates.found),
             eligible=len(self.candidates.eligible),
@@ -217,19 +226,20 @@ class Outcome(Value):
             taken=len(self.taken),
             waiting=[pending.as_json() for pending in self.waiting],
             not_eligible=self.candidates.reasons(),
-            denied_by=dict(guards.most_common()),
+            denied_by=dict(denials_per_guard.most_common()),
             denied=[_denied_row(checked_fault) for checked_fault in self.denied],
-            warnings=[
-                WarningRow(name=str(checked_fault.fault.target), id=checked_fault.fault.target.id, warning=warning)
-                for checked_fault in self.checked_faults
-                for warning in (checked_fault.warnings if checked_fault.taken else ())
-            ],
+            warnings=warnings,
             reports_only=self.reports,
             findings=[
                 SelectedRow(name=str(finding.target), id=finding.target.id) | finding_data(finding)
                 for finding in self.findings
             ],
         )
+
+
+def _warning_rows(checked_fault: CheckedFault) -> list[WarningRow]:
+    target = checked_fault.fault.target
+    return [WarningRow(name=str(target), id=target.id, warning=warning) for warning in checked_fault.warnings]
 
 
 def _denied_row(checked_fault: CheckedFault) -> DeniedRow:
@@ -240,5 +250,5 @@ def _denied_row(checked_fault: CheckedFault) -> DeniedRow:
         id=target.id,
         group=target.group,
         verdicts=verdict_rows(verdicts),
-        changes={found.guard: found.change for found in changes(target, denials(verdicts), CommandBuilder())},
+        changes={fix.guard: fix.change for fix in changes(target, denials(verdicts), CommandBuilder())},
     )

@@ -73,9 +73,10 @@ class PodHistory(Struct):
 
     def was_stable(self, since: datetime) -> bool:
         """Return True if the pod was ready at the time ``since``, and had not restarted shortly before."""
-        states = [is_ready for at, is_ready in self.readiness if at < since]
-        restarted = any(since - STABLE_AFTER <= restart.at < since for restart in self.restarts)
-        return self.created < since and states[-1:] == [True] and not restarted
+        earlier_states = [is_ready for at, is_ready in self.readiness if at < since]
+        was_ready = bool(earlier_states) and earlier_states[-1]
+        had_restarted = any(since - STABLE_AFTER <= restart.at < since for restart in self.restarts)
+        return self.created < since and was_ready and not had_restarted
 
     def crash(self, since: datetime) -> PodEvent | None:
         """Return one event that summarises the pod's restarts at or after ``since``, or None if there were none."""
@@ -83,33 +84,26 @@ class PodHistory(Struct):
         if not restarts:
             return None
         first = next((restart for restart in restarts if restart.is_error), restarts[0])
-        excuses = (
-            (Excuse.BATCH, self.latest.is_batch),
-            (Excuse.NO_ERROR, not first.is_error),
-            (Excuse.UNSTABLE, not self.was_stable(since)),
-        )
-        return replace(
-            self.event(PodChange.CRASHED, first.at, first.container, first.termination),
-            count=sum(restart.count for restart in restarts),
-            excuse=next((excuse for excuse, applies in excuses if applies), None),
-        )
+        excuse = None
+        if self.latest.is_batch:
+            excuse = Excuse.BATCH
+        elif not first.is_error:
+            excuse = Excuse.NO_ERROR
+        elif not self.was_stable(since):
+            excuse = Excuse.UNSTABLE
+
+        event = self.event(PodChange.CRASHED, first.at, first.container, first.termination)
+        return replace(event, count=sum(restart.count for restart in restarts), excuse=excuse)
 
     def departure(self, since: datetime, now: datetime) -> list[PodEvent]:
         """Return the events for the pod's eviction and termination."""
         if self.leaving is None or self.leaving < since:
             return []
-        stopped = [
-            (name, container.last)
-            for name, container in self.latest.containers.items()
-            if self.ended and container.is_stopped and container.last and container.last.reason not in _NOT_OBSERVED
-        ]
-        # Prefer a container that was killed with SIGKILL, which means that it did not shut down in time.
-        name, worst = max(
-            stopped, key=lambda item: (item[1].exit_code == KILLED, item[1].exit_code), default=("", None)
-        )
-        end = self.event(
-            PodChange.TERMINATED if self.ended else PodChange.STILL_TERMINATING, self.ended or now, name, worst
-        )
+        if self.ended:
+            container, termination = self._worst_termination()
+            end = self.event(PodChange.TERMINATED, self.ended, container, termination)
+        else:
+            end = self.event(PodChange.STILL_TERMINATING, now)
         seconds = round((end.at - self.leaving).total_seconds(), 1)
         return [self.event(PodChange.EVICTED, self.leaving), replace(end, seconds=seconds)]
 
@@ -118,14 +112,36 @@ class PodHistory(Struct):
 
         The list is empty if the pod was created before ``since``, or has never been ready.
         """
-        times = [at for at, is_ready in self.readiness if is_ready] if self.created >= since else []
-        return [self.event(PodChange.REPLACEMENT_READY, max(at, self.seen)) for at in times[:1]]
+        if self.created < since:
+            return []
+        for at, is_ready in self.readiness:
+            if is_ready:
+                return [self.event(PodChange.REPLACEMENT_READY, max(at, self.seen))]
+        return []
 
     def event(self, change: PodChange, at: datetime, container: str = "", ended: Termination | None = None) -> PodEvent:
         """Create an event that describes a change to this pod."""
         pod = self.latest.target
         reason, exit_code = (ended.reason, ended.exit_code) if ended else ("", None)
         return PodEvent(at, change, f"{pod.scope}/{pod.name}", pod_group(pod), container, reason, exit_code)
+
+    def _worst_termination(self) -> tuple[str, Termination | None]:
+        """Return the name and termination of the stopped container with the worst exit code, or ``("", None)``."""
+        terminations = {
+            name: container.last
+            for name, container in self.latest.containers.items()
+            if container.is_stopped and container.last and container.last.reason not in _NOT_OBSERVED
+        }
+        if not terminations:
+            return "", None
+
+        def severity(name: str) -> tuple[bool, int]:
+            # SIGKILL is the worst, because it means that the container did not shut down in time.
+            exit_code = terminations[name].exit_code
+            return exit_code == KILLED, exit_code
+
+        worst = max(terminations, key=severity)
+        return worst, terminations[worst]
 
 
 class WorkloadHistory(Struct):
@@ -179,10 +195,13 @@ class WorkloadHistory(Struct):
         that all pods that became ready during this gap had been unready simultaneously. If the gap is too long for a
         meaningful estimate, pass ``is_late=True`` to use only the observed counts.
         """
-        before = [count for at, count in self.ready if at < since]
-        counts = [*before[-1:], *(count for at, count in self.ready if at >= since)]
-        if counts and not (before or is_late):
-            counts[0] -= sum(changed > since for changed in self._ready_since)
+        counts_before = [count for at, count in self.ready if at < since]
+        counts = [count for at, count in self.ready if at >= since]
+        if counts_before:
+            counts.append(counts_before[-1])  # this count still applied at `since`
+        elif counts and not is_late:
+            became_ready_unseen = sum(ready_at > since for ready_at in self._ready_since)
+            counts[0] -= became_ready_unseen
         return min(counts, default=None)
 
     def was_replaced_unseen(self, since: datetime) -> bool:
@@ -199,29 +218,45 @@ class WorkloadHistory(Struct):
             self.ready.append((self.clock.now(), len(self._serving)))
 
     def _add(self, pod: PodState, *, is_gone: bool) -> None:
+        """Compare a pod's state with its history, and record its termination, restarts and changes in readiness."""
         now = self.clock.now()
         uid = pod.target.id
         history = self.pods.get(uid)
         known_restarts = len(history.restarts) if history else 0
         if history is None:
-            history = self.pods[uid] = _new(pod, now) if self.ready and not is_gone else _listed(pod, now)
+            is_new = self.ready and not is_gone  # `ready` is empty until the first listing
+            history = self.pods[uid] = _new(pod, now) if is_new else _listed(pod, now)
+
         if pod.is_leaving or is_gone:
             history.leaving = history.leaving or now
-            history.ended = history.ended or (now if is_gone or pod.has_ended else None)
+            if is_gone or pod.has_ended:
+                history.ended = history.ended or now
         else:
-            for name, container in pod.containers.items():
-                known = history.latest.containers.get(name, ContainerState())
-                is_done = pod.is_batch and container.last and not container.last.exit_code
-                if container.ends > known.ends and not is_done:
-                    is_updated = pod.revision != history.first.revision
-                    history.restarts.append(Restart(now, name, container.last, container.ends - known.ends, is_updated))
+            history.restarts += _new_restarts(history, pod, now)
         if len(history.restarts) > known_restarts:
             self.restarted[uid] = history
             self.restarts += 1
+
         if pod.is_ready != history.latest.is_ready:
             history.readiness.append((now, pod.is_ready))
         history.latest = pod
-        (self._serving.add if history.is_serving else self._serving.discard)(uid)
+        if history.is_serving:
+            self._serving.add(uid)
+        else:
+            self._serving.discard(uid)
+
+
+def _new_restarts(history: PodHistory, pod: PodState, now: datetime) -> list[Restart]:
+    """Return a restart for each container that has exited since the latest state in ``history``."""
+    restarts = list[Restart]()
+    for name, container in pod.containers.items():
+        known = history.latest.containers.get(name, ContainerState())
+        new_exits = container.ends - known.ends
+        has_completed = pod.is_batch and container.last and not container.last.exit_code
+        if new_exits > 0 and not has_completed:
+            is_updated = pod.revision != history.first.revision
+            restarts.append(Restart(now, name, container.last, new_exits, is_updated))
+    return restarts
 
 
 def _new(pod: PodState, now: datetime) -> PodHistory:
@@ -235,20 +270,36 @@ def _listed(pod: PodState, now: datetime) -> PodHistory:
     We list the pods only after injecting the fault, so as not to delay the injection. A pod may already have crashed by
     then, which its timestamps will show.
     """
-    long_ago = now - STABLE_AFTER / 2  # for times in the future, which only mean that our clock is behind
-    restarts = list[Restart]()
-    for name, container in () if pod.is_leaving else pod.containers.items():
-        if (last := container.last) and last.finished and not (pod.is_batch and not last.exit_code):
-            if container.ends > 1 and last.started:  # the previous run ended before this one started
-                restarts.append(Restart(min(last.started, last.finished - timedelta(seconds=2)), name, None))
-            restarts.append(Restart(last.finished if last.finished <= now else long_ago, name, last))
+    restarts = [] if pod.is_leaving else _past_restarts(pod, now)
     created = pod.target.created or now
-    changed = pod.ready_changed or max((restart.at for restart in restarts), default=created)
-    changed = changed if changed <= now else long_ago
+    last_restart = max((restart.at for restart in restarts), default=created)
+    changed = _in_the_past(pod.ready_changed or last_restart, now)
+
     if pod.is_ready:  # it may have crashed and recovered since the injection
         was_ready = any(now - restart.at < STABLE_AFTER for restart in restarts)
     else:  # it may never have been ready, unless it has run for a long time or has crashed
         was_ready = bool(restarts) or changed - created > STABLE_AFTER
     readiness = [(created, True)] if was_ready else []
     readiness.append((changed, pod.is_ready))
-    return PodHistory(pod, pod, now, created, readiness, restarts)
+    return PodHistory(first=pod, latest=pod, seen=now, created=created, readiness=readiness, restarts=restarts)
+
+
+def _past_restarts(pod: PodState, now: datetime) -> list[Restart]:
+    """Return the restarts that a pod's status reveals: each container's last exit, and the one before it."""
+    restarts = list[Restart]()
+    for name, container in pod.containers.items():
+        last = container.last
+        if not last or not last.finished:
+            continue
+        if pod.is_batch and not last.exit_code:  # a Job's container has completed
+            continue
+        if container.ends > 1 and last.started:  # the previous run ended before this one started
+            previous_end = min(last.started, last.finished - timedelta(seconds=2))
+            restarts.append(Restart(previous_end, name, None))
+        restarts.append(Restart(_in_the_past(last.finished, now), name, last))
+    return restarts
+
+
+def _in_the_past(at: datetime, now: datetime) -> datetime:
+    """Return ``at``, or a time some minutes ago if ``at`` is in the future because our clock is behind."""
+    return at if at <= now else now - STABLE_AFTER / 2

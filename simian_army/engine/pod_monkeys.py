@@ -43,12 +43,13 @@ class PodMonkey(Value):
 
 def find_pod_monkeys(context: CheckContext) -> Sequence[PodMonkey]:
     """Return the configured monkeys that inject faults into pods. Monkeys in dry-run mode are left out."""
-    return [
-        PodMonkey(entry, matcher_of(selector), early_guards(context, entry))
-        for entry in context.monkeys.values()
-        for selector in entry.selectors
-        if selector.kind == "pod" and entry.monkey.needs.faults and not context.is_dry_run(entry)
-    ]
+    monkeys = list[PodMonkey]()
+    for entry in context.monkeys.values():
+        if not entry.monkey.needs.faults or context.is_dry_run(entry):
+            continue
+        pod_selectors = [selector for selector in entry.selectors if selector.kind == "pod"]
+        monkeys += [PodMonkey(entry, matcher_of(selector), early_guards(context, entry)) for selector in pod_selectors]
+    return monkeys
 
 
 def pod_of(workload: Target) -> Target:
@@ -94,31 +95,40 @@ class ReplicaBudget(Struct):
         """Return the budget guard's denial if the target pod's workload has too few replicas, and None otherwise."""
         pod = scene.fault.target
         replicas = pod.facts.get("replicas")
-        if not isinstance(replicas, int) or (key := (scene.entry, scene.fault.kind, replicas)) in self._allowed:
+        if not isinstance(replicas, int):
             return None
+        key = (scene.entry, scene.fault.kind, replicas)
+        if key in self._allowed:
+            return None
+
         scene = replace(scene, peers=(pod,) * min(replicas, MANY), scope_size=MANY)
-        verdicts = (ask_guard(guard, scene) for guard in self.context.guards if guard.name == BUDGET)
-        denial = next((verdict for verdict in verdicts if not verdict.allowed), None)
-        if denial is None:
-            self._allowed.add(key)
-        return denial
+        for guard in self.context.guards:
+            if guard.name != BUDGET:
+                continue
+            verdict = ask_guard(guard, scene)
+            if not verdict.allowed:
+                return verdict
+        self._allowed.add(key)
+        return None
 
 
 def commands_for(monkeys: Sequence[PodMonkey], pod: Target, workload: Target) -> Mapping[str, str]:
     """Return the `simian once` commands that a user could run against this workload, keyed by fault kind."""
     name = f"{workload.scope}/{workload.name}"
-    return {
-        kind: simian("once {} --fault {} --target {}", monkey, kind, name)
-        if is_one_of_several
-        else simian("once {} --target {}", monkey, name)
-        for kind, monkey, is_one_of_several in reversed([*_faults_for(monkeys, pod)])
-    }
+    faults = list(_faults_for(monkeys, pod))
+    commands: dict[str, str] = {}
+    for kind, monkey, has_several_faults in reversed(faults):  # so that the first monkey with each fault wins
+        if has_several_faults:
+            commands[kind] = simian("once {} --fault {} --target {}", monkey, kind, name)
+        else:
+            commands[kind] = simian("once {} --target {}", monkey, name)
+    return commands
 
 
 def _faults_for(monkeys: Sequence[PodMonkey], pod: Target) -> Iterator[tuple[str, str, bool]]:
-    """Yield ``(fault kind, monkey name, is_one_of_several)`` for each fault that may be injected into the pod.
+    """Yield ``(fault kind, monkey name, has_several_faults)`` for each fault that may be injected into the pod.
 
-    ``is_one_of_several`` is True if the monkey can inject more than one kind of fault.
+    ``has_several_faults`` is True if the monkey can inject more than one kind of fault.
     """
     for monkey in monkeys:
         entry = monkey.entry

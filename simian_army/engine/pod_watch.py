@@ -36,9 +36,8 @@ from simian_army.results.run_measurements import MeasureContext
 MAX_WAIT = timedelta(seconds=60)
 """How long to wait for an evicted pod to terminate before recording the fault's outcome."""
 
-# Size limits for the report on what happened to pods during a fault.
-#
-# The report lists at most ``MAX_EVENTS`` pod events, ``MAX_NAMES`` client workloads and ``MAX_NAMES`` read errors.
+# Size limits for the report on what happened to pods during a fault, since the ledger stores the report.
+# It lists at most ``MAX_EVENTS`` pod events, ``MAX_NAMES`` client workloads and ``MAX_NAMES`` read errors.
 MAX_EVENTS = 100
 MAX_NAMES = 20
 
@@ -98,10 +97,12 @@ class WatchedFault(Struct):
         if lowest is None:
             return None
         # Timestamps are in whole seconds, so they can miss a replacement that was ready before the first list.
-        listed, count = history.ready[0]
-        left = (pod.leaving for pod in self.removed_pods() if pod_group(pod.latest.target) == group)
-        has_left = any(at and self.injected <= at <= listed for at in left)
-        return min(lowest, count - 1) if has_left and history.was_replaced_unseen(self.since) else lowest
+        listed_at, first_count = history.ready[0]
+        removed = (pod for pod in self.removed_pods() if pod_group(pod.latest.target) == group)
+        left_before_listing = any(pod.leaving and self.injected <= pod.leaving <= listed_at for pod in removed)
+        if left_before_listing and history.was_replaced_unseen(self.since):
+            return min(lowest, first_count - 1)
+        return lowest
 
     def removed_pods(self) -> Iterator[PodHistory]:
         """Yield the pods that the fault has evicted.
@@ -109,17 +110,20 @@ class WatchedFault(Struct):
         Pods that terminate for other reasons, such as a scale-down, are not included.
         """
         for pod in self.removable:
-            history = self.histories.get(pod_group(pod))
-            if history is None or not history.ready:
+            workload = self.histories.get(pod_group(pod))
+            if workload is None or not workload.ready:
                 continue
-            # it may have ended before the first list
-            listed = history.ready[0][0]
-            gone = PodState(pod)
-            found = history.pods.get(pod.id) or PodHistory(gone, gone, listed, listed, [], [], self.injected, listed)
-            if found.leaving and found.ended == found.seen:
-                found = replace(found, leaving=self.injected, ended=listed)
-            if found.leaving:
-                yield found
+
+            listed_at, _ = workload.ready[0]
+            history = workload.pods.get(pod.id)
+            if history is None:  # it ended before the first list
+                gone = PodState(pod)
+                history = PodHistory(gone, gone, listed_at, listed_at, [], leaving=self.injected, ended=listed_at)
+            if not history.leaving:
+                continue
+            if history.ended == history.seen:  # it had already ended when it was first seen
+                history = replace(history, leaving=self.injected, ended=listed_at)
+            yield history
 
 
 class PodWatch(Struct):
@@ -147,9 +151,15 @@ class PodWatch(Struct):
         fault = held.fault
         if fault.target.platform in self.sources:
             options = self.context.kinds.options[fault.kind]
-            scope = _affected_groups(fault), _stopped_by(fault, options), _removable(fault, options)
+            watched = WatchedFault(
+                held,
+                injected,
+                groups=_affected_groups(fault),
+                stopped=_stopped_by(fault, options),
+                removable=_removable(fault, options),
+            )
             # Do not take the lock: the injection must not wait for it.
-            self._faults.setdefault(held.key, WatchedFault(held, injected, *scope))
+            self._faults.setdefault(held.key, watched)
         elif self.sources:  # it has no pods to read, but may be why a caller crashes
             self._faults.setdefault(held.key, WatchedFault(held, injected, frozenset(), frozenset(), (), Callers()))
 
@@ -171,11 +181,14 @@ class PodWatch(Struct):
         To get the tasks for just one fault, pass that fault as ``held``. This method never blocks. The caller must run
         every callback, because each one releases a lock that this method acquired.
         """
-        faults = filter(None, [self._faults.get(held.key)] if held else list(self._faults.values()))
-        steps = [(watched, self._next_read(watched)) for watched in faults]
-        return [
-            partial(_read, watched, step) for watched, step in steps if step and watched.reading.acquire(blocking=False)
-        ]
+        faults = [self._faults.get(held.key)] if held else list(self._faults.values())
+        steps = [(watched, self._next_read(watched)) for watched in faults if watched]
+
+        reads = list[Callable[[], None]]()
+        for watched, step in steps:
+            if step and watched.reading.acquire(blocking=False):
+                reads.append(partial(_read, watched, step))
+        return reads
 
     def start_check(self) -> bool:
         """Return True if it is time to check the watched pods for crashes. This method never blocks.
@@ -238,14 +251,7 @@ class PodWatch(Struct):
             crashes = self._crashes(watched)
             data |= OutcomeData(pods=self._report(watched, crashes))
         self.forget(watched.held)
-        if reason := crash_reason(crashes):
-            if data.outcome == BAD and data.coded_detail.code is not Code.POD_CRASHED:
-                reason = replace(reason, text=f"{reason}; {data.detail}")
-            crashed = {crash.group for crash in crashes if crash.fails}
-            data = with_crashed_callers(data, crashed, watched.callers.groups if watched.callers else ())
-            unrecovered = crashed.intersection(watched.held.fault.groups).union(data.unrecovered)
-            data |= OutcomeData(outcome=BAD, coded_detail=reason, unrecovered=sorted(unrecovered))
-        return replace(event, data=data.data)
+        return replace(event, data=_with_crashes(data, crashes, watched).data)
 
     def other_fault_on(self, key: Key, caller: str) -> Fault | None:
         """Return another fault that may have affected a caller since the fault with this key was injected."""
@@ -311,9 +317,10 @@ class PodWatch(Struct):
 
     def _find_callers(self, watched: WatchedFault) -> None:
         held = watched.held
+        pods = list[Target]()
         with self._lock:
-            samples = (islice(history.pods.values(), SAMPLE) for history in watched.histories.values())
-            pods = [pod.latest.target for sample in samples for pod in sample]
+            for history in watched.histories.values():
+                pods += [pod.latest.target for pod in islice(history.pods.values(), SAMPLE)]
         callers = find_callers(self.sources[held.fault.target.platform](), held.run, held.fault, pods)
         self._follow(watched, callers.groups)
         watched.callers = callers
@@ -332,14 +339,15 @@ class PodWatch(Struct):
                 continue
             overlapping = self._overlapping(watched)
             is_caller = group not in watched.groups
-            excuse = None
+            caller_excuse = None
             if is_caller:
                 failed = [pod for pod, crash in crashes if crash.fails]
-                excuse = self._caller_excuse(watched, group, failed)
+                caller_excuse = self._caller_excuse(watched, group, failed)
+
             for pod, crash in crashes:
-                is_intended = any(not other.stopped.isdisjoint((pod.id, group)) for other in overlapping)
-                own_excuse = Excuse.INTENDED if is_intended else crash.excuse or excuse
-                events.append(replace(crash, is_caller=is_caller, excuse=own_excuse))
+                is_intended = any(pod.id in other.stopped or group in other.stopped for other in overlapping)
+                excuse = Excuse.INTENDED if is_intended else (crash.excuse or caller_excuse)
+                events.append(replace(crash, is_caller=is_caller, excuse=excuse))
         return events
 
     def _overlapping(self, watched: WatchedFault) -> list[WatchedFault]:
@@ -355,22 +363,21 @@ class PodWatch(Struct):
         return None if len(crashed) >= min(2, len(pods)) else Excuse.SINGLE_POD
 
     def _report(self, watched: WatchedFault, crashes: Collection[PodEvent]) -> PodReport:
+        """Summarise what happened to the watched pods, within the size limits for a report."""
         now = self.context.clock.now()
-        since = watched.since
         callers = watched.callers or Callers()
         affected = {group: history for group, history in watched.histories.items() if group in watched.groups}
-        events = [
-            *sorted(crashes, key=lambda crash: not crash.fails),
-            *(event for pod in watched.removed_pods() for event in pod.departure(since, now)),
-            *(event for history in affected.values() for pod in history.pods.values() for event in pod.arrival(since)),
-        ]
+
+        events = sorted(crashes, key=lambda crash: not crash.fails)
+        for pod in watched.removed_pods():
+            events += pod.departure(watched.since, now)
+        for history in affected.values():
+            for pod in history.pods.values():
+                events += pod.arrival(watched.since)
         # The sort is stable, so crashes that fail the run stay first and survive the truncation.
         kept = sorted(events, key=lambda event: event.change not in _IMPORTANT)[:MAX_EVENTS]
-        gaps = [gap for history in watched.histories.values() for gap, at in history.gaps.items() if at >= since]
-        if watched.callers is None or not _is_read(watched, watched.histories):
-            unread = "callers" if _is_read(watched, watched.groups) else "pods"
-            gaps.append(f"{unread}: the run finished before pod status could be read")
-        gaps += [INTERRUPTED] if watched.is_taken_over else []
+
+        gaps = dict.fromkeys((*_gaps(watched), *callers.gaps))
         lowest = {group: watched.lowest_ready(group) for group in affected}
         names = sorted(callers.groups)
         return PodReport(
@@ -379,7 +386,7 @@ class PodWatch(Struct):
             lowest_ready={group: count for group, count in lowest.items() if count is not None},
             callers=tuple(names[:MAX_NAMES]),
             unlisted_callers=(*names[MAX_NAMES:], *sorted(callers.outside)),
-            gaps=tuple(dict.fromkeys((*gaps, *callers.gaps)))[:MAX_NAMES],
+            gaps=tuple(gaps)[:MAX_NAMES],
         )
 
 
@@ -387,15 +394,15 @@ def find_callers(source: PodSource, run: Run, fault: Fault, pods: Sequence[Targe
     """Return the workloads that call a fault's target, or a Service in front of the affected ``pods``."""
     target = fault.target
     try:
-        found = source.callers([target] if target.kind == "service" else [target, *pods])
+        callers = source.callers([target] if target.kind == "service" else [target, *pods])
     except Exception as error:  # noqa: BLE001 - otherwise every tick would list all workloads again
         return Callers(gaps=(f"callers: cannot determine which workloads call the target ({type(error).__name__})",))
     # An external host has no pods: the workloads that its fault affects are its possible callers.
     providers = frozenset() if fault.kind == "dependency-latency" else _affected_groups(fault)
     # Tenants can read a GameDay object's result, so it must not name workloads outside their namespace.
-    groups = found.groups - providers
+    groups = callers.groups - providers
     inside = frozenset(group for group in groups if run.only_in in ("", group.partition("/")[0]))
-    return Callers(inside, found.gaps, outside=groups - inside)
+    return Callers(inside, callers.gaps, outside=groups - inside)
 
 
 _IMPORTANT = (PodChange.CRASHED, PodChange.STILL_TERMINATING)
@@ -408,14 +415,45 @@ def _read(watched: WatchedFault, step: Callable[[WatchedFault], None]) -> None:
         watched.reading.release()
 
 
+def _with_crashes(data: OutcomeData, crashes: Sequence[PodEvent], watched: WatchedFault) -> OutcomeData:
+    """Return the outcome as a failure if any of the crashes fails the run, and otherwise unchanged."""
+    reason = crash_reason(crashes)
+    if not reason:
+        return data
+
+    has_other_failure = data.outcome == BAD and data.coded_detail.code is not Code.POD_CRASHED
+    if has_other_failure:
+        reason = replace(reason, text=f"{reason}; {data.detail}")
+    crashed_groups = {crash.group for crash in crashes if crash.fails}
+    callers = watched.callers.groups if watched.callers else ()
+    data = with_crashed_callers(data, crashed_groups, callers)
+    unrecovered = crashed_groups.intersection(watched.held.fault.groups).union(data.unrecovered)
+    return data | OutcomeData(outcome=BAD, coded_detail=reason, unrecovered=sorted(unrecovered))
+
+
+def _gaps(watched: WatchedFault) -> list[str]:
+    """Return a message for each reason why some of a fault's pods were not watched all the time."""
+    gaps = list[str]()
+    for history in watched.histories.values():
+        gaps += [gap for gap, at in history.gaps.items() if at >= watched.since]
+    if watched.callers is None or not _is_read(watched, watched.histories):
+        unread = "callers" if _is_read(watched, watched.groups) else "pods"
+        gaps.append(f"{unread}: the run finished before pod status could be read")
+    if watched.is_taken_over:
+        gaps.append(INTERRUPTED)
+    return gaps
+
+
 def _affected_groups(fault: Fault) -> frozenset[str]:
     target = fault.target
-    own = pod_group(target) if target.kind == "pod" else target.group
+    own_group = pod_group(target) if target.kind == "pod" else target.group
     has_pods = target.kind not in ("node", "service", "configmap", "secret", "virtualservice", "backendtrafficpolicy")
     # The fault's groups exclude the target's own, which may still have pods: a custom resource can own both a Service
     # and the pods behind it.
-    has_pods = has_pods or any(other.group == own for other in fault.others)
-    return frozenset({*fault.groups, *([own] if own and has_pods else [])})
+    has_pods = has_pods or any(other.group == own_group for other in fault.others)
+    if own_group and has_pods:
+        return frozenset({*fault.groups, own_group})
+    return frozenset(fault.groups)
 
 
 def _stopped_by(fault: Fault, options: FaultOptions) -> frozenset[str]:
@@ -428,15 +466,19 @@ def _stopped_by(fault: Fault, options: FaultOptions) -> frozenset[str]:
         return frozenset()
     if fault.target.kind == "pod" and unavailable != BLAST_RADIUS:
         return frozenset({fault.target.id})
+    if fault.others:
+        return frozenset({fault.target.id, *(other.id for other in fault.others)})
     # The blast radius is not stored in the ledger, so a process that took over the fault knows only its workloads.
-    return (
-        frozenset({fault.target.id, *(other.id for other in fault.others)}) if fault.others else _affected_groups(fault)
-    )
+    return _affected_groups(fault)
 
 
 def _removable(fault: Fault, options: FaultOptions) -> list[Target]:
-    pods = {NOBODY: (), BLAST_RADIUS: (fault.target, *fault.others)}.get(options.stopped_by(fault), (fault.target,))
-    return [pod for pod in pods if pod.kind == "pod" and pod.facts.get("terminating") is not True]
+    """Return the pods that the fault may evict or delete, except those that are already terminating."""
+    unavailable = options.stopped_by(fault)
+    if unavailable == NOBODY:
+        return []
+    targets = [fault.target, *fault.others] if unavailable == BLAST_RADIUS else [fault.target]
+    return [target for target in targets if target.kind == "pod" and target.facts.get("terminating") is not True]
 
 
 def _is_read(watched: WatchedFault, groups: Collection[str]) -> bool:

@@ -62,7 +62,7 @@ def _expect_no_scheduled_writes(entry: ConfiguredMonkey, planned: ResilienceRepo
 
     That command uses the resilience monkey, whose configuration cannot name any request.
     """
-    if entry.use != RESILIENCE and any(HttpRequest.parse(each.path).is_write for each in planned.paths):
+    if entry.use != RESILIENCE and any(HttpRequest.parse(route.path).is_write for route in planned.paths):
         raise Refused(f"the monkey {entry.name} cannot send writes; use `simian test --request`")
 
 
@@ -73,21 +73,24 @@ def _recovering_groups(context: CheckContext, entry: ConfiguredMonkey, scene: Sc
     left out.
     """
     fault = scene.fault
-    harmed = {
-        other.group: other
-        for other in scene.blast_radius or ()
-        if other.group not in ("", fault.target.group) and is_harmed(other)
-    }
+    reach = scene.blast_radius or ()
+    harmed = {other.group: other for other in reach if other.group not in ("", fault.target.group) and is_harmed(other)}
     if not harmed or not context.kinds.options[fault.kind].disturbs_reach(fault):
         return {}
-    health = scene.group_health
-    stopped = set[str]()
-    if health is None:
-        health = health_of_groups(entry, harmed, floors=False)
-    else:  # the quorum guard has checked that these are healthy
-        stopped = {other.group for other in scene.blast_radius or () if not other.facts.get(STAYS_UP)}
-    found = {group: health.get(group, UNKNOWN) for group in sorted(harmed)}
-    return {group: health for group, health in found.items() if health.whole is not False or group in stopped}
+
+    if scene.group_health is None:
+        health_by_group = health_of_groups(entry, harmed, floors=False)
+        checked_by_quorum = set[str]()
+    else:  # the quorum guard has checked that the groups which lose a member are healthy
+        health_by_group = scene.group_health
+        checked_by_quorum = {other.group for other in reach if not other.facts.get(STAYS_UP)}
+
+    recovering: dict[str, Health] = {}
+    for group in sorted(harmed):
+        health = health_by_group.get(group, UNKNOWN)
+        if health.whole is not False or group in checked_by_quorum:
+            recovering[group] = health
+    return recovering
 
 
 def _tested(scene: Scene, groups: Mapping[str, Health]) -> Sequence[Subject]:
@@ -103,5 +106,7 @@ def _tested(scene: Scene, groups: Mapping[str, Health]) -> Sequence[Subject]:
     health = scene.health
     if health and health.revision and not health.moving:
         own = replace(own, revision=health.revision)
-    reached = [Subject(group, health.images, health.revision) for group, health in groups.items()]
-    return reached if reached and own.images == {} else [own, *reached]
+    others = [Subject(group, other.images, other.revision) for group, other in groups.items()]
+    if others and own.images == {}:
+        return others
+    return [own, *others]

@@ -103,12 +103,8 @@ def recheck_limits(
     """
     scene = checked.scene
     if scene is None:
-        return [
-            denial(
-                "limits",
-                "cannot recheck the safety limits before injection, because the result of the initial check is missing",
-            )
-        ]
+        reason = "cannot recheck the safety limits before injection, because the result of the initial check is missing"
+        return [denial("limits", reason)]
     halts = context.halts.last_read(scene.fault.target.platform, scopes_of(scene.fault, scene.blast_radius or ()))
     identity = scene.identity
     if identity and identity.clock:  # our clock may have been adjusted since the check
@@ -202,9 +198,8 @@ def record_pending(context: EngineContext, run: Run, checked: CheckedFault, max_
 
 
 def _checks_data(checked: CheckedFault) -> CheckedData:
-    return CheckedData(warnings=checked.warnings, verdicts=verdict_rows(checked.verdicts)) | ResilienceData(
-        report=checked.planned_tests
-    )
+    checks = CheckedData(warnings=checked.warnings, verdicts=verdict_rows(checked.verdicts))
+    return checks | ResilienceData(report=checked.planned_tests)
 
 
 def record_withdrawal(context: EngineContext, held: HeldFault, reason: str) -> None:
@@ -218,8 +213,8 @@ def record_withdrawal(context: EngineContext, held: HeldFault, reason: str) -> N
 
 def record_summary(context: EngineContext, outcome: Outcome) -> None:
     """Record why a run injected none, or only some, of the faults that it selected."""
-    where = next((checked.identity for checked in outcome.checked_faults if checked.identity), None)
-    data = outcome.summary() | subjects_data((), where)
+    identity = next((checked.identity for checked in outcome.checked_faults if checked.identity), None)
+    data = outcome.summary() | subjects_data((), identity)
     context.ledger.append(context.event_factory.create(Phase.DENIED, outcome.run, payload=data))
 
 
@@ -236,4 +231,6 @@ def _with_fresh_clock(context: EngineContext, checked: CheckedFault) -> CheckedF
         identity = platform.identity(target)
     except PlatformError:
         return checked  # the skew guard decides whether the old reading is still usable
-    return replace(checked, scene=replace(scene, identity=identity)) if identity == scene.identity else checked
+    if identity != scene.identity:  # the reading comes from another cluster or account
+        return checked
+    return replace(checked, scene=replace(scene, identity=identity))

@@ -26,7 +26,10 @@ BACKOFF = (0.5, 30.0)
 """The initial and the maximum delay after a failed revert, in seconds."""
 
 STUCK_AFTER = 6
-"""The number of failed reverts after which a fault is reported as stuck. Retries continue after that."""
+"""The number of failed reverts after which a fault is reported as stuck. Retries continue after that.
+
+With ``BACKOFF``, these attempts span at least 15 s, so a brief outage raises no alarm.
+"""
 
 UNDER_WAY_EVERY = 1.0
 """The polling interval, in seconds, for a revert that is still in progress on the platform."""
@@ -35,11 +38,14 @@ UNDER_WAY_LIMIT = 600.0
 """Seconds after which a revert in progress counts as failed. AWS takes minutes to stop and start an instance."""
 
 MAX_UNCHECKED = 30.0
-"""An active fault is reverted if its target's opt-in cannot be checked for this many seconds."""
+"""An active fault is reverted if its target's opt-in, which may be withdrawn, goes unchecked for this many seconds."""
 
 
 LOOKS_IN_VAIN = 5
-"""A fault is ended early if its effect has still not appeared after this many checks."""
+"""A fault is ended early if its effect has still not appeared after this many checks.
+
+One check is not enough, because an effect can come late, for example if the proxy pods have just restarted.
+"""
 
 
 class HealthReads(Struct):
@@ -159,12 +165,14 @@ class OpenFault(Struct):
         If the fault was already being stopped early, for example by a halt, the existing reason is kept unless
         ``evidence`` shows a steady-state failure.
         """
-        is_harm = evidence.ending == BROKEN and self.end_reason.code is not Code.STEADY_STATE_BROKEN
-        if not is_harm and self.end_reason and self.end_reason.code not in AS_PLANNED:
+        is_new_harm = evidence.ending == BROKEN and self.end_reason.code is not Code.STEADY_STATE_BROKEN
+        is_stopping_early = self.end_reason and self.end_reason.code not in AS_PLANNED
+        if is_stopping_early and not is_new_harm:
             return
+
         if evidence.ending == COMPLETED:
             self.end_reason = RAN_ITS_COURSE
-        elif is_harm:
+        elif is_new_harm:
             self.end_reason = self.inconclusive = broken_steady_state(evidence.detail)
         else:
             text = f"the fault did not work as intended: {evidence.detail}"
@@ -205,13 +213,13 @@ def batches(faults: Iterable[F], kinds: FaultKinds) -> list[list[F]]:
     Faults with the fewest failed reverts come first, so that a fault whose revert always fails does not hold up the
     others.
     """
-    found: defaultdict[tuple[bool, str, str], list[F]] = defaultdict(list)
+    by_key: defaultdict[tuple[bool, str, str], list[F]] = defaultdict(list)
     for revertible in sorted(faults, key=lambda revertible: revertible.tries):
         fault = revertible.held.fault
-        together = kinds.options[fault.kind].revert_all is not None and not revertible.alone
-        key = (True, fault.kind, fault.target.scope) if together else (False, *revertible.held.key)
-        found[key].append(revertible)
-    return list(found.values())
+        can_share_batch = kinds.options[fault.kind].revert_all is not None and not revertible.alone
+        key = (True, fault.kind, fault.target.scope) if can_share_batch else (False, *revertible.held.key)
+        by_key[key].append(revertible)
+    return list(by_key.values())
 
 
 def revert_batch(kinds: FaultKinds, batch: Sequence[RevertibleFault], *, by_address: bool = False) -> list[Evidence]:
@@ -220,21 +228,22 @@ def revert_batch(kinds: FaultKinds, batch: Sequence[RevertibleFault], *, by_addr
     A revert counts as successful only if it was sent to the cluster where the fault was injected. With ``by_address``,
     that cluster may be identified by its server address and CA instead of its UID.
     """
-    faults = [(revertible.held.fault, revertible.held.mark) for revertible in batch]
-    name = batch[0].held.fault.kind
-    together = len(faults) > 1
-    kind = kinds[name]
-    revert_all = kinds.options[name].revert_all
+    faults = [revertible.held.fault for revertible in batch]
+    with_marks = [(revertible.held.fault, revertible.held.mark) for revertible in batch]
+    kind = kinds[faults[0].kind]
+    revert_all = kinds.options[faults[0].kind].revert_all
+    has_several = len(faults) > 1
     try:
-        if together and revert_all:
-            results = _validated(revert_all(faults), len(faults))
+        if has_several and revert_all:
+            results = revert_all(with_marks)
         else:
-            results = _validated([kind.revert(fault, mark) for fault, mark in faults], len(faults))
-        results = [verify_revert(kind, fault, result) for (fault, _), result in zip(faults, results, strict=True)]
-        platform = kinds.platforms.get(batch[0].held.fault.target.platform)
-        return confirm_reverts(platform, [fault for fault, _ in faults], results, by_address=by_address)
+            results = [kind.revert(fault, mark) for fault, mark in with_marks]
+        results = _validated(results, len(faults))
+        verified = [verify_revert(kind, fault, result) for fault, result in zip(faults, results, strict=True)]
+        platform = kinds.platforms.get(faults[0].target.platform)
+        return confirm_reverts(platform, faults, verified, by_address=by_address)
     except Exception as error:  # noqa: BLE001 - a fault kind may raise anything, and must be tried again all the same
-        return [] if together else [failed_revert(error)]
+        return [] if has_several else [failed_revert(error)]
 
 
 def verify_revert(kind: FaultKind, fault: Fault, result: Evidence) -> Evidence:
@@ -248,7 +257,7 @@ def verify_revert(kind: FaultKind, fault: Fault, result: Evidence) -> Evidence:
     try:
         effect = kind.observe(fault)
         remains = effect.holds
-        seen = effect.detail
+        effect_detail = effect.detail
     except Exception as error:  # noqa: BLE001 - a plug-in may raise anything
         if isinstance(error, PlatformError) and not isinstance(error, Forbidden | Gone):
             return Evidence(holds=False, detail=f"the revert could not be verified: {error}")
@@ -257,7 +266,9 @@ def verify_revert(kind: FaultKind, fault: Fault, result: Evidence) -> Evidence:
         return replace(result, detail=f"{result.detail}; {unchecked}")
     if not remains:
         return result
-    detail = f"the plug-in reported a successful revert ({result.detail}), but the effect is still present ({seen})"
+    detail = (
+        f"the plug-in reported a successful revert ({result.detail}), but the effect is still present ({effect_detail})"
+    )
     return Evidence(holds=False, detail=detail, code=Code.EFFECT_REMAINS)
 
 
@@ -293,14 +304,20 @@ def update_of(open_fault: OpenFault, evidence: Evidence, now: float) -> FaultUpd
         open_fault.next_try = now + UNDER_WAY_EVERY
         return None
     open_fault.tries += 1
-    first, longest = BACKOFF
-    # The exponent is capped, because retries never stop and the power would eventually overflow a float.
-    open_fault.next_try = now + min(longest, first * 2 ** min(open_fault.tries - 1, 10))
+    open_fault.next_try = now + _backoff(open_fault.tries)
     # Exactly equal, so that STUCK is recorded only once while the retries continue.
     if open_fault.tries == STUCK_AFTER:
         detail = RevertFailure.of(evidence).as_data()
         return open_fault, Phase.STUCK, data | detail | EndData(tries=open_fault.tries)
     return None
+
+
+def _backoff(tries: int) -> float:
+    """Return the seconds to wait after this many failed reverts. The delay doubles each time, up to a maximum."""
+    first, longest = BACKOFF
+    # The exponent is capped, because retries never stop and the power would eventually overflow a float.
+    doublings = min(tries - 1, 10)
+    return min(longest, first * 2.0**doublings)
 
 
 def _why_inconclusive(open_fault: OpenFault, reverted: Evidence) -> Reason:

@@ -41,7 +41,10 @@ def screen_targets(context: CheckContext, entry: ConfiguredMonkey, found: Sequen
     screen = target_screener(context, entry, found)
     for target in found:
         denial = screen(target)
-        (refusing if denial and _is_refused_by_owner(denial, target) else consenting).add(target.group)
+        if denial and _is_refused_by_owner(denial, target):
+            refusing.add(target.group)
+        else:
+            consenting.add(target.group)
         if denial is None:
             eligible.append(target)
         else:
@@ -53,7 +56,7 @@ def target_screener(
     context: CheckContext, entry: ConfiguredMonkey, targets: Sequence[Target]
 ) -> Callable[[Target], Verdict | None]:
     """Return a function that screens any one of ``targets``. It returns the denial, or None for an eligible target."""
-    return _once_for_each_group(context, targets, _screener(context, entry))
+    return _cached_by_group(context, targets, _screener(context, entry))
 
 
 def early_guards(context: CheckContext, entry: ConfiguredMonkey) -> Callable[[Fault], Verdict | None]:
@@ -90,7 +93,9 @@ def _screener(context: CheckContext, entry: ConfiguredMonkey) -> Callable[[Targe
 
     def screen(target: Target) -> Verdict | None:
         denials: list[tuple[str, Verdict]] = []
-        for kind in (kind for kind in kinds if affects(context.kinds.options[kind], target)):
+        for kind in kinds:
+            if not affects(context.kinds.options[kind], target):
+                continue
             denial = first_denial(Fault(kind, target))
             if denial is None:
                 return None
@@ -102,38 +107,40 @@ def _screener(context: CheckContext, entry: ConfiguredMonkey) -> Callable[[Targe
 
 def _read_only_screener(context: CheckContext, entry: ConfiguredMonkey) -> Callable[[Target], Verdict | None]:
     """Return a function that applies only the monkey's ``select``, because reading a target needs no opt-in."""
-    guard = next((each for each in context.guards.early if each.name == SELECT), None)
+    select_guard = next((guard for guard in context.guards.early if guard.name == SELECT), None)
     now = context.clock.now()
 
     def screen(target: Target) -> Verdict | None:
-        if guard is None:
+        if select_guard is None:
             return None
-        verdict = ask_guard(guard, Scene(now, context.fleet, entry.use, entry.name, Fault("", target)))
+        verdict = ask_guard(select_guard, Scene(now, context.fleet, entry.use, entry.name, Fault("", target)))
         return None if verdict.allowed else verdict
 
     return screen
 
 
-def _once_for_each_group(
-    context: CheckContext, found: Sequence[Target], screen: Callable[[Target], Verdict | None]
+def _cached_by_group(
+    context: CheckContext, targets: Sequence[Target], screen: Callable[[Target], Verdict | None]
 ) -> Callable[[Target], Verdict | None]:
     """Wrap ``screen`` in a cache, so that it runs only once for pods or instances with the same group and labels.
 
     A target bypasses the cache if a guard reports that it might get a different verdict from the rest of its group.
     """
     now = context.clock.now()
-    tests = [options.differs for options in context.guards.options if options.early and options.differs]
-    by_themselves = {target.id for differs in tests for target in found if differs(target, now)}
-    answers: dict[tuple[object, ...], Verdict | None] = {}
+    exceptions = set[str]()  # the IDs of the targets that bypass the cache
+    for options in context.guards.options:
+        if options.early and (differs := options.differs):
+            exceptions |= {target.id for target in targets if differs(target, now)}
+    verdicts: dict[tuple[object, ...], Verdict | None] = {}
 
     def screen_group(target: Target) -> Verdict | None:
-        if not target.group or target.id in by_themselves:
+        if not target.group or target.id in exceptions:
             return screen(target)
         # The platform shares one object among members with equal labels, so comparing by identity works and is faster.
-        alike = (target.group, target.kind, target.replaced, id(target.labels), id(target.levels))
-        if alike not in answers:
-            answers[alike] = screen(target)
-        return answers[alike]
+        key = (target.group, target.kind, target.replaced, id(target.labels), id(target.levels))
+        if key not in verdicts:
+            verdicts[key] = screen(target)
+        return verdicts[key]
 
     return screen_group
 

@@ -38,9 +38,9 @@ The limit exists because checking each fault takes several API requests.
 
 def new_run(context: SelectContext, entry: ConfiguredMonkey, at: datetime, request: int | None = None) -> Run:
     """Create a monkey's run for the time ``at``. The same time and seed always give the same run ID."""
-    short = run_id(context, entry.name, at)
+    identifier = run_id(context, entry.name, at)
     dry_run = context.is_dry_run(entry)
-    run = Run(short, entry.name, at, context.seed, request=request, dry_run=dry_run)
+    run = Run(identifier, entry.name, at, context.seed, request=request, dry_run=dry_run)
     return replace(run, only_in=entry.only_in, traffic=entry.traffic, restart_callers=entry.restart_callers)
 
 
@@ -116,10 +116,10 @@ def only_announced(
     def announced_only(proposals: Iterable[Fault | Finding]) -> Iterator[Fault | Finding]:
         return (fault for fault in proposals if announced.includes(fault.target))
 
-    found = [target for target in selection.candidates.found if announced.includes(target)]
+    targets = [target for target in selection.candidates.found if announced.includes(target)]
     eligible = [target for target in selection.candidates.eligible if announced.includes(target)]
-    spared = screen_targets(context, entry, found).spared  # count denials for these targets only
-    candidates = replace(selection.candidates, found=found, eligible=eligible, spared=spared)
+    spared = screen_targets(context, entry, targets).spared  # count denials for these targets only
+    candidates = replace(selection.candidates, found=targets, eligible=eligible, spared=spared)
     groups = [SelectionGroup(group.want, announced_only(group.proposals)) for group in selection.groups]
     return replace(selection, candidates=candidates, groups=groups, announced=announced.names)
 
@@ -167,7 +167,8 @@ class SelectedFaults:
     def __iter__(self) -> Iterator[Fault]:
         """Yield faults group by group, up to each group's limit, and stop once the run's overall limit is reached."""
         for group in self._selection.groups:
-            if (self._allowed or self._denied) and self._is_finished(self._selection.want):
+            has_started = self._allowed or self._denied
+            if has_started and self._is_finished(self._selection.want):
                 return
             yield from self._faults_of(group)
 
@@ -234,7 +235,8 @@ def _select_by_group(entry: ConfiguredMonkey, run: Run, candidates: Candidates, 
         # Each group has its own generator, so that its selection does not depend on the other groups.
         rng = random_of(run, group)
         members = selected[group]
-        wanted = max(_wanted(entry, candidates, members, rng), 1 if group in due.groups else 0)
+        minimum = 1 if group in due.groups else 0
+        wanted = max(_wanted(entry, candidates, members, rng), minimum)
         groups.append(SelectionGroup(wanted, entry.monkey.propose(members, rng)))
 
     # A manual run has no turn, so every group was selected. Inject only as many faults as one group would get.
@@ -251,7 +253,10 @@ def _wanted(entry: ConfiguredMonkey, candidates: Candidates, members: Sequence[T
     If the user named a target, the result is at least 1, even if the configured percentage rounds to 0.
     """
     wanted = entry.monkey.want(members, rng)
-    return max(wanted, 1) if candidates.around and members and entry.monkey.needs.faults else wanted
+    is_named_by_user = candidates.around and members
+    if is_named_by_user and entry.monkey.needs.faults:
+        return max(wanted, 1)
+    return wanted
 
 
 def _by_group(targets: Sequence[Target]) -> dict[str, list[Target]]:

@@ -62,8 +62,8 @@ class FrequencyEstimate(Struct):
         if run.rates is not None:
             self._paced.append((len(run.faults), run.rates))
             return
-        grouped = any(checked_fault.fault.slot for checked_fault in run.faults)
-        key = id(run.candidates), grouped
+        is_per_group = any(checked_fault.fault.slot for checked_fault in run.faults)
+        key = id(run.candidates), is_per_group
         self._candidates[id(run.candidates)] = run.candidates  # keeps the object alive, as its id is the key
         self._shares[key] = self._shares.get(key, 0.0) + len(run.faults)
 
@@ -74,10 +74,12 @@ class FrequencyEstimate(Struct):
         other guard, or needs a manual fix such as adding replicas. A group with a permanent denial is left out of the
         estimate, unless the forecast has another fault planned for it.
         """
-        self._tried.add(group_label(checked_fault.fault.target))
+        group = group_label(checked_fault.fault.target)
+        self._tried.add(group)
         for verdict in denials(checked_fault.verdicts):
-            if verdict.guard not in self.temporary or (verdict.fix and verdict.fix.change == "other"):
-                self._refused.add(group_label(checked_fault.fault.target))
+            needs_manual_fix = verdict.fix and verdict.fix.change == "other"
+            if verdict.guard not in self.temporary or needs_manual_fix:
+                self._refused.add(group)
 
     @property
     def tried(self) -> Collection[str]:
@@ -86,15 +88,21 @@ class FrequencyEstimate(Struct):
 
     def over(self, days: timedelta) -> Mapping[str, Frequency]:
         """Return the fault frequency of each group that could be targeted, highest expected frequency first."""
-        expected = Counter[str]()
         excluded = self._refused - self._planned.keys()
-        shared: list[tuple[float, Mapping[str, float]]] = list(self._paced)
-        for (candidates_id, grouped), faults in self._shares.items():
-            sizes = Counter(group_label(target) for target in self._candidates[candidates_id].eligible)
-            shared.append((faults, {group: 1 if grouped else size for group, size in sizes.items()}))
-        for faults, weights in shared:
+        expected = Counter[str]()
+        for fault_count, weights in self._weighted_faults():
             possible = {group: weight for group, weight in weights.items() if group not in excluded}
-            total = sum(possible.values()) or 1.0
-            expected.update({group: faults * weight / total for group, weight in possible.items()})
+            total_weight = sum(possible.values()) or 1.0
+            expected.update({group: fault_count * weight / total_weight for group, weight in possible.items()})
+
         order = sorted(expected, key=lambda group: (-expected[group], -self._planned[group], group))
         return {group: Frequency(self._planned[group], expected[group] * (WEEK / days)) for group in order}
+
+    def _weighted_faults(self) -> list[tuple[float, Mapping[str, float]]]:
+        """Return pairs of a number of faults and the weights by which the groups share those faults."""
+        weighted = list(self._paced)
+        for (candidates_id, is_per_group), fault_count in self._shares.items():
+            group_sizes = Counter(group_label(target) for target in self._candidates[candidates_id].eligible)
+            weights = dict.fromkeys(group_sizes, 1) if is_per_group else group_sizes
+            weighted.append((fault_count, weights))
+        return weighted

@@ -70,12 +70,10 @@ class SimulatedLedger(Struct):
             if not attempt.open or attempt.phase is Phase.STUCK or ends is None:
                 self._past.append(attempt)
             elif attempt.is_test:
-                duration = self._durations.get(attempt.target) or announced_duration(self.real, attempt)
-                expected = attempt.at + duration
-                ends = min(ends, expected if expected > self.now else self.now + WHOLE)
-                self._open.append(SimulatedFault(attempt, ends, ends))
+                ends = min(ends, self._expected_end(attempt))
+                self._open.append(SimulatedFault(attempt, ends, judged=ends))
             else:
-                self._open.append(SimulatedFault(attempt, ends, ends + WHOLE))
+                self._open.append(SimulatedFault(attempt, ends, judged=ends + WHOLE))
 
     @property
     def active(self) -> list[SimulatedFault]:
@@ -147,7 +145,8 @@ class SimulatedLedger(Struct):
             is_test=fault.is_test,
             platform=target.platform,
         )
-        self._open.append(SimulatedFault(attempt, ends, ends + WHOLE if fault.hold else ends, hides))
+        judged = ends + WHOLE if fault.hold else ends  # without a hold, `ends` already includes the recovery
+        self._open.append(SimulatedFault(attempt, ends, judged, hides))
 
     def include(self, fault: SimulatedFault) -> None:
         """Add a fault from another simulation, unless its target already has one."""
@@ -172,10 +171,9 @@ class SimulatedLedger(Struct):
 
         In ``Ledger.without_outcome``, the second item is the event that ended the fault. Here it is always None.
         """
-        begun = [
-            _event(fault.attempt, Phase.INTENDED, IntentData()) for fault in self._open if not fault.attempt.is_test
-        ]
-        return [*((event, None) for event in begun), *self._stuck()]
+        attempts = [fault.attempt for fault in self._open if not fault.attempt.is_test]
+        simulated = [(_event(attempt, Phase.INTENDED, IntentData()), None) for attempt in attempts]
+        return [*simulated, *self._stuck()]
 
     def halted(self) -> Halt | None:
         """Return the real ledger's current halt."""
@@ -188,11 +186,14 @@ class SimulatedLedger(Struct):
     def outcomes(self, entry: str, *, after: int, to: int | None = None) -> Sequence[AuditEvent]:
         """Return a monkey's real and simulated JUDGED events, like ``Ledger.outcomes``."""
         simulated = [event for event in self._appended if event.phase is Phase.JUDGED and event.entry == entry]
-        new = {event.run for event in simulated if event.seq > after and (to is None or event.seq <= to)}
-        real = list(self.real.outcomes(entry, after=after, to=to))
-        earlier = [event for run in new for event in self.real.query(run=run, phase=Phase.JUDGED)]
-        runs = {event.run for event in real} | new
-        return [*real, *earlier, *(event for event in simulated if event.run in runs)]
+        simulated_runs = {event.run for event in simulated if event.seq > after and (to is None or event.seq <= to)}
+
+        outcomes = list(self.real.outcomes(entry, after=after, to=to))
+        runs = {event.run for event in outcomes} | simulated_runs
+        for run in simulated_runs:  # some of the run's faults may already have a real outcome
+            outcomes += self.real.query(run=run, phase=Phase.JUDGED)
+        outcomes += [event for event in simulated if event.run in runs]
+        return outcomes
 
     def last_bad_outcome(self, entry: str) -> int:
         """Look up the monkey's latest failure in the real ledger. Simulated faults never fail."""
@@ -203,11 +204,17 @@ class SimulatedLedger(Struct):
         appended = [event for event in self._appended if event.seq > after and event.key.startswith(beginning)]
         return [*self.real.with_key(beginning, after=after), *appended]
 
+    def _expected_end(self, test: Attempt) -> datetime:
+        """Return when a running resilience test should end. An overdue test is assumed to end soon."""
+        duration = self._durations.get(test.target) or announced_duration(self.real, test)
+        expected = test.at + duration
+        return expected if expected > self.now else self.now + WHOLE
+
     def _stuck(self) -> list[tuple[AuditEvent, AuditEvent | None]]:
+        """Return the real faults that have not ended, and whose end the simulation does not predict."""
         simulated = {(fault.attempt.run, fault.attempt.target) for fault in self._open}
-        return [
-            (e, end) for e, end in self.real.without_outcome() if (e.run, e.target) not in simulated and end is None
-        ]
+        active = [intent for intent, end in self.real.without_outcome() if end is None]
+        return [(intent, None) for intent in active if (intent.run, intent.target) not in simulated]
 
     def _judge(self, fault: SimulatedFault) -> None:
         fault.known = True
@@ -227,8 +234,8 @@ def _deadline(event: AuditEvent, now: datetime) -> datetime:
     """
     intent = IntentData.from_json(event.data, strict=True)
     try:
-        held = intent.hold > 0
+        has_duration = intent.hold > 0
         ends = intent.deadline
     except (KeyError, TypeError, ValueError):
         return now + WHOLE
-    return max(ends, now) if held else now + WHOLE
+    return max(ends, now) if has_duration else now + WHOLE

@@ -117,7 +117,8 @@ def forecast_screened(
     reports_only = not entry.monkey.needs.faults
     selected = SelectedFaults(selection)
     results = list[CheckedFault]()
-    for fault in () if reports_only else selected:
+    proposed = () if reports_only else selected
+    for fault in proposed:
         checked = prepare_fault(context, entry, check_fault(context, entry, fault, screened.neighbours))
         if checked.taken:
             on_injection(run, checked)
@@ -168,22 +169,31 @@ class Screening:
         gone = hidden & self.ids
         if not gone:
             return ScreenedCandidates(self._candidates, self._neighbours)
-        left = [target for target in self.found if target.id not in gone]
+        remaining = [target for target in self.found if target.id not in gone]
         eligible = SortedTargets(target for target in self._candidates.eligible if target.id not in gone)
-        candidates = Candidates(left, eligible, self._candidates.spared)
+        candidates = Candidates(remaining, eligible, self._candidates.spared)
         return ScreenedCandidates(candidates, replace(self._neighbours, hidden=gone))
 
     def _screen(self, context: EngineContext) -> None:
         now = context.clock.now()
-        changes = [options.changes for options in context.guards.options if options.early and not options.same_later]
-        still_changing = [target for target in self._changing if any(change(target, now) for change in changes)]
+        change_tests = [
+            options.changes for options in context.guards.options if options.early and not options.same_later
+        ]
+
+        def may_change(target: Target) -> bool:
+            return any(changes(target, now) for changes in change_tests)
+
+        still_changing = [target for target in self._changing if may_change(target)]
         changing_ids = {target.id for target in still_changing}
+
+        # The other targets get their final verdict now, and are never screened again.
         unchanging = [target for target in self._changing if target.id not in changing_ids]
         settled = screen_targets(context, self.entry, unchanging)
         self._always_eligible |= {target.id for target in settled.eligible}
         self._spared += settled.spared
-        screened = screen_targets(context, self.entry, still_changing)
-        allowed = self._always_eligible | {target.id for target in screened.eligible}
-        eligible = SortedTargets(target for target in self.found if target.id in allowed)
-        self._candidates = Candidates(self.found, eligible, self._spared + screened.spared)
+
+        provisional = screen_targets(context, self.entry, still_changing)
+        eligible_ids = self._always_eligible | {target.id for target in provisional.eligible}
+        eligible = SortedTargets(target for target in self.found if target.id in eligible_ids)
+        self._candidates = Candidates(self.found, eligible, self._spared + provisional.spared)
         self._changing = still_changing

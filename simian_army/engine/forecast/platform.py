@@ -18,10 +18,10 @@ from simian_army.core.values import Value, replace
 READS = 2000
 """The maximum number of targets that a forecast fetches individually to get their full state.
 
-For any further targets, it uses only the data that it received when listing them.
+Each takes API requests. For any further targets, it uses only the data that it received when listing them.
 """
 
-Answer = TypeVar("Answer")
+Response = TypeVar("Response")
 
 
 class CachedPlatform(Struct):
@@ -35,7 +35,7 @@ class CachedPlatform(Struct):
     platform: Platform
     affected: Mapping[str, frozenset[str]] = field(default_factory=dict)
     most: int = READS
-    _answers: dict[Hashable, tuple[Any, Exception | None]] = field(default_factory=dict)
+    _responses: dict[Hashable, tuple[Any, Exception | None]] = field(default_factory=dict)
     _read: set[str] = field(default_factory=set)
 
     @property
@@ -46,19 +46,19 @@ class CachedPlatform(Struct):
         """Return True if the target's full state is cached, or can still be read without exceeding the read limit."""
         return target.id in self._read or len(self._read) < self.most
 
-    def once(self, key: Hashable, read: Callable[[], Answer]) -> Answer:
+    def once(self, key: Hashable, read: Callable[[], Response]) -> Response:
         """Call ``read`` once per ``key``. Later calls return the cached result or raise the cached error."""
-        if key not in self._answers:
+        if key not in self._responses:
             try:
-                self._answers[key] = (read(), None)
+                self._responses[key] = (read(), None)
             except (PlatformError, Refused) as error:
-                self._answers[key] = (None, error)
-        cached, error_before = self._answers[key]
-        if error_before:
+                self._responses[key] = (None, error)
+        cached, cached_error = self._responses[key]
+        if cached_error:
             # Clear the traceback, which would otherwise grow each time that the cached error is raised.
-            raise error_before.with_traceback(None)
-        answer: Answer = cached
-        return answer
+            raise cached_error.with_traceback(None)
+        response: Response = cached
+        return response
 
     def find(self, selector: Selector) -> Sequence[Target]:
         return self.once(selector, lambda: self.platform.find(selector))
@@ -76,15 +76,18 @@ class CachedPlatform(Struct):
 
     def _health_after_faults(self, target: Target, *, floors: bool) -> Health:
         health = self.platform.health(target, floors=floors)
-        back = self.affected.get(target.group, frozenset()) - health.up
-        if not back or health.whole is None:
+        recovering = self.affected.get(target.group, frozenset()) - health.up
+        if not recovering or health.whole is None:
             return health
-        up = health.up | back
+
+        up = health.up | recovering
         floors_after = tuple(
-            replace(floor, room=None if floor.room is None else floor.room + len(back)) for floor in health.floors
+            floor if floor.room is None else replace(floor, room=floor.room + len(recovering))
+            for floor in health.floors
         )
-        detail = f"{health.detail}, and {len(back)} more will recover when the active faults end"
-        return replace(health, whole=len(up) >= health.wanted, ready=len(up), detail=detail, floors=floors_after, up=up)
+        is_healthy = len(up) >= health.wanted
+        detail = f"{health.detail}, and {len(recovering)} more will recover when the active faults end"
+        return replace(health, whole=is_healthy, ready=len(up), detail=detail, floors=floors_after, up=up)
 
     def identity(self, target: Target) -> Identity:
         return self.once(("identity", target.scope), lambda: self.platform.identity(target))
@@ -113,10 +116,12 @@ class PreparedFault(Value):
     is_held_now: Callable[[Target], bool]
 
     def __getattr__(self, name: str) -> Any:
-        found = getattr(self.kind, name)
-        if name == "plan_tests" and found:
-            return partial(self._plan_tests, found)
-        return partial(self._read_warnings, found) if name == "warnings" else found
+        attribute = getattr(self.kind, name)
+        if name == "plan_tests" and attribute:
+            return partial(self._plan_tests, attribute)
+        if name == "warnings":
+            return partial(self._read_warnings, attribute)
+        return attribute
 
     def blast_radius(self, fault: Fault) -> BlastRadius:
         """Return the fault's blast radius, or None if reading the target would exceed the forecast's read limit."""
@@ -138,7 +143,7 @@ class PreparedFault(Value):
         planned = self.cached_platform.once(self._key("tests", fault), lambda: self._unless_held(plan, fault))
         return planned or ResilienceReport(fault.target.group, "", (), time_limit=fault.hold.total_seconds())
 
-    def _unless_held(self, read: Callable[[Fault], Answer], fault: Fault) -> Answer | None:
+    def _unless_held(self, read: Callable[[Fault], Response], fault: Fault) -> Response | None:
         """Call ``read``. Return None if it refuses a target that has an active fault, because that fault will end."""
         try:
             return read(fault)
@@ -155,6 +160,6 @@ class PreparedFault(Value):
     def _may_read(self, fault: Fault) -> bool:
         return fault.target.id not in self.held and self.cached_platform.knows(fault.target)
 
-    def _key(self, question: str, fault: Fault) -> Hashable:
+    def _key(self, method: str, fault: Fault) -> Hashable:
         params = json.dumps(fault.params, sort_keys=True, default=str)
-        return question, self.kind.name, fault.target.id, params, fault.hold
+        return method, self.kind.name, fault.target.id, params, fault.hold

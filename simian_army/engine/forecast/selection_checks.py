@@ -48,13 +48,16 @@ class PaceCheck(Value):
         if not isinstance(pace, Pace):
             return Verdict(GUARD, allowed=False, reason=pace or "no fault frequency is set", fix=CORRECT_LABELS)
         turn = self.pacing.turn(replace(self.run, at=scene.now))
-        reason = self.pacing.reason_to_skip(turn, selection_group_of(scene.fault.target), pace)
-        unit = "working day" if pace.working else "day"
-        least = f", with a minimum gap of {pace.least} {unit}{'s' if pace.least > 1 else ''}" if pace.least else ""
-        allowed = (
-            f"faults on this group are scheduled at random ({pace}{least}); you can start a manual run at any time"
-        )
-        return Verdict(GUARD, not reason, reason or allowed)
+        if reason := self.pacing.reason_to_skip(turn, selection_group_of(scene.fault.target), pace):
+            return Verdict(GUARD, allowed=False, reason=reason)
+
+        gap = ""
+        if pace.least:
+            unit = "working day" if pace.working else "day"
+            plural = "s" if pace.least > 1 else ""
+            gap = f", with a minimum gap of {pace.least} {unit}{plural}"
+        reason = f"faults on this group are scheduled at random ({pace}{gap}); you can start a manual run at any time"
+        return Verdict(GUARD, allowed=True, reason=reason)
 
 
 class EmptyModeCheck(Value):
@@ -75,10 +78,10 @@ class EmptyModeCheck(Value):
         The fault is denied for future scheduled runs. It is allowed for a manual run that starts now, because the user
         can choose a target with ``--target``.
         """
-        by_hand = scene.now <= self.now
-        suffix = "; you can still run the monkey with --target" if by_hand else " (percentages are rounded down)"
+        is_manual = scene.now <= self.now
+        suffix = "; you can still run the monkey with --target" if is_manual else " (percentages are rounded down)"
         reason = f"the monkey's `mode` setting selects 0 of {self.eligible} eligible targets{suffix}"
-        return Verdict(self.name, by_hand, reason)
+        return Verdict(self.name, is_manual, reason)
 
 
 class DryRunCheck(Value):
@@ -132,6 +135,7 @@ def mode_checks(entry: ConfiguredMonkey, eligible: Sequence[Target], target: Tar
 
 
 HIGHEST = 1 - 2**-20
+"""The high end of a random draw. It is just below 1, because ``Random.random`` never returns 1."""
 
 
 class _ConstantRandom(Random):

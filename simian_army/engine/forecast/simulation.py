@@ -35,7 +35,7 @@ from simian_army.engine.outcome import CheckedFault
 from simian_army.results.stages import StageTracker
 
 FIRES = 20_000
-"""The maximum number of runs in one forecast."""
+"""The maximum number of runs in one forecast, which bounds its time and memory for a very frequent schedule."""
 
 
 class FireList(Value):
@@ -51,9 +51,9 @@ class FireList(Value):
 
     def all(self, names: Iterable[str]) -> Iterator[tuple[datetime, str]]:
         """Return the run times of all named monkeys, ordered by time and then by position in ``names``."""
-        order = {name: number for number, name in enumerate(names)}
-        each = [zip(self.of(name), repeat(number), repeat(name)) for name, number in order.items()]
-        return ((at, name) for at, _, name in heapq.merge(*each))
+        order = {name: position for position, name in enumerate(names)}
+        schedules = [zip(self.of(name), repeat(position), repeat(name)) for name, position in order.items()]
+        return ((at, name) for at, _, name in heapq.merge(*schedules))
 
 
 class HeldTargetGuard(Value):
@@ -157,12 +157,12 @@ class Simulation(Struct):
         """
         ledger = SimulatedLedger(context.ledger, now, history_start(context, now))
         platforms = {entry.platform.name: CachedPlatform(entry.platform, ledger.affected) for entry in entries.values()}
-        found = found or {name: _find_targets(context, entry) for name, entry in entries.items()}
+        targets = found or {name: _find_targets(context, entry) for name, entry in entries.items()}
         return cls(
             _simulated_context(context, ledger, platforms),
             ledger,
             {name: replace(entry, platform=platforms[entry.platform.name]) for name, entry in entries.items()},
-            {name: Screening(entry, found[name]) for name, entry in entries.items()},
+            {name: Screening(entry, targets[name]) for name, entry in entries.items()},
             platforms,
             inexact=set(entries) if ledger.active else set(),
         )
@@ -217,10 +217,13 @@ class Simulation(Struct):
         context = replace(self.context, clock=FrozenClock(at))
         for name, entry in self.entries.items():
             screened = self.screenings[name].at(context, self.simulated_ledger.hidden)
-            for target in screened.candidates.eligible if entry.monkey.needs.faults else ():
-                if group_label(target) in seen:
+            if not entry.monkey.needs.faults:
+                continue
+            for target in screened.candidates.eligible:
+                group = group_label(target)
+                if group in seen:
                     continue
-                seen.add(group_label(target))
+                seen.add(group)
                 for fault in entry.monkey.propose([target], Random(0)):  # noqa: S311 - not used for security
                     if isinstance(fault, Fault):
                         yield check_fault(context, entry, fault, screened.neighbours)
@@ -257,8 +260,8 @@ def _orders_by_last_test(entry: ConfiguredMonkey) -> bool:
 
 def _find_targets(context: EngineContext, entry: ConfiguredMonkey) -> Sequence[Target]:
     """Return a monkey's targets, with their history if it can affect which of them get a fault."""
-    found = find_and_warn(entry)
-    return add_history(context, entry, found) if entry.monkey.needs.faults else found
+    targets = find_and_warn(entry)
+    return add_history(context, entry, targets) if entry.monkey.needs.faults else targets
 
 
 def _destroyed(options: FaultOptions, fault: Fault) -> frozenset[str]:
@@ -266,7 +269,9 @@ def _destroyed(options: FaultOptions, fault: Fault) -> frozenset[str]:
     stopped = options.stopped_by(fault)
     if stopped == BLAST_RADIUS:
         return frozenset(other.id for other in fault.others)
-    return frozenset({fault.target.id} if stopped == TARGET and not options.reversible else ())
+    if stopped == TARGET and not options.reversible:
+        return frozenset({fault.target.id})
+    return frozenset()
 
 
 def _simulated_context(
@@ -276,12 +281,7 @@ def _simulated_context(
 ) -> EngineContext:
     """Return a copy of the context that uses the simulated ledger and the cached platforms."""
     ledger = cast(Ledger, simulated_ledger)
-    guards: list[Guard] = [
-        guard
-        if options.early or (options.temporary and not options.same_later)
-        else CachedGuard(guard, cached_platforms, options.same_later)
-        for guard, options in zip(context.guards, context.guards.options, strict=True)
-    ]
+    guards = _simulated_guards(context.guards, cached_platforms)
     held = frozenset(fault.attempt.target for fault in simulated_ledger.active)
 
     def is_held_now(target: Target) -> bool:
@@ -295,8 +295,10 @@ def _simulated_context(
 
     def find_callers(targets: Sequence[Target]) -> Callers:
         cached = cached_platforms[targets[0].platform]
+        if not cached.knows(targets[0]):
+            return Callers()
         key = "callers", *(target.id for target in targets)
-        return cached.once(key, lambda: context.find_callers(targets)) if cached.knows(targets[0]) else Callers()
+        return cached.once(key, lambda: context.find_callers(targets))
 
     due_after = replace(context.due_after, ledger=ledger, opted=OptInHistory(ledger))
     return replace(
@@ -309,3 +311,15 @@ def _simulated_context(
         due_after=due_after,
         stages=StageTracker(ledger, context.stages.stages, cluster_uid=context.stages.cluster_uid),
     )
+
+
+def _simulated_guards(guards: Guards, cached_platforms: Mapping[str, CachedPlatform]) -> list[Guard]:
+    """Return the guards, with a ``CachedGuard`` around each one that needs the target's full state."""
+    simulated = list[Guard]()
+    for guard, options in zip(guards, guards.options, strict=True):
+        depends_on_time = options.temporary and not options.same_later
+        if options.early or depends_on_time:
+            simulated.append(guard)
+        else:
+            simulated.append(CachedGuard(guard, cached_platforms, once=options.same_later))
+    return simulated

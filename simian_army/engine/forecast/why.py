@@ -14,7 +14,7 @@ from typing import NamedTuple
 from simian_army.core.errors import PlatformError, Refused
 from simian_army.core.model import Fault, Finding, Selector, Target, Verdict
 from simian_army.core.origin import cluster_of, seen_from
-from simian_army.core.protocols import ConfiguredMonkey, Guard, Scene
+from simian_army.core.protocols import ConfiguredMonkey, Guard, Platform, Scene
 from simian_army.core.targets import NamedScope, find_by_name, group_label, is_called, resolve
 from simian_army.core.values import Value, replace
 from simian_army.engine.advice import Change, CommandBuilder, changes, with_schedule_fix
@@ -144,14 +144,17 @@ class WhyReport:
     def __post_init__(self) -> None:
         entries = self.entries.values()
         self.found = {entry.name: add_history(self.context, entry, find_and_warn(entry)) for entry in entries}
-        kinds = {
-            (entry.platform.name, each.kind): entry.platform
-            for entry in entries
-            for each in entry.selectors
-            if each.kind not in entry.optional
-        }
-        listed = [target for (_, kind), platform in kinds.items() for target in platform.find(Selector(kind))]
-        self.all_targets = [*listed, *(target for found in self.found.values() for target in found)]
+        platforms: dict[tuple[str, str], Platform] = {}  # by platform name and kind, so that each kind is listed once
+        for entry in entries:
+            kinds = [selector.kind for selector in entry.selectors if selector.kind not in entry.optional]
+            platforms |= {(entry.platform.name, kind): entry.platform for kind in kinds}
+
+        all_targets = list[Target]()
+        for (_, kind), platform in platforms.items():
+            all_targets += platform.find(Selector(kind))
+        for targets in self.found.values():
+            all_targets += targets
+        self.all_targets = all_targets
 
     def resolve(self, name: str) -> Target | NamedScope:
         """Resolve a name typed by a user to a target or namespace. A workload takes precedence over its Service.
@@ -159,10 +162,10 @@ class WhyReport:
         Raises:
             UsageError: the name is unknown or ambiguous.
         """
-        called = [target for target in self.all_targets if is_called(name, target)]
-        workloads = [target for target in called if target.kind in WORKLOAD_KINDS]
-        is_one_namespace = len({(target.platform, target.scope) for target in called}) == 1
-        return resolve(name, workloads if workloads and is_one_namespace else self.all_targets)
+        namesakes = [target for target in self.all_targets if is_called(name, target)]
+        workloads = [target for target in namesakes if target.kind in WORKLOAD_KINDS]
+        share_namespace = len({(target.platform, target.scope) for target in namesakes}) == 1
+        return resolve(name, workloads if workloads and share_namespace else self.all_targets)
 
     def about(self, target: Target, name: str = "") -> list[MonkeyAnswer]:
         """Check whether each monkey could inject a fault into the target. Return one result per monkey and fault.
@@ -171,42 +174,50 @@ class WhyReport:
         of a group are created from the same template. A monkey that does not select the target is checked against
         another object that the typed ``name`` refers to, such as the Service with the same name.
         """
-        return [
-            answer
-            for entry in self.entries.values()
-            for answer in self._answers(entry, _target_or_namesake(target, name, self.found[entry.name]))
-        ]
+        results = list[MonkeyAnswer]()
+        for entry in self.entries.values():
+            subject = _target_or_namesake(target, name, self.found[entry.name])
+            results += self._check_target(entry, subject)
+        return results
 
     def within(self, place: NamedScope) -> list[PlaceAnswer]:
         """Report whether each monkey could inject faults into the groups in a namespace, region or server."""
-        return [self._place_answer(entry, place) for entry in self.entries.values()]
+        return [self._check_place(entry, place) for entry in self.entries.values()]
 
-    def _place_answer(self, entry: ConfiguredMonkey, place: NamedScope) -> PlaceAnswer:
-        found = [target for target in self.found[entry.name] if target.scope == place.scope]
-        groups: dict[str, Target] = {}
-        for target in sorted(found, key=lambda target: (group_label(target), target.name)):
-            groups.setdefault(group_label(target), target)
-        first = [answer for target in list(groups.values())[:GROUPS] for answer in self._answers(entry, target)]
-        spared = screen_targets(self.context, entry, found).spared
-        return PlaceAnswer(entry.name, len(found), len(groups), spared, first, entry.selectors)
+    def _check_place(self, entry: ConfiguredMonkey, place: NamedScope) -> PlaceAnswer:
+        """Count a monkey's targets in a place, and check one member of each of the first few groups."""
+        targets = [target for target in self.found[entry.name] if target.scope == place.scope]
+        first_members: dict[str, Target] = {}
+        for target in sorted(targets, key=lambda target: (group_label(target), target.name)):
+            first_members.setdefault(group_label(target), target)
 
-    def _answers(self, entry: ConfiguredMonkey, target: Target) -> list[MonkeyAnswer]:
-        found = self.found[entry.name]
-        faults = entry.monkey.needs.faults
-        representative = _find_representative(target, found)
+        results = list[MonkeyAnswer]()
+        for member in islice(first_members.values(), GROUPS):
+            results += self._check_target(entry, member)
+        spared = screen_targets(self.context, entry, targets).spared
+        return PlaceAnswer(entry.name, len(targets), len(first_members), spared, results, entry.selectors)
+
+    def _check_target(self, entry: ConfiguredMonkey, target: Target) -> list[MonkeyAnswer]:
+        """Return a result for each of the monkey's faults that applies to the target, or one with its findings."""
+        kinds = entry.monkey.needs.faults
+        representative = _find_representative(target, self.found[entry.name])
         if representative is None:
             return [MonkeyAnswer(entry.name, entry.use, "", None, (), entry.selectors)]
+
         proposals = list(entry.monkey.propose([representative], Random(0)))  # noqa: S311 - not used for security
-        if not faults:
+        if not kinds:
             findings = [finding for finding in proposals if isinstance(finding, Finding)]
             return [MonkeyAnswer(entry.name, entry.use, "", representative, (), entry.selectors, findings)]
-        proposed = [each for fault in proposals if isinstance(fault, Fault) for each in (fault, *fault.instead)]
-        proposed += [Fault(kind, representative) for kind in faults if kind not in {fault.kind for fault in proposed}]
-        options = self.context.kinds.options
-        applicable = [fault for fault in proposed if len(faults) == 1 or affects(options[fault.kind], representative)]
-        return [self._answer(entry, fault) for fault in sorted(applicable, key=lambda fault: faults.index(fault.kind))]
 
-    def _answer(self, entry: ConfiguredMonkey, fault: Fault) -> MonkeyAnswer:
+        faults = _faults_of_every_kind(proposals, kinds, representative)
+        if len(kinds) > 1:
+            options = self.context.kinds.options
+            faults = [fault for fault in faults if affects(options[fault.kind], representative)]
+        faults.sort(key=lambda fault: kinds.index(fault.kind))
+        return [self._check_fault(entry, fault) for fault in faults]
+
+    def _check_fault(self, entry: ConfiguredMonkey, fault: Fault) -> MonkeyAnswer:
+        """Run the guards on one fault, both now and for the monkey's next runs."""
         context = self.context
         target = fault.target
         neighbours = Neighbours.of(Candidates(self.found[entry.name], (), Counter()))
@@ -214,7 +225,7 @@ class WhyReport:
             fault = replace(fault, target=entry.platform.read(target) or target, hold=entry.hold)
             scene = scene_of(context, entry, fault, neighbours)
         except (Refused, PlatformError) as error:
-            return self._unchecked_answer(entry, fault, error)
+            return self._unchecked_result(entry, fault, error)
         simulated_ledger = SimulatedLedger(context.ledger, scene.now, history_start(context, scene.now))
         run = new_run(context, entry, scene.now)
         members = [target, *(peer for peer in neighbours.peers(target) if peer.id != target.id)]
@@ -228,20 +239,37 @@ class WhyReport:
         )
         verdicts = ask_guards(guards, scene)
         # List the fault's own refusals first: a label that a guard asks for would not help with those.
-        with_others = replace(fault, others=scene.blast_radius or ())
-        unfit, warnings = ([], ()) if simulated_ledger.holder(target.id) else _prepare(context, with_others)
-        restarts = plan_restarts(context, entry, scene)
-        warnings = (*warnings, *scene.callers.warnings, *(restarts.warnings if restarts else ()))
-        dry_run = denials([DryRunCheck("" if context.dry_run else entry.name, self._needed_when_live(scene))(scene)])
-        current = CurrentAnswer(entry, scene, guards, verdicts)
-        later = [
-            replace(run, allowed=run.allowed and not (unfit or dry_run), denied=[*unfit, *run.denied, *dry_run])
-            for run in self._later(current, simulated_ledger)
-        ]
-        answer = MonkeyAnswer(
-            entry.name, entry.use, fault.kind, fault.target, (*unfit, *verdicts, *dry_run), entry.selectors
+        refusals = list[Verdict]()
+        warnings: Sequence[str] = ()
+        if not simulated_ledger.holder(target.id):
+            refusals, warnings = _prepare(context, replace(fault, others=scene.blast_radius or ()))
+        warnings = (*warnings, *scene.callers.warnings)
+        if restarts := plan_restarts(context, entry, scene):
+            warnings = (*warnings, *restarts.warnings)
+        dry_run = self._dry_run_denials(entry, scene)
+
+        later = list[LaterAnswer]()
+        for prediction in self._later(CurrentAnswer(entry, scene, guards, verdicts), simulated_ledger):
+            allowed = prediction.allowed and not refusals and not dry_run
+            later.append(replace(prediction, allowed=allowed, denied=[*refusals, *prediction.denied, *dry_run]))
+
+        return MonkeyAnswer(
+            entry=entry.name,
+            use=entry.use,
+            fault=fault.kind,
+            target=fault.target,
+            verdicts=(*refusals, *verdicts, *dry_run),
+            selectors=entry.selectors,
+            later=later,
+            approval=entry.approval is not None,
+            warnings=warnings,
         )
-        return replace(answer, later=later, approval=entry.approval is not None, warnings=warnings)
+
+    def _dry_run_denials(self, entry: ConfiguredMonkey, scene: Scene) -> Sequence[Verdict]:
+        """Return a denial if the fleet or the monkey is in dry-run mode."""
+        monkey = "" if self.context.dry_run else entry.name
+        check = DryRunCheck(monkey, also=self._needed_when_live(scene))
+        return denials([check(scene)])
 
     def _needed_when_live(self, scene: Scene) -> str:
         """Return the configuration change that the ``identity`` guard would require if dry-run mode were turned off.
@@ -250,16 +278,20 @@ class WhyReport:
         """
         live = replace(scene, dry_run=False)
         denied = denials([ask_guard(guard, live) for guard in self.context.guards if guard.name == IDENTITY])
-        return next((verdict.fix.text for verdict in denied if verdict.fix), "") if scene.dry_run else ""
+        if not scene.dry_run:
+            return ""
+        return next((verdict.fix.text for verdict in denied if verdict.fix), "")
 
-    def _unchecked_answer(self, entry: ConfiguredMonkey, fault: Fault, error: Refused | PlatformError) -> MonkeyAnswer:
+    def _unchecked_result(self, entry: ConfiguredMonkey, fault: Fault, error: Refused | PlatformError) -> MonkeyAnswer:
         """Return a denial for a fault that could not be checked by the guards because of ``error``."""
         denied = [denial(fault.kind if isinstance(error, Refused) else "platform", str(error))]
         later = [LaterAnswer(at, allowed=False, changed=(), denied=denied) for at in self._next_runs(entry)]
         return MonkeyAnswer(entry.name, entry.use, fault.kind, fault.target, denied, entry.selectors, later=later)
 
     def _next_runs(self, entry: ConfiguredMonkey) -> Iterator[datetime]:
-        return islice(self.ahead.upcoming(entry.name, self.context.clock.now()), FIRES) if self.ahead else iter(())
+        if self.ahead is None:
+            return iter(())
+        return islice(self.ahead.upcoming(entry.name, self.context.clock.now()), FIRES)
 
     def _mode_checks(self, entry: ConfiguredMonkey, target: Target, now: datetime) -> Sequence[Guard]:
         if self.context.due_after.ever(entry.name):  # due groups are selected regardless of the mode
@@ -288,33 +320,36 @@ class WhyReport:
                     simulated_ledger.include(fault)
             recent = simulated_ledger.attempts(history_start(self.context, at), with_tests=current.scene.fault.is_test)
             scene = replace(current.scene, now=at, recent=seen_from(cluster_of(current.scene.identity), recent))
-            guards = zip(current.guards, current.guards.options, current.verdicts, strict=True)
-            pairs = [(old, old if options.same_later else ask_guard(guard, scene)) for guard, options, old in guards]
-            denied = with_schedule_fix(denials([new for _, new in pairs]), schedule_fix)
-            yield LaterAnswer(at, not denied, [new for old, new in pairs if new.allowed != old.allowed], denied)
+            verdicts = _recheck(current, scene)
+            denied = with_schedule_fix(denials(verdicts), schedule_fix)
+            changed = [new for old, new in zip(current.verdicts, verdicts, strict=True) if new.allowed != old.allowed]
+            yield LaterAnswer(at, allowed=not denied, changed=changed, denied=denied)
 
     def _faults_of_others(self, entry: ConfiguredMonkey) -> Sequence[SimulatedFault]:
         """Predict the other monkeys' faults, if their schedules can overlap with this monkey's next runs."""
         if self.ahead is None:
             return ()
         now = self.context.clock.now()
-        injecting = {name: each for name, each in self.entries.items() if each.monkey.needs.faults}
-        overlapping = [
-            at
-            for at in self._next_runs(entry)
-            for name, other in injecting.items()
-            if name != entry.name and any(FireList(self.ahead.upcoming, max(now, at - other.hold - WHOLE), at).of(name))
-        ]
-        if not overlapping:
+        injecting = {name: other for name, other in self.entries.items() if other.monkey.needs.faults}
+        others = {name: other for name, other in injecting.items() if name != entry.name}
+
+        overlapping_runs = list[datetime]()
+        for at in self._next_runs(entry):
+            for name, other in others.items():
+                earliest = max(now, at - other.hold - WHOLE)  # an earlier fault has ended and recovered by `at`
+                if any(FireList(self.ahead.upcoming, earliest, at).of(name)):
+                    overlapping_runs.append(at)
+        if not overlapping_runs:
             return ()
+
         simulation = Simulation.of(self.context, injecting, now, self.found)
-        runs = simulation.fires(FireList(self.ahead.upcoming, now, max(overlapping)))
-        return [
-            copy(fault)
-            for forecast in islice(runs, SIMULATED_RUNS)
-            for fault in simulation.simulated_ledger.active
-            if forecast.entry != entry.name and fault.attempt.run == forecast.run.id
-        ]
+        forecasts = simulation.fires(FireList(self.ahead.upcoming, now, max(overlapping_runs)))
+        faults = list[SimulatedFault]()
+        for forecast in islice(forecasts, SIMULATED_RUNS):
+            if forecast.entry != entry.name:
+                active = simulation.simulated_ledger.active
+                faults += [copy(fault) for fault in active if fault.attempt.run == forecast.run.id]
+        return faults
 
 
 class Advice(Value):
@@ -371,22 +406,39 @@ def why(context: EngineContext, entries: Mapping[str, ConfiguredMonkey], name: s
     return report.about(find_by_name(name, report.all_targets))
 
 
-def _target_or_namesake(target: Target, name: str, found: Sequence[Target]) -> Target:
-    """Return ``target`` if ``found`` covers it, or else an object in the same namespace that is called ``name``."""
-    if not name or _find_representative(target, found):
+def _faults_of_every_kind(proposals: Sequence[Fault | Finding], kinds: Sequence[str], target: Target) -> list[Fault]:
+    """Return the proposed faults and their fallbacks, plus a plain fault for each kind that was not proposed."""
+    faults = list[Fault]()
+    for proposal in proposals:
+        if isinstance(proposal, Fault):
+            faults += [proposal, *proposal.instead]
+    proposed_kinds = {fault.kind for fault in faults}
+    return faults + [Fault(kind, target) for kind in kinds if kind not in proposed_kinds]
+
+
+def _recheck(current: CurrentAnswer, later_scene: Scene) -> list[Verdict]:
+    """Return each guard's verdict on a later scene. A guard that does not depend on time keeps its current verdict."""
+    guards = zip(current.guards, current.guards.options, current.verdicts, strict=True)
+    return [verdict if options.same_later else ask_guard(guard, later_scene) for guard, options, verdict in guards]
+
+
+def _target_or_namesake(target: Target, name: str, targets: Sequence[Target]) -> Target:
+    """Return ``target`` if ``targets`` covers it, or else an object in the same namespace that is called ``name``."""
+    if not name or _find_representative(target, targets):
         return target
-    nearby = (other for other in found if (other.platform, other.scope) == (target.platform, target.scope))
+    nearby = (other for other in targets if (other.platform, other.scope) == (target.platform, target.scope))
     return next((other for other in nearby if is_called(name, other)), target)
 
 
-def _find_representative(target: Target, found: Sequence[Target]) -> Target | None:
-    """Return the entry for ``target`` in ``found``, or else the first target (by name) from the same group.
+def _find_representative(target: Target, targets: Sequence[Target]) -> Target | None:
+    """Return the entry for ``target`` in ``targets``, or else the first target (by name) from the same group.
 
-    Return None if ``found`` has neither.
+    Return None if ``targets`` has neither.
     """
-    if any(other.id == target.id for other in found):
-        return next(other for other in found if other.id == target.id)
-    members = [other for other in found if other.group and _group_key(other) == _group_key(target)]
+    for other in targets:
+        if other.id == target.id:
+            return other
+    members = [other for other in targets if other.group and _group_key(other) == _group_key(target)]
     return min(members, key=lambda member: member.name, default=None)
 
 

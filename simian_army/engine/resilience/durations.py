@@ -16,14 +16,15 @@ SAMPLES = 5
 
 def usual_durations(ledger: Ledger, attempts: Iterable[Attempt]) -> dict[str, timedelta]:
     """Return the median duration of each workload's latest tests among ``attempts``, by target ID."""
-    began = {(each.run, each.target): each.at for each in attempts if each.is_test and not each.open}
+    finished = (attempt for attempt in attempts if attempt.is_test and not attempt.open)
+    began = {(test.run, test.target): test.at for test in finished}
     if not began:
         return {}
     durations = defaultdict[str, list[timedelta]](list)
     for event in ledger.query(phase=Phase.REVERTED, since=min(began.values())):
         if start := began.get((event.run, event.target)):
             durations[event.target].append(event.at - start)
-    return {target: _median(found[-SAMPLES:]) for target, found in durations.items()}
+    return {target: _median(samples[-SAMPLES:]) for target, samples in durations.items()}
 
 
 def announced_duration(ledger: Ledger, test: Attempt) -> timedelta:

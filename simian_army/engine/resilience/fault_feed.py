@@ -34,10 +34,11 @@ class FaultFeed(Struct):
         newest = ledger.last_seq()  # first, so that a fault that begins meanwhile is reported twice rather than never
         active = [intent for intent, _ in (*ledger.open_faults(), *ledger.without_outcome())]
         begun = () if self._read_to is None else ledger.query(phase=Phase.INTENDED, after=self._read_to)
-        intents = {each.seq: each for each in (*self._active, *begun, *active)}
+        intents = {intent.seq: intent for intent in (*self._active, *begun, *active)}
         self._read_to = newest
         self._active = active
-        return [fault for each in intents.values() if (fault := self._fault_of(each))]
+        faults = map(self._fault_of, intents.values())
+        return [fault for fault in faults if fault]
 
     def _fault_of(self, intent: AuditEvent) -> ActiveFault | None:
         data = IntentData.of(intent)

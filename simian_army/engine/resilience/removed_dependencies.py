@@ -59,22 +59,34 @@ class RemovedDependencies(Value):
     @classmethod
     def read(cls, cluster: Kubernetes, tested: Sequence[tuple[Target, WorkloadTests]]) -> RemovedDependencies:
         """Read what the dependency tests of these workloads refer to."""
-        tests = [(workload, past) for workload, each in tested for past in each.of_dependencies]
-        namespaces = {service.namespace for workload, past in tests if (service := _service_of(workload, past))}
-        changed = [(workload, past) for workload, past in tests if _may_have_dropped(workload, past)]
-        workloads = list(_read_templates(cluster, [workload for workload, _ in changed]))
-        # Without `search_configmaps`, each ConfigMap takes a request, which only a weakness is worth.
-        searched = {each.group for each, past in changed if past.test.weaknesses or cluster.settings.search_configmaps}
-        config_maps = _read_config_maps(cluster, [each for each in workloads if each.group in searched])
-        mentions = {each.group: Mentions.of(each, config_maps.get(each.scope, {})) for each in workloads}
+        namespaces = set[str]()
+        changed = list[Target]()
+        groups_to_search = set[str]()
+        for workload, tests in tested:
+            for past in tests.of_dependencies:
+                if service := _service_of(workload, past):
+                    namespaces.add(service.namespace)
+                if not _may_have_dropped(workload, past):
+                    continue
+                changed.append(workload)
+                # Without `search_configmaps`, each ConfigMap takes a request, which only a weakness is worth.
+                if past.test.weaknesses or cluster.settings.search_configmaps:
+                    groups_to_search.add(workload.group)
+
+        workloads = list(_read_templates(cluster, changed))
+        searched = [workload for workload in workloads if workload.group in groups_to_search]
+        config_maps = _read_config_maps(cluster, searched)
+        mentions = {
+            workload.group: Mentions.of(workload, config_maps.get(workload.scope, {})) for workload in workloads
+        }
         return cls(_read_services(cluster.finder.lists, namespaces), mentions)
 
     def includes(self, workload: Target, past: PastTest) -> bool:
         """Return True if this test was about a dependency that the workload no longer has."""
         service = _service_of(workload, past)
         source = past.test.source
-        if service and service.name not in self.services.get(service.namespace, (service.name,)):
-            return True
+        if service and service.namespace in self.services and service.name not in self.services[service.namespace]:
+            return True  # the Service is gone
         mentions = self.mentions.get(workload.group)
         if not (mentions and source and _may_have_dropped(workload, past)):
             return False
@@ -89,14 +101,21 @@ def _service_of(workload: Target, past: PastTest) -> ServiceName | None:
     """Return the Service of a tested dependency, or None if there is none or the name may be an external host."""
     name, _, namespace = past.test.dependency.partition(".")
     source = past.test.source
-    is_service = past.test.is_service or not namespace or (source is not None and not source.is_named)
-    return ServiceName(namespace or workload.scope, name) if is_service and name.replace("-", "").isalnum() else None
+    was_discovered = source is not None and not source.is_named
+    is_service = past.test.is_service or not namespace or was_discovered
+    is_valid_name = name.replace("-", "").isalnum()
+    if not is_service or not is_valid_name:
+        return None
+    return ServiceName(namespace or workload.scope, name)
 
 
 def _may_have_dropped(workload: Target, past: PastTest) -> bool:
+    """Return True if the tested dependency was found in the manifest, and the workload has had a rollout since."""
     source = past.test.source
-    current = workload.facts.get(REVISION)
-    return bool(source and source.is_in_manifest and past.revision and current) and current != past.revision
+    if not source or not source.is_in_manifest:
+        return False
+    current_revision = workload.facts.get(REVISION)
+    return bool(past.revision and current_revision) and current_revision != past.revision
 
 
 def _read_templates(cluster: Kubernetes, workloads: Sequence[Target]) -> Iterator[Target]:
@@ -105,38 +124,48 @@ def _read_templates(cluster: Kubernetes, workloads: Sequence[Target]) -> Iterato
     for workload in workloads:
         by_kind[workload.kind].append(workload)
     for kind, wanted in by_kind.items():
-        scopes = tuple(sorted({each.scope for each in wanted}))
-        groups = {each.group for each in wanted}
+        scopes = tuple(sorted({workload.scope for workload in wanted}))
+        groups = {workload.group for workload in wanted}
         with suppress(PlatformError):
-            for each in cluster.find(Selector(kind, scopes, facts=(ANNOTATIONS, _TEMPLATE))):
+            for workload in cluster.find(Selector(kind, scopes, facts=(ANNOTATIONS, _TEMPLATE))):
                 # A Rollout with a workloadRef has no containers of its own.
-                if each.group in groups and at(each.facts[_TEMPLATE], "spec.containers"):
-                    yield each
+                if workload.group in groups and at(workload.facts[_TEMPLATE], "spec.containers"):
+                    yield workload
 
 
 def _read_config_maps(cluster: Kubernetes, workloads: Sequence[Target]) -> Mapping[str, Mapping[str, Json | Forbidden]]:
     names = defaultdict[str, set[str]](set)
     for workload in workloads:
         names[workload.scope].update(used_config_maps(workload.facts[_TEMPLATE])[:MAX_CONFIG_MAPS])
-    found = {}
+    config_maps = {}
     for scope, used in names.items():
         with suppress(PlatformError):
-            found[scope] = cluster.config_maps(scope, sorted(used))
-    return found
+            config_maps[scope] = cluster.config_maps(scope, sorted(used))
+    return config_maps
 
 
 def _read_services(lists: ObjectLists, namespaces: Collection[str]) -> Mapping[str, Collection[str]]:
+    """Return the names of the Services in each of these namespaces, leaving out those that cannot be read in full."""
+
     def names_in(namespace: str) -> Mapping[str, Collection[str]]:
-        unreadable = lists.unreadable
-        found = {each: set[str]() for each in ([namespace] if namespace else namespaces)}
+        """List one namespace or, if ``namespace`` is empty, the whole cluster."""
+        unreadable_before = lists.unreadable
         try:
-            entries = lists.all(Call("list", SERVICE, namespace, partial=True))
+            services = lists.all(Call("list", SERVICE, namespace, partial=True))
         except PlatformError:
             return {}
-        for entry in entries:
-            found.get(entry.metadata.namespace, set()).add(entry.metadata.name)
-        return found if lists.unreadable == unreadable else {}
+
+        wanted = [namespace] if namespace else namespaces
+        names = {name: set[str]() for name in wanted}
+        for service in services:
+            if service.metadata.namespace in names:
+                names[service.metadata.namespace].add(service.metadata.name)
+        return names if lists.unreadable == unreadable_before else {}
 
     if len(namespaces) > FEW and (everywhere := names_in("")):
         return everywhere
-    return {name: found for each in run_in_parallel(names_in, sorted(namespaces)) for name, found in each.items()}
+
+    by_namespace: dict[str, Collection[str]] = {}
+    for names in run_in_parallel(names_in, sorted(namespaces)):
+        by_namespace.update(names)
+    return by_namespace

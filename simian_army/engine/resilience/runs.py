@@ -101,18 +101,22 @@ class ResilienceRun(Struct):
         after = _open_weaknesses(self.history)
         new = sorted(after - before)
         gone = sorted(before - after)
-        if new or gone:
-            detail = "; ".join(
-                f"{word}: {', '.join(names)}" for word, names in (("new", new), ("resolved", gone)) if names
-            )
-            change = ChangeData(
-                owners=owners_of(self.held.fault.target),
-                new=len(new),
-                gone=len(gone),
-                severity="error" if new else "info",
-                detail=f"weaknesses of {self.report.name}: {detail}",
-            )
-            yield self.context.event_factory.create(Phase.CHANGED, self.held.run, payload=change)
+        if not new and not gone:
+            return
+
+        changes = list[str]()
+        if new:
+            changes.append(f"new: {', '.join(new)}")
+        if gone:
+            changes.append(f"resolved: {', '.join(gone)}")
+        change = ChangeData(
+            owners=owners_of(self.held.fault.target),
+            new=len(new),
+            gone=len(gone),
+            severity="error" if new else "info",
+            detail=f"weaknesses of {self.report.name}: {'; '.join(changes)}",
+        )
+        yield self.context.event_factory.create(Phase.CHANGED, self.held.run, payload=change)
 
 
 class ResilienceRuns(Struct):
@@ -153,8 +157,11 @@ class ResilienceRuns(Struct):
 
         Call this after trying to delete the test pods, whether or not the deletion succeeded.
         """
-        runs = (self._runs.pop(open_fault.held.key, None) for open_fault, _, _ in updates)
-        return [event for run in runs if run for event in run.final_events()]
+        events = list[AuditEvent]()
+        for open_fault, _, _ in updates:
+            if run := self._runs.pop(open_fault.held.key, None):
+                events += run.final_events()
+        return events
 
     def _run(self, run: ResilienceRun) -> None:
         held = run.held
@@ -181,4 +188,4 @@ class ResilienceRuns(Struct):
 
 
 def _open_weaknesses(tests: WorkloadTests) -> set[str]:
-    return {f"{each.weakness.id} ({each.found.test.title})" for each in tests.open_weaknesses}
+    return {f"{unfixed.weakness.id} ({unfixed.found.test.title})" for unfixed in tests.open_weaknesses}

@@ -35,10 +35,10 @@ def reassess(
     """Return the test results of these workloads as they stand today, keyed by workload name like ``stored``."""
     tested = [(workload, stored[workload.group]) for workload in workloads if workload.group in stored]
     removed = RemovedDependencies.read(cluster, tested)
-    configured = cluster.resilience_settings().exemptions
+    exemptions = cluster.resilience_settings().exemptions
 
     def exemption(workload: Target, weakness: str) -> str:
-        finding = with_exemptions(Finding(RESILIENCE, workload, weakness, "error", ""), configured, today)
+        finding = with_exemptions(Finding(RESILIENCE, workload, weakness, "error", ""), exemptions, today)
         return finding.detail if finding.state == "exempt" else ""
 
     return {
@@ -63,12 +63,13 @@ def find_weaknesses(context: CheckContext, platforms: Mapping[str, Platform], wo
     workloads = find_tested(cluster, weak)
     today = context.clock.now().date()
     current = reassess(cluster, workloads, weak, today)
-    configured = cluster.resilience_settings().exemptions
-    return [
-        with_exemptions(_finding(target, each), configured, today)
-        for target in workloads
-        for each in current[target.group].weaknesses.values()
-    ]
+    exemptions = cluster.resilience_settings().exemptions
+
+    findings = list[Finding]()
+    for target in workloads:
+        weaknesses = current[target.group].weaknesses.values()
+        findings += [with_exemptions(_finding(target, weakness), exemptions, today) for weakness in weaknesses]
+    return findings
 
 
 def find_tested(cluster: Platform, groups: Collection[str]) -> list[Target]:
@@ -77,17 +78,26 @@ def find_tested(cluster: Platform, groups: Collection[str]) -> list[Target]:
     Raises:
         PlatformError: the workloads cannot be read.
     """
-    scopes: dict[str, set[str]] = {}
-    for scope, kind, _ in (group.split("/", 2) for group in groups):
-        scopes.setdefault("rollout" if kind == "Rollout" else "deployment", set()).add(scope)
-    selectors = (Selector(kind, tuple(sorted(names)), facts=FACTS) for kind, names in scopes.items())
-    return [target for selector in selectors for target in cluster.find(selector) if target.group in groups]
+    scopes_by_kind: dict[str, set[str]] = {}
+    for group in groups:
+        scope, workload_kind, _ = group.split("/", 2)
+        kind = "rollout" if workload_kind == "Rollout" else "deployment"
+        scopes_by_kind.setdefault(kind, set()).add(scope)
+
+    workloads = list[Target]()
+    for kind, scopes in scopes_by_kind.items():
+        listed = cluster.find(Selector(kind, tuple(sorted(scopes)), facts=FACTS))
+        workloads += [workload for workload in listed if workload.group in groups]
+    return workloads
 
 
-def _finding(workload: Target, found: OpenWeakness) -> Finding:
-    weakness = found.weakness
-    test = found.found
-    tested = f"tested on {test.at:%Y-%m-%d}" + (f", revision {test.revision}" if test.revision else "")
-    detail = f"{weakness.evidence} ({tested}); {weakness.advice[0].lower()}{weakness.advice[1:].rstrip('.')}"
+def _finding(workload: Target, unfixed: OpenWeakness) -> Finding:
+    weakness = unfixed.weakness
+    test = unfixed.found
+    tested = f"tested on {test.at:%Y-%m-%d}"
+    if test.revision:
+        tested += f", revision {test.revision}"
+    advice = weakness.advice[0].lower() + weakness.advice[1:].rstrip(".")  # it continues a sentence
+    detail = f"{weakness.evidence} ({tested}); {advice}"
     remedy = patch_command(weakness.patch) if weakness.patch else ""
     return Finding(RESILIENCE, workload, weakness.id, "error", detail, remedy=remedy, proof=test.run)

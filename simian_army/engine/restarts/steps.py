@@ -13,7 +13,7 @@ next agent therefore reverts it like any other fault, and restarts nothing.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import cast
 
@@ -36,6 +36,7 @@ from simian_army.engine.outcome import RestartPlan
 from simian_army.engine.restarts.plan import describe_error, guards_for_restarts
 from simian_army.engine.restarts.workload import WorkloadRestart
 from simian_army.engine.revert import OpenFault
+from simian_army.results.requests import SentRequest
 
 BASELINE = 5.0
 """Seconds to measure the restarted callers before the delay. At the lowest request rate, that is ten requests."""
@@ -141,7 +142,7 @@ class CallerRestarts(Struct):
             wait_until(clock, self._is_ending, BASELINE)
             wait_until(clock, lambda: self._is_ending() or self._has_baseline(), LONGEST_BASELINE)
             routes = measurements.baseline(self._held)
-            failing = [stream for stream, requests in routes if any(request.has_failed for request in requests)]
+            failing = [stream for stream, requests in routes if _has_failure(requests)]
             if not failing:
                 return ""
         return failing[0].last_failure
@@ -223,3 +224,7 @@ class CallerRestarts(Struct):
         )
         # The event has no target, because any event with one becomes the latest phase of that target's fault.
         self.holder.write(self.context.event_factory.create(Phase.RESTARTED, held.run, payload=data))
+
+
+def _has_failure(requests: Iterable[SentRequest]) -> bool:
+    return any(request.has_failed for request in requests)
