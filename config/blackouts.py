@@ -83,9 +83,8 @@ class HolidaysSection(Section):
     @property
     def public_holidays(self) -> PublicHolidays:
         """Return the ``PublicHolidays`` calendar for this section's country, subdivision and categories."""
-        return PublicHolidays(
-            self.country, "" if self.subdivision.lower() == NO_PART else self.subdivision, self.categories
-        )
+        subdivision = "" if self.subdivision.lower() == NO_PART else self.subdivision
+        return PublicHolidays(self.country, subdivision, self.categories)
 
 
 class BlackoutSection(Section):
@@ -143,10 +142,14 @@ class BlackoutSection(Section):
     def _check_keys(self) -> BlackoutSection:
         if not any(getattr(self, word) for word in WORDS):
             raise ValueError(f"the blackout has no conditions: set {', '.join(WORDS[:-1])} or {WORDS[-1]}")
-        unused = [word for word in ("refresh", "stale") if getattr(self, word) is not None and self.ical is None]
-        if unused:
-            raise LocatedError([(unused[0], f"`{unused[0]}` requires `ical`", "add `ical`, or remove this key")])
-        if self.ical is not None and self.ages[1] <= self.ages[0]:
+        if self.ical is None:
+            for key in ("refresh", "stale"):
+                if getattr(self, key) is not None:
+                    raise LocatedError([(key, f"`{key}` requires `ical`", "add `ical`, or remove this key")])
+            return self
+
+        refresh, stale = self.ages
+        if stale <= refresh:
             message = "the cached calendar would expire before its next refresh"
             raise LocatedError([("stale", message, "make `stale` longer than `refresh`")])
         return self
@@ -213,8 +216,8 @@ def _check_calendar(name: str, windows: Sequence[BlackoutSection]) -> Iterator[t
 def _check_ical_location(ical: str) -> None:
     if ical and not any(split_url(ical)):
         raise ValueError("the URL has an invalid host or port: use https://HOST/PATH")
-    scheme, _, rest = ical.partition("://")
-    if not rest and scheme == ical:
+    scheme, separator, rest = ical.partition("://")
+    if not separator:  # a file path
         if not ical.strip():
             raise ValueError("specify the calendar's file path or URL")
         return
@@ -224,6 +227,8 @@ def _check_ical_location(ical: str) -> None:
         raise ValueError(f"{scheme}:// is not supported: use a file path, or an https, http or file URL")
     if any(character.isspace() or not character.isprintable() for character in rest):
         raise ValueError("a URL cannot contain spaces: encode them as %20")
-    if (scheme == "file") == bool(urlsplit(ical).netloc):  # http(s) needs a host, and file must not have one
-        fix = "use file:///PATH" if scheme == "file" else "use https://HOST/PATH"
+    has_host = bool(urlsplit(ical).netloc)
+    needs_host = scheme != "file"
+    if has_host != needs_host:
+        fix = "use https://HOST/PATH" if needs_host else "use file:///PATH"
         raise ValueError(f"invalid calendar URL: {fix}")

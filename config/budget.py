@@ -51,8 +51,10 @@ def _check_length(length: timedelta, text: str) -> timedelta:
 
 
 def _check_limit(value: object) -> object:
+    if value is None:
+        return None
     number = whole_number(value.strip()) if isinstance(value, str) else value  # text, as from an environment variable
-    if value is None or (isinstance(number, int) and not isinstance(number, bool) and number >= 0):
+    if isinstance(number, int) and not isinstance(number, bool) and number >= 0:
         return number
     raise ValueError(f"must be a non-negative integer, not {value!r}; only `per_day` accepts fractions")
 

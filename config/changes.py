@@ -75,7 +75,7 @@ class ConfigWatcher:
         Secrets that only ``safety.probes`` uses are ignored, because probes reload their own secrets.
         """
         before = self._secrets.loaded
-        last = self.loaded.settings
+        active = self.loaded.settings
         changed = self._secrets.read()
         if changed is before:
             return
@@ -84,8 +84,10 @@ class ConfigWatcher:
         except UsageError as error:
             self.refuse(error)
             return
-        safety = changed.settings.safety.model_copy(update={"probes": last.safety.probes})
-        if changed.settings.model_copy(update={"safety": safety}) != last:
+        # Compare the settings as if the probes had not changed.
+        safety = changed.settings.safety.model_copy(update={"probes": active.safety.probes})
+        with_old_probes = changed.settings.model_copy(update={"safety": safety})
+        if with_old_probes != active:
             info("secrets have changed", file=str(changed.file))
             self.on_change(changed)
 

@@ -34,12 +34,12 @@ def compared_settings(loaded: LoadedConfig, *, dry_run: bool = False) -> Compare
     ``dry_run`` is True if ``--dry-run`` was given.
     """
     settings = loaded.settings
-    given = settings.given_values()
-    compared: dict[str, Any] = {key: given.get(key) for key in ("safety", "calendars", "timezone")}
-    compared["monkeys"] = sorted(given.get("monkeys", ()), key=itemgetter("name"))
+    non_default = settings.given_values()
+    compared: dict[str, Any] = {key: non_default.get(key) for key in ("safety", "calendars", "timezone")}
+    compared["monkeys"] = sorted(non_default.get("monkeys", ()), key=itemgetter("name"))
     # Omit the defaults, even if the file repeats them, so that the digests still match those of older agents.
     if replace(settings.resilience.as_settings(), burst_rate=None) != ResilienceSettings():
-        compared["resilience"] = given["resilience"]
+        compared["resilience"] = non_default["resilience"]
     for name, platform in settings.platforms.given.items():
         compared |= {f"platforms.{name}.{key}": getattr(platform, key) for key in PLACES[name]}
     secret = settings.key.get_secret_value().encode()

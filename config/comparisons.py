@@ -18,6 +18,7 @@ from simian_army.config.observe import SHORTEST_TOKEN, Listener
 from simian_army.core.text import span
 
 MOST_SAMPLES = 1000
+"""The maximum number of samples in one series of a comparison, which bounds the work for each HTTP request."""
 
 
 class Serve(Listener):
@@ -84,6 +85,5 @@ def wrong_names(comparisons: Mapping[str, ComparisonSection]) -> list[tuple[str,
     """Return (key, message, suggestion) for each canary comparison whose name cannot be used in a URL."""
     why = "this name cannot be used in a URL"
     hint = "use up to 63 lower-case letters, digits and hyphens"
-    return [
-        (f"comparisons.{name}", why, hint) for name in comparisons if not re.fullmatch("[a-z0-9][a-z0-9-]{0,62}", name)
-    ]
+    invalid = [name for name in comparisons if not re.fullmatch("[a-z0-9][a-z0-9-]{0,62}", name)]
+    return [(f"comparisons.{name}", why, hint) for name in invalid]

@@ -79,5 +79,14 @@ def written(run: str, whys: Iterable[Sequence[str]]) -> str:
 
 def _quoted(text: str) -> str:
     """Quote text for YAML."""
-    letters = (f"\\{c}" if c in '"\\' else c if c.isprintable() else f"\\U{ord(c):08x}" for c in text)
-    return f'"{"".join(letters)}"'
+    escaped = "".join(map(_escaped, text))
+    return f'"{escaped}"'
+
+
+def _escaped(character: str) -> str:
+    """Return a character as it is written in a double-quoted YAML string."""
+    if character in '"\\':
+        return f"\\{character}"
+    if character.isprintable():
+        return character
+    return f"\\U{ord(character):08x}"

@@ -85,8 +85,8 @@ class StepSection(Section):
     @model_validator(mode="after")
     def _check_keys(self) -> StepSection:
         if bool(self.monkey) == bool(self.fault):
-            given = "both" if self.monkey else "neither"
-            raise ValueError(f"specify either `monkey` or `fault` (this step has {given})")
+            keys_set = "both" if self.monkey else "neither"
+            raise ValueError(f"specify either `monkey` or `fault` (this step has {keys_set})")
         wrong = []
         if self.fault and not self.target:
             wrong.append(
@@ -143,18 +143,15 @@ def load_gameday(path: Path, known: KnownNames) -> GameDayPlan:
     """
     file = read_input(path, HOW_TO_WRITE)
     game_day, lines, text = read_model(file, GameDay, HOW_TO_WRITE)
-    wrong = [
-        Mistake(str(file.path), line_of(lines, where), where, message, hint)
-        for number, step in enumerate(game_day.steps)
-        for where, message, hint in _check_step(f"steps[{number}]", step, known)
-    ]
-    wrong += [
-        Mistake(str(file.path), line_of(lines, where), where, message, hint)
-        for probes in _probes(game_day).values()
-        for where, message, hint in _check_probes(probes)
-    ]
-    if wrong:
-        raise ConfigError(wrong)
+    problems = list[tuple[str, str, str]]()
+    for number, step in enumerate(game_day.steps):
+        problems += _check_step(f"steps[{number}]", step, known)
+    for probes in _probes(game_day).values():
+        problems += _check_probes(probes)
+    if problems:
+        raise ConfigError(
+            [Mistake(str(file.path), line_of(lines, where), where, message, hint) for where, message, hint in problems]
+        )
     steps = tuple(_step(step, known) for step in game_day.steps)
     return GameDayPlan(game_day.name, str(file.path), hashlib.sha256(text.encode()).hexdigest(), steps, text=text)
 
@@ -167,13 +164,15 @@ def steady_states_of(plan: GameDayPlan) -> dict[int, dict[str, SteadyStateSectio
     """
     path = Path(plan.file)
 
+    def insert_into(section: dict[str, Any], lines: Lines, where: str) -> dict[str, Any]:
+        """Return a step or the whole game day with the secrets of its own probes inserted."""
+        if KEY not in section:
+            return section
+        return section | {KEY: insert_secrets(path, lines, section[KEY], where)}
+
     def with_secrets(values: dict[str, Any], lines: Lines) -> dict[str, Any]:
-        steps = [
-            step | {KEY: insert_secrets(path, lines, step[KEY], f"steps[{number}].{KEY}")} if KEY in step else step
-            for number, step in enumerate(values["steps"])
-        ]
-        day = {KEY: insert_secrets(path, lines, values[KEY], KEY)} if KEY in values else {}
-        return values | day | {"steps": steps}
+        steps = [insert_into(step, lines, f"steps[{number}].{KEY}") for number, step in enumerate(values["steps"])]
+        return insert_into(values, lines, KEY) | {"steps": steps}
 
     game_day, _, _ = read_model(_file_of(plan), GameDay, HOW_TO_WRITE, with_secrets)
     return {number: probes for number, probes in _probes(game_day).items() if probes}
@@ -196,10 +195,11 @@ def misplaced_probes(
 def missing_targets(plan: GameDayPlan, reasons: Mapping[int, str]) -> ConfigError:
     """Build the error for game day steps whose targets do not exist. ``reasons`` is keyed by zero-based step index."""
     _, lines, _ = read_keys(_file_of(plan), HOW_TO_WRITE)
-    where = {number: f"steps[{number}].target" for number in reasons}
-    return ConfigError(
-        [Mistake(plan.file, line_of(lines, where[n]), where[n], reason, "") for n, reason in reasons.items()]
-    )
+    mistakes = list[Mistake]()
+    for number, reason in reasons.items():
+        where = f"steps[{number}].target"
+        mistakes.append(Mistake(plan.file, line_of(lines, where), where, reason, ""))
+    return ConfigError(mistakes)
 
 
 def _file_of(plan: GameDayPlan) -> InputFile:
@@ -211,8 +211,10 @@ def _probes(game_day: GameDay) -> dict[int, dict[str, SteadyStateSection]]:
 
     Steps are numbered from 1. The probes that apply to the whole game day are stored under 0.
     """
-    found = {0: keyed(KEY, game_day.steady_state)}
-    return found | {n: keyed(f"steps[{n - 1}].{KEY}", step.steady_state) for n, step in enumerate(game_day.steps, 1)}
+    probes = {0: keyed(KEY, game_day.steady_state)}
+    for index, step in enumerate(game_day.steps):
+        probes[index + 1] = keyed(f"steps[{index}].{KEY}", step.steady_state)
+    return probes
 
 
 def _check_probes(probes: Mapping[str, SteadyStateSection]) -> Iterator[tuple[str, str, str]]:
@@ -231,10 +233,10 @@ def _check_step(where: str, step: StepSection, known: KnownNames) -> Iterator[tu
             suggest_or_list(step.monkey, known.monkeys),
         )
     elif step.monkey and step.hold and step.hold > known.monkeys[step.monkey]:
-        own = known.monkeys[step.monkey]
+        monkey_hold = known.monkeys[step.monkey]
         yield (
             f"{where}.hold",
-            f"must not exceed {span(own)}, the fault duration (`hold`) of monkey {step.monkey}",
+            f"must not exceed {span(monkey_hold)}, the fault duration (`hold`) of monkey {step.monkey}",
             "reduce the step's `hold`, or use `fault` instead of `monkey`",
         )
     for key, text, hint in _check_settings(step, known):

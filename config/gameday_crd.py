@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import inspect
+from collections.abc import Sequence
 from types import NoneType, UnionType
 from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
@@ -84,7 +85,7 @@ def _schema(kind: Any) -> dict[str, Any]:
     origin = get_origin(kind)
     parts = get_args(kind)
     if origin is Annotated:
-        return _schema(parts[0]) | {key: value for part in parts[1:] for key, value in _notes(part, {}).items()}
+        return _annotated_schema(parts[0], parts[1:])
     if origin in (Union, UnionType):
         return _schema(next(part for part in parts if part is not NoneType))
     if origin is Literal:
@@ -94,6 +95,14 @@ def _schema(kind: Any) -> dict[str, Any]:
     if origin is dict:
         return {"type": "object", "additionalProperties": _schema(parts[1])}
     return _class_schema(kind)
+
+
+def _annotated_schema(kind: Any, metadata: Sequence[object]) -> dict[str, Any]:
+    """Return the schema of ``Annotated[kind, *metadata]``: that of the type, plus any description and limits."""
+    schema = _schema(kind)
+    for annotation in metadata:
+        schema |= _notes(annotation, {})
+    return schema
 
 
 def _class_schema(kind: Any) -> dict[str, Any]:
@@ -109,7 +118,8 @@ def _section_schema(section: type[Section]) -> dict[str, Any]:
     properties = {}
     for field in fields:
         schema = _schema(field.annotation)
-        limit = {"maxLength": LONGEST_TEXT} if schema["type"] == "string" and "enum" not in schema else {}
+        is_free_text = schema["type"] == "string" and "enum" not in schema
+        limit = {"maxLength": LONGEST_TEXT} if is_free_text else {}
         properties[field.alias] = limit | schema | _notes(field, schema)
     required = [field.alias for field in fields if field.default is REQUIRED]
     return _object(section, properties) | ({"required": required} if required else {})
@@ -129,9 +139,10 @@ def _notes(declared: object, schema: dict[str, Any]) -> dict[str, Any]:
         return {"description": declared.description}
     if not isinstance(declared, FieldInfo):
         return {}
+    length_keyword = "maxItems" if schema.get("type") == "array" else "maxLength"
     notes = {
         "description": declared.description,
-        "maxItems" if schema.get("type") == "array" else "maxLength": declared.max_length,
+        length_keyword: declared.max_length,
         "minLength": declared.min_length,
         "minimum": declared.ge if schema.get("type") == "integer" else None,
     }

@@ -69,8 +69,9 @@ class GameDayObjects(Section):
             elif reason := _leaves_namespace(known[name]):
                 yield where, f"{name} {reason}", "list only monkeys whose faults are confined to one namespace"
         for where, probe in self.keyed_probes().items():
-            queries = [*filter(None, [probe.query]), *probe.matchers]
-            if probe.node_pressure or any(query.names - {"namespace"} for query in queries):
+            queries = [probe.query, *probe.matchers]
+            has_target_placeholders = any(query.names - {"namespace"} for query in queries if query)
+            if probe.node_pressure or has_target_placeholders:
                 why = "this probe requires a target, but game days do not pass a target to their probes"
                 yield where, why, "remove `node_pressure` and any placeholders other than $namespace"
 
@@ -85,6 +86,7 @@ def _leaves_namespace(monkey: Any) -> str:
         return "injects no faults"
     for fault in monkey.plugin.needs.faults:
         plugin = installed("fault").get(fault)
-        if plugin and ("list", "", "pods", "") in plugin.options.granted_everywhere():
+        lists_pods_everywhere = plugin and ("list", "", "pods", "") in plugin.options.granted_everywhere()
+        if lists_pods_everywhere:
             return f"injects {fault}, which affects a whole node, including pods in other namespaces"
     return ""

@@ -120,8 +120,11 @@ class GameDaySpec(Section):
     @field_validator("schedule", mode="before")
     @classmethod
     def _require_times(cls, value: object) -> object:
+        if not isinstance(value, Mapping):
+            return value
         # Schedule's own error would also suggest `after` and `manual`, which only monkeys support.
-        if isinstance(value, Mapping) and sum(value.get(key) is not None for key in ("every", "cron", "mtbf")) != 1:
+        keys_set = [key for key in ("every", "cron", "mtbf") if value.get(key) is not None]
+        if len(keys_set) != 1:
             raise ValueError("specify exactly one of `every`, `cron` or `mtbf`")
         return value
 
@@ -159,15 +162,15 @@ def read_spec(values: object, namespace: str, settings: Settings) -> GameDaySpec
 
 
 def _check_step(where: str, step: ObjectStep, namespace: str, settings: Settings) -> Iterator[tuple[str, str, str]]:
-    released = {
+    available = {
         monkey.name: monkey
         for monkey in settings.monkeys
         if monkey.name in settings.game_day_objects.monkeys and matches_patterns(namespace, monkey.select.scopes)
     }
-    monkey = released.get(step.monkey)
+    monkey = available.get(step.monkey)
     if monkey is None:
         problem = f"monkey {quoted(step.monkey)} is not available in namespace {namespace}"
-        yield f"{where}.monkey", problem, suggest_or_list(step.monkey, released)
+        yield f"{where}.monkey", problem, suggest_or_list(step.monkey, available)
     elif step.hold and step.hold > monkey.hold:
         yield (
             f"{where}.hold",
@@ -183,8 +186,8 @@ def _check_probes(
     where: str, names: Sequence[str], namespace: str, settings: Settings
 ) -> Iterator[tuple[str, str, str]]:
     probes = settings.game_day_objects.probes
-    released = [name for name, probe in probes.items() if matches_patterns(namespace, probe.namespaces)]
+    available = [name for name, probe in probes.items() if matches_patterns(namespace, probe.namespaces)]
     for number, name in enumerate(names):
-        if name not in released:
+        if name not in available:
             problem = f"probe {quoted(name)} is not available in namespace {namespace}"
-            yield f"{where}[{number}]", problem, suggest_or_list(name, released)
+            yield f"{where}[{number}]", problem, suggest_or_list(name, available)

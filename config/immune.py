@@ -42,11 +42,9 @@ class WatchEntry(Section):
         if not self.steady_state:
             raise LocatedError([("steady_state", "must not be empty", "add a probe")])
         why = "node probes cannot be used here, because a workload's pods may run on several nodes"
-        mistakes = [
-            (key, why, "use a query that selects the workload with $namespace and $name")
-            for key, probe in keyed("steady_state", self.steady_state).items()
-            if probe.node_pressure or any(query and "node" in query.names for query in (probe.query, *probe.matchers))
-        ]
+        hint = "use a query that selects the workload with $namespace and $name"
+        probes = keyed("steady_state", self.steady_state)
+        mistakes = [(key, why, hint) for key, probe in probes.items() if _needs_node(probe)]
         if mistakes:
             raise LocatedError(mistakes)
         return self
@@ -125,11 +123,14 @@ class Immune(Section):
 
     @model_validator(mode="after")
     def _check_keys(self) -> Immune:
-        unused = {"watch": "these entries have no effect", "rollback": "nothing would be rolled back"}
-        unused |= {"hook": "the hook would never be called"}
+        consequences = {
+            "watch": "these entries have no effect",
+            "rollback": "nothing would be rolled back",
+            "hook": "the hook would never be called",
+        }
         mistakes = [
             (key, f"`after_rollout` is not set, so {why}", "add `after_rollout: 10m`")
-            for key, why in unused.items()
+            for key, why in consequences.items()
             if getattr(self, key) and not self.after_rollout
         ]
         names = [entry.name for entry in self.watch]
@@ -141,3 +142,9 @@ class Immune(Section):
         if mistakes:
             raise LocatedError(mistakes)
         return self
+
+
+def _needs_node(probe: SteadyStateSection) -> bool:
+    """Return True if the probe checks a node's pressure, or has the placeholder ``$node``."""
+    queries = (probe.query, *probe.matchers)
+    return probe.node_pressure or any("node" in query.names for query in queries if query)

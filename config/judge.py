@@ -224,14 +224,18 @@ class JudgeSection(ProbeSection):
 
         ``hold`` is the fault's duration. The error is a (key, message, suggestion) tuple.
         """
-        if hold < FEWEST_SAMPLES * self.interval:
-            unit, seconds = ("m", 60) if self.cloudwatch else ("s", 1)  # CloudWatch periods are whole minutes
-            longest = int(hold.total_seconds() // (FEWEST_SAMPLES * seconds))
-            why = (
-                f"a fault lasting {hold.total_seconds():g} s yields too few samples: "
-                f"at least {FEWEST_SAMPLES} are required"
-            )
-            fix = f"set `every: {longest}{unit}`, or increase the fault duration (`hold`)"
-            if not longest:
-                fix = f"set `hold` to {FEWEST_SAMPLES * self.interval.total_seconds() / seconds:g}{unit} or more"
-            yield "judge.every", why, fix
+        if hold >= FEWEST_SAMPLES * self.interval:
+            return
+
+        unit = "m" if self.cloudwatch else "s"  # CloudWatch periods are whole minutes
+        seconds_per_unit = 60 if self.cloudwatch else 1
+        longest_interval = int(hold.total_seconds() // (FEWEST_SAMPLES * seconds_per_unit))
+        if longest_interval:
+            fix = f"set `every: {longest_interval}{unit}`, or increase the fault duration (`hold`)"
+        else:  # even the shortest possible interval would be too long
+            shortest_hold = FEWEST_SAMPLES * self.interval.total_seconds() / seconds_per_unit
+            fix = f"set `hold` to {shortest_hold:g}{unit} or more"
+        why = (
+            f"a fault lasting {hold.total_seconds():g} s yields too few samples: at least {FEWEST_SAMPLES} are required"
+        )
+        yield "judge.every", why, fix

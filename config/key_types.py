@@ -35,7 +35,10 @@ def _dates(value: object) -> object:
 def _days(value: object) -> object:
     if not isinstance(value, str | list):
         raise ValueError("must be a list of days of the week, for example [sat, sun]")
-    return frozenset(day for part in _parts(value) for day in parse_weekdays(str(part)))
+    days = set[int]()
+    for part in _parts(value):
+        days.update(parse_weekdays(str(part)))
+    return frozenset(days)
 
 
 def _parts(value: object) -> list[Any]:
@@ -70,9 +73,11 @@ def _check_exclusions(patterns: Names) -> Names:
 
 def _anywhere(pattern: str) -> str:
     """Add a wildcard account to a pattern that names only a region: ``eu-west-1`` becomes ``*/eu-west-1``."""
-    exclusion = "!" * pattern.startswith("!")
     name = pattern.removeprefix("!")
-    return f"{exclusion}*/{name}" if name[:1].isalpha() and "/" not in name else pattern
+    is_bare_region = name[:1].isalpha() and "/" not in name
+    if not is_bare_region:
+        return pattern
+    return f"!*/{name}" if pattern.startswith("!") else f"*/{name}"
 
 
 def _percent(value: object) -> object:
@@ -85,18 +90,26 @@ def _check_kubernetes_names(patterns: tuple[str, ...]) -> tuple[str, ...]:
     wrong = list[tuple[str, str, str]]()
     for number, pattern in enumerate(patterns):
         if not _KUBERNETES_PATTERN.fullmatch(pattern):
-            names = re.split(r"(?<!!)[\s,;]+", pattern)
-            near = re.sub(r"[^a-z0-9.*?\[\]]+", "-", typed(pattern).lower()).strip("-")
-            meant = near if pattern[0] != "!" else f'"!{near}"'
-            hint = f"use [{', '.join(names)}]" if len(names) > 1 else f"did you mean {meant}?"
             message = (
                 f"{quoted(pattern)} can never match: Kubernetes names contain only lower-case letters, digits, hyphens "
                 "and dots"
             )
-            wrong.append((f"[{number}]", message, hint))
+            wrong.append((f"[{number}]", message, _suggest_pattern(pattern)))
     if wrong:
         raise LocatedError(wrong)
     return patterns
+
+
+def _suggest_pattern(pattern: str) -> str:
+    """Suggest a list if an invalid pattern holds several names, and otherwise the closest valid pattern."""
+    names = re.split(r"(?<!!)[\s,;]+", pattern)
+    if len(names) > 1:
+        return f"use [{', '.join(names)}]"
+
+    corrected = re.sub(r"[^a-z0-9.*?\[\]]+", "-", typed(pattern).lower()).strip("-")
+    if pattern.startswith("!"):
+        corrected = f'"!{corrected}"'  # without quotes, YAML reads ! as a tag
+    return f"did you mean {corrected}?"
 
 
 def _require_some(names: tuple[str, ...]) -> tuple[str, ...]:

@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any
 
 from simian_army.config.mistakes import line_of, locate
-from simian_army.config.model import LocatedError, Vet, fields_of
+from simian_army.config.model import LocatedError, Vet, fields_of, keys_of
 from simian_army.config.reading import allow_any_plugin, read_section
-from simian_army.config.schema import MonkeyEntry, Settings
+from simian_army.config.schema import SHORTEST_KEY, MonkeyEntry, Settings
 from simian_army.config.yaml_text import LARGEST, Lines, read_keys
 from simian_army.core.errors import ConfigError, Mistake
 from simian_army.core.manual_pages import manual_page
@@ -71,8 +71,11 @@ class LoadedConfig(Value):
         try:
             yield
         except ConfigError as error:
-            found = [m if m.line else self.mistake(m.path, m.message, m.suggestion) for m in error.mistakes]
-            raise ConfigError(found) from error
+            mistakes = [
+                mistake if mistake.line else self.mistake(mistake.path, mistake.message, mistake.suggestion)
+                for mistake in error.mistakes
+            ]
+            raise ConfigError(mistakes) from error
 
 
 def load(path: Path, vet: Vet = allow_any_plugin) -> LoadedConfig:
@@ -122,15 +125,15 @@ def load_for_serving(path: Path) -> LoadedConfig:
         ConfigError: these sections are invalid, a key is unknown, or there is no comparison.
     """
     document = _read(path, allow_any_plugin)
-    unread = {key for field in fields_of(Settings).values() for key in field.keys} - {"comparisons", "serve"}
+    ignored_keys = keys_of(fields_of(Settings).values()) - {"comparisons", "serve"}
     platforms = document.values.get("platforms")
     aws = platforms.get("aws") if isinstance(platforms, dict) else None
-    stand_ins = {
+    stand_ins = {  # the schema requires these keys
         "fleet": "serve",
-        "key": "-" * 16,
+        "key": "-" * SHORTEST_KEY,
         "platforms": {"aws": aws} if aws else {"toxiproxy": {"embedded": True}},
     }
-    values = {key: value for key, value in document.values.items() if key not in unread}
+    values = {key: value for key, value in document.values.items() if key not in ignored_keys}
     loaded = replace(document, values=values | stand_ins).validate()
     if not loaded.settings.comparisons:
         hint = f"see {manual_page('guides/releases/rollouts.md')}"
@@ -176,7 +179,8 @@ class _Document(Value):
             settings = read_section(Settings, resolved, self.vet)
         except LocatedError as error:
             unreadable = [mistake.path for mistake in mistakes]
-            mistakes += [each for each in locate(error, path, lines) if not _is_about(each.path, unreadable)]
+            located = locate(error, path, lines)
+            mistakes += [mistake for mistake in located if not _is_about(mistake.path, unreadable)]
         if mistakes:
             raise ConfigError(sorted(mistakes, key=lambda mistake: mistake.line))
         shown = json.dumps(settings.model_dump(), sort_keys=True)
@@ -190,7 +194,8 @@ class _Document(Value):
         try:
             read_section(Settings, resolved, self.vet)
         except LocatedError as error:
-            mistakes = [each for each in locate(error, self.path, self.lines) if _part_of(each.path) not in left_out]
+            located = locate(error, self.path, self.lines)
+            mistakes = [mistake for mistake in located if _part_of(mistake.path) not in left_out]
             if mistakes:
                 raise ConfigError(mistakes) from error
         entries = resolved.get("monkeys", ()) if "monkeys" not in left_out else ()
@@ -209,20 +214,29 @@ def _without(values: dict[str, Any], error: ConfigError) -> dict[str, Any]:
     An error under ``monkeys[0]`` drops that one monkey, while an error under ``safety`` drops the whole section.
     ``error`` is re-raised if a part cannot be dropped, for example because reverts need it.
     """
-    left = dict(values)
+    remaining = dict(values)
     for mistake in error.mistakes:
         where = _TOP_LEVEL_KEY.match(mistake.path)
-        if not where or _is_to_revert(mistake.path) or where[1] not in values:
+        if not where or _is_to_revert(mistake.path):
             raise error
-        section = left.get(where[1])
-        if where[2] and isinstance(section, list):
-            left[where[1]] = [None if number == int(where[2]) else item for number, item in enumerate(section)]
+        key, index = where.groups()
+        if key not in values:
+            raise error
+
+        section = remaining.get(key)
+        if index and isinstance(section, list):
+            # Leave a None for now, so that the other errors' indexes stay valid.
+            remaining[key] = [None if number == int(index) else item for number, item in enumerate(section)]
         else:
-            left.pop(where[1], None)
-    return {
-        key: [item for item in value if item is not None] if isinstance(value, list) else value
-        for key, value in left.items()
-    }
+            remaining.pop(key, None)
+    return {key: _without_gaps(section) for key, section in remaining.items()}
+
+
+def _without_gaps(section: Any) -> Any:
+    """Return a list without its None items, or any other value unchanged."""
+    if not isinstance(section, list):
+        return section
+    return [item for item in section if item is not None]
 
 
 def _part_of(path: str) -> str:
@@ -236,13 +250,22 @@ def _is_about(path: str, keys: Iterable[str]) -> bool:
 
     It does if ``path`` is the key itself, a section that contains the key, or an item in the key's list.
     """
-    return any(f"{key}.".startswith((f"{path}.", f"{path}[")) or path.startswith(f"{key}[") for key in keys)
+    for key in keys:
+        is_key_or_parent = f"{key}.".startswith((f"{path}.", f"{path}["))
+        is_item = path.startswith(f"{key}[")
+        if is_key_or_parent or is_item:
+            return True
+    return False
 
 
 def _is_to_revert(path: str) -> bool:
     """Return whether the given configuration key is in a section that is needed to revert faults."""
     where = _TOP_LEVEL_KEY.match(path)
-    return where is not None and KEYS["Settings"].get(where[1], where[1]) in _TO_REVERT
+    if where is None:
+        return False
+    key = where[1]
+    current_name = KEYS["Settings"].get(key, key)  # the file may use the key's older name
+    return current_name in _TO_REVERT
 
 
 def insert_secrets(path: Path, lines: Lines, value: Any, where: str) -> Any:

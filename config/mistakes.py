@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from itertools import chain
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -15,7 +16,8 @@ from simian_army.core.older_names import KEYS
 
 S = TypeVar("S", bound=Section)
 
-OLDER_KEYS = {today: older for names in KEYS.values() for older, today in names.items()}
+_RENAMED_KEYS = tuple(chain.from_iterable(names.items() for names in KEYS.values()))
+OLDER_KEYS = {today: older for older, today in _RENAMED_KEYS}
 
 
 def read_model(
@@ -42,8 +44,8 @@ def read_model(
 
 def locate(error: LocatedError, path: Path, lines: Lines) -> list[Mistake]:
     """Convert validation errors to configuration errors that have a file and line number, sorted by line."""
-    found = [Mistake(str(path), line_of(lines, key), key, message, hint or "") for key, message, hint in error.found]
-    return sorted(found, key=lambda mistake: mistake.line)
+    mistakes = [Mistake(str(path), line_of(lines, key), key, message, hint or "") for key, message, hint in error.found]
+    return sorted(mistakes, key=lambda mistake: mistake.line)
 
 
 def line_of(lines: Lines, where: str) -> int:
@@ -52,10 +54,12 @@ def line_of(lines: Lines, where: str) -> int:
     A key that has been renamed is also looked up under its old name.
     """
     by_older_names = re.sub(r"\w+", lambda key: OLDER_KEYS.get(key[0], key[0]), where)
-    return lines.get(max(_nearest(lines, where), _nearest(lines, by_older_names), key=len), 1)
+    closest_key = max(_nearest(lines, where), _nearest(lines, by_older_names), key=len)
+    return lines.get(closest_key, 1)
 
 
 def _nearest(lines: Lines, where: str) -> str:
+    """Remove the path's last key or index until the file has that path."""
     while where and where not in lines:
         where = re.sub(r"(\.[^.\[]*|\[\d+\]|^[^.\[]+)$", "", where)
     return where

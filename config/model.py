@@ -7,7 +7,7 @@ every key at startup. This module avoids that cost by inspecting only the sectio
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache
 from types import SimpleNamespace
 from typing import Any, Literal, Self, TypeAlias, TypeVar, cast, get_type_hints
@@ -203,8 +203,8 @@ class Section:
 
         Because defaults are left out, the result does not change when a new release adds a setting.
         """
-        given: dict[str, Any] = to_builtins(self, enc_hook=_given, order="deterministic")
-        return given
+        values: dict[str, Any] = to_builtins(self, enc_hook=_without_defaults, order="deterministic")
+        return values
 
     def __eq__(self, other: object) -> bool:
         return type(self) is type(other) and vars(self) == vars(other)
@@ -220,11 +220,15 @@ def _shown(value: Any) -> Any:
     """Convert a value to a type that msgspec supports, leaving out any secrets."""
     if not isinstance(value, Section):
         return str(value)
-    show = {name: field.shown for name, field in fields_of(type(value)).items() if field.shown}
-    return {name: show[name](inner) if inner and name in show else inner for name, inner in vars(value).items()}
+    fields = fields_of(type(value))
+    shown = dict(vars(value))
+    for name, field in fields.items():
+        if field.shown and shown.get(name):
+            shown[name] = field.shown(shown[name])
+    return shown
 
 
-def _given(value: Any) -> Any:
+def _without_defaults(value: Any) -> Any:
     """Prepare a configuration value for serialisation, keeping only the settings that differ from their defaults.
 
     Secrets are left out, and so are nested sections that contain only defaults.
@@ -232,8 +236,9 @@ def _given(value: Any) -> Any:
     shown = _shown(value)
     if not isinstance(value, Section):
         return shown
-    inner = {name: _given(item) if isinstance(item, Section) else item for name, item in shown.items()}
-    return {name: item for name, item in inner.items() if item != fields_of(type(value))[name].default}
+    fields = fields_of(type(value))
+    settings = {name: _without_defaults(item) if isinstance(item, Section) else item for name, item in shown.items()}
+    return {name: item for name, item in settings.items() if item != fields[name].default}
 
 
 def _once(function: F) -> F:
@@ -247,21 +252,38 @@ def _once(function: F) -> F:
 @_once
 def fields_of(section: type[Section]) -> dict[str, FieldInfo]:
     """Return a section's field declarations by attribute name, with inherited fields first."""
-    owners = [owner for owner in reversed(section.__mro__) if issubclass(owner, Section) and owner is not Section]
-    hints = {name: (owner, hint) for owner in owners for name, hint in owner.__annotations__.items()}
-    found = dict[str, FieldInfo]()
+    hints: dict[str, tuple[type[Section], str]] = {}
+    for owner in reversed(section.__mro__):
+        if issubclass(owner, Section) and owner is not Section:
+            hints |= {name: (owner, hint) for name, hint in owner.__annotations__.items()}
+
+    fields = dict[str, FieldInfo]()
     for name, (owner, hint) in hints.items():
         if hint.startswith("ClassVar"):
             continue
-        declared = [vars(owner)[name] for owner in section.__mro__ if name in vars(owner)]
-        field = next((each for each in declared if isinstance(each, FieldInfo)), FieldInfo())
-        if declared and declared[0] is not field:  # a subclass overrides only the inherited field's default
-            field = replace(field, default=declared[0])
+        field = _declaration(section, name)
         alias = field.alias or name
         older = [key for key, today in KEYS.get(owner.__name__, {}).items() if today == alias]
         keys = (alias, *older, ON) if alias == "on" else (alias, *older)
-        found[name] = replace(field, alias=alias, keys=keys, section=owner, hint=hint)
-    return found
+        fields[name] = replace(field, alias=alias, keys=keys, section=owner, hint=hint)
+    return fields
+
+
+def keys_of(fields: Iterable[FieldInfo]) -> set[str]:
+    """Return every accepted spelling of these fields' keys."""
+    keys = set[str]()
+    for field in fields:
+        keys.update(field.keys)
+    return keys
+
+
+def _declaration(section: type[Section], name: str) -> FieldInfo:
+    """Return an attribute's closest ``Field``. A plain value, such as a subclass's override, sets only the default."""
+    values = [vars(owner)[name] for owner in section.__mro__ if name in vars(owner)]
+    field = next((value for value in values if isinstance(value, FieldInfo)), FieldInfo())
+    if values and values[0] is not field:
+        return replace(field, default=values[0])
+    return field
 
 
 @_once
@@ -282,5 +304,7 @@ def checks_of(section: type[Section], key: str, *, before: bool) -> list[Section
 
 @_once
 def _all_checks(section: type[Section]) -> list[SectionValidator]:
-    methods = {name: method for owner in reversed(section.__mro__) for name, method in vars(owner).items()}
-    return [method for method in methods.values() if isinstance(method, SectionValidator)]
+    attributes: dict[str, Any] = {}
+    for owner in reversed(section.__mro__):  # base classes first, so that a subclass can override a validator
+        attributes.update(vars(owner))
+    return [attribute for attribute in attributes.values() if isinstance(attribute, SectionValidator)]

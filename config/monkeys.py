@@ -119,36 +119,20 @@ class EachGroup(Section):
 
     def misplaced(self, monkey: Any) -> list[tuple[str, str, str]]:
         """Return the monkey's keys that conflict with ``each_group``, each with the reason and a suggestion."""
+        use_cooldown = "remove `each_group`, and use `budget.cooldown` to set the minimum time between faults"
         wrong = []
         if monkey.schedule.mtbf is not None:
             hint = "use `schedule.every` or `schedule.cron` instead of `schedule.mtbf`"
             wrong.append(("schedule.mtbf", "the time between faults is already set by `each_group.mean`", hint))
         if monkey.schedule.after is not None:
             why = "`each_group` cannot be combined with runs triggered by rollouts"
-            wrong.append(
-                (
-                    "schedule.after",
-                    why,
-                    "remove `each_group`, and use `budget.cooldown` to set the minimum time between faults",
-                )
-            )
+            wrong.append(("schedule.after", why, use_cooldown))
         if monkey.schedule.manual:
             why = "`each_group` cannot be used with a manual schedule"
-            wrong.append(
-                (
-                    "schedule.manual",
-                    why,
-                    "remove `each_group`, and use `budget.cooldown` to set the minimum time between faults",
-                )
-            )
+            wrong.append(("schedule.manual", why, use_cooldown))
         if monkey.budget.cooldown is not None:
-            wrong.append(
-                (
-                    "budget.cooldown",
-                    "this monkey's cooldown is already set by `each_group.min`",
-                    "remove `budget.cooldown` or `each_group`",
-                )
-            )
+            why = "this monkey's cooldown is already set by `each_group.min`"
+            wrong.append(("budget.cooldown", why, "remove `budget.cooldown` or `each_group`"))
         return wrong
 
 
@@ -218,9 +202,10 @@ class Segment(Section):
 
     @model_validator(mode="after")
     def _check_keys(self) -> Segment:
-        given = [key for key in self.WORDS if getattr(self, key)]
-        if len(given) != 1:
-            raise ValueError(f"specify exactly one of {', '.join(self.WORDS)} (found {' and '.join(given) or 'none'})")
+        keys_set = [key for key in self.WORDS if getattr(self, key)]
+        if len(keys_set) != 1:
+            listed = " and ".join(keys_set) or "none"
+            raise ValueError(f"specify exactly one of {', '.join(self.WORDS)} (found {listed})")
         if self.salt and not self.percent:
             raise ValueError("`salt` requires `percent`: add `percent`, or remove `salt`")
         return self
@@ -292,12 +277,12 @@ def _check_owners(value: Names) -> Names:
     known = {name.casefold(): name for name in OWNERS}
     for pattern in value:
         word = pattern.removeprefix("!")
+        if word.casefold() in known:
+            continue
         kind = SHORT_KINDS.get(word.casefold(), word.casefold())
         hint = f"did you mean {known[kind]}?" if kind in known else suggest(word, OWNERS, SIMILARITY)
-        if word.casefold() not in known and hint:
-            raise ValueError(
-                f"{pattern!r} is not a known owner kind; {hint}"
-            )  # without a hint, assume an operator's custom kind
+        if hint:  # without a hint, assume an operator's custom kind
+            raise ValueError(f"{pattern!r} is not a known owner kind; {hint}")
     return value
 
 

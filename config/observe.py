@@ -22,6 +22,7 @@ from simian_army.core.older_names import EVENTS
 from simian_army.core.text import quoted, whole_number
 
 SHORTEST_TOKEN = 16
+"""The minimum length of a bearer token, so that it is hard to guess."""
 
 
 class Listener(Section):
@@ -53,8 +54,9 @@ class Listener(Section):
         if not value:
             return value
         host, _ = listen_address(value)
-        token = info.data.get("token")
-        if token is not None and not ip_address(host).is_loopback and not token.get_secret_value():
+        token = info.data.get("token")  # None if the token is invalid, which is reported separately
+        has_empty_token = token is not None and not token.get_secret_value()
+        if has_empty_token and not ip_address(host).is_loopback:
             raise ValueError(
                 f"{value!r} is reachable from other machines, so a token is required: set `{cls.NAME}.token` (for "
                 f"example, to ${{file:simian.token}}), or listen on 127.0.0.1"

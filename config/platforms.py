@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Mapping
 from datetime import timedelta
 from fnmatch import fnmatchcase
+from itertools import product
 from typing import Annotated, Any
 
 from simian_army.config.key_types import Duration, KubernetesPatterns, Names, Patterns, Some, optional_section
@@ -212,20 +213,22 @@ class Aws(Section):
     @field_validator("scheduler_role")
     @classmethod
     def _check_scheduler_role(cls, value: str, info: ValidationInfo) -> str:
-        found = _ROLE.fullmatch(value)
         if not value:
             return value
-        if not found:
+        match = _ROLE.fullmatch(value)
+        if not match:
             raise ValueError(
                 f"{value!r} is not a role ARN: use arn:aws:iam::{{account}}:role/NAME, and keep the "
                 "{account} placeholder as is"
             )
-        others = {*info.data.get("accounts", ())} - {found[1]}
-        if found[1] != "{account}" and others:
+
+        account = match[1]
+        other_accounts = set(info.data.get("accounts", ())) - {account}
+        if account != "{account}" and other_accounts:
             # EventBridge Scheduler accepts only roles of its own account
             raise ValueError(
-                f"this role is in account {found[1]}, but `accounts` lists {' and '.join(sorted(others))}: replace "
-                f"the account ID with the placeholder {{account}}, and create the role in each account"
+                f"this role is in account {account}, but `accounts` lists {' and '.join(sorted(other_accounts))}: "
+                "replace the account ID with the placeholder {account}, and create the role in each account"
             )
         return value
 
@@ -280,8 +283,8 @@ class Platforms(Section):
     @property
     def given(self) -> dict[str, Kubernetes | Aws | Toxiproxy]:
         """Return the configured platforms by name."""
-        found = {"kubernetes": self.kubernetes, "aws": self.aws, "toxiproxy": self.toxiproxy}
-        return {name: platform for name, platform in found.items() if platform is not None}
+        sections = {"kubernetes": self.kubernetes, "aws": self.aws, "toxiproxy": self.toxiproxy}
+        return {name: platform for name, platform in sections.items() if platform is not None}
 
     @property
     def cluster_uid(self) -> str:
@@ -306,20 +309,30 @@ class Platforms(Section):
 
         Yield (key, message, suggestion) for each pattern that matches nothing.
         """
-        known: list[str] = []
-        if platform == "aws" and self.aws:
-            known = [f"{account}/{region}" for region in self.aws.regions for account in self.aws.accounts or ("*",)]
-        if platform == "toxiproxy" and self.toxiproxy:
-            known = [split_url(url).netloc for url in self.toxiproxy.endpoints]
-        for number, pattern in enumerate(patterns if known else ()):
+        scopes = self._scopes(platform)
+        if not scopes:
+            return
+
+        for number, pattern in enumerate(patterns):
             name = pattern.removeprefix("!")
-            last = pattern.rpartition("/")[2]
-            if any(fnmatchcase(scope, name) or fnmatchcase(name, scope) for scope in known):
+            if any(fnmatchcase(scope, name) or fnmatchcase(name, scope) for scope in scopes):
                 continue
-            if name == pattern or "*" not in last:  # excluding all of a kind is valid even if none exists yet
-                hint = suggest_or_list(last, dict.fromkeys(scope.rpartition("/")[2] for scope in known))
-                shown = name.removeprefix("*/")
-                yield f"{key}[{number}]", f"{shown} is not listed in platforms.{platform}", hint
+            without_account = pattern.rpartition("/")[2]
+            if pattern.startswith("!") and "*" in without_account:
+                continue  # excluding all of a kind is valid even if none exists yet
+
+            choices = dict.fromkeys(scope.rpartition("/")[2] for scope in scopes)
+            problem = f"{name.removeprefix('*/')} is not listed in platforms.{platform}"
+            yield f"{key}[{number}]", problem, suggest_or_list(without_account, choices)
+
+    def _scopes(self, platform: str) -> list[str]:
+        """Return the configured ``ACCOUNT/REGION`` pairs for AWS, or the ``HOST:PORT`` addresses for toxiproxy."""
+        if platform == "aws" and self.aws:
+            accounts = self.aws.accounts or ("*",)
+            return [f"{account}/{region}" for region, account in product(self.aws.regions, accounts)]
+        if platform == "toxiproxy" and self.toxiproxy:
+            return [split_url(url).netloc for url in self.toxiproxy.endpoints]
+        return []
 
     @model_validator(mode="after")
     def _check_platforms(self) -> Platforms:
@@ -367,13 +380,16 @@ def check_image(image: str) -> None:
             f"{quoted(image)} is not a valid image reference: use a value such as "
             "registry.example.com/simian-army:VERSION"
         )
-    if not {":", "@"} & set(image.rpartition("/")[2]):
+    name = image.rpartition("/")[2]  # without the registry, whose port also has a colon
+    if ":" not in name and "@" not in name:
         raise ValueError(f"{quoted(image)} has no version: add a tag or digest, for example {image}:VERSION")
 
 
 def _normalize_url(url: str) -> str:
     parts = split_url(url)
-    if parts.scheme not in ("http", "https") or not parts.hostname or parts.path not in ("", "/") or parts.query:
+    is_http = parts.scheme in ("http", "https")
+    has_path_or_query = parts.path not in ("", "/") or parts.query
+    if not is_http or not parts.hostname or has_path_or_query:
         raise ValueError(
             f"{quoted(url)} is not a valid server URL: use only the scheme, host and port, for example "
             "http://127.0.0.1:8474"

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from random import Random
 from typing import Any, TypeAlias
 
-from simian_army.config.model import LocatedError, fields_of
+from simian_army.config.model import LocatedError, fields_of, keys_of
 from simian_army.config.observe import NoticeSection
 from simian_army.config.safety import GuardPlugin
 from simian_army.config.schema import MonkeyEntry, Settings
@@ -51,17 +51,24 @@ def check_use(kind: str, name: str, arguments: Mapping[str, Any], on: str = "") 
         raise _located([(key, text, BESIDE if key in beside else hint) for key, text, hint in problems])
     if kind != "monkey":
         return None
-    if wrong := _unusable_faults(created.needs.faults, on):
-        _check_implied_faults(plugin, arguments, created.needs.faults, on)
-        problems = [(_key_of(arguments, fault), text, hint) for fault, text, hint in wrong]
-    elif default_fault_of(plugin.make, on):
-        refused = _refused_by_fault(created)
-        problems = [(key or _first_named(text, arguments), text, hint) for key, text, hint in refused]
-    else:
-        problems = list(_wrong_params(arguments))
-    if problems:
+    if problems := _fault_problems(plugin, created, arguments, on):
         raise _located(problems)
     return created
+
+
+def _fault_problems(plugin: Plugin, monkey: Monkey, arguments: Mapping[str, Any], on: str) -> list[Problem]:
+    """Check that a monkey's faults can be used on its platform and, if so, that their parameters are valid.
+
+    Raises:
+        LocatedError: the monkey has no default fault for this platform.
+    """
+    if unusable := _unusable_faults(monkey.needs.faults, on):
+        _check_implied_faults(plugin, arguments, monkey.needs.faults, on)
+        return [(_key_of(arguments, fault), text, hint) for fault, text, hint in unusable]
+    if default_fault_of(plugin.make, on):
+        refused = _refused_by_fault(monkey)
+        return [(key or _first_named(text, arguments), text, hint) for key, text, hint in refused]
+    return list(_wrong_params(arguments))
 
 
 def _check_implied_faults(plugin: Plugin, arguments: Mapping[str, Any], faults: Sequence[str], on: str) -> None:
@@ -70,10 +77,13 @@ def _check_implied_faults(plugin: Plugin, arguments: Mapping[str, Any], faults: 
     Raises:
         LocatedError: the monkey cannot run on this platform as it is configured.
     """
-    if "fault" in arguments or "faults" in arguments or any(fault not in installed("fault") for fault in faults):
+    names_a_fault = "fault" in arguments or "faults" in arguments
+    if names_a_fault or any(fault not in installed("fault") for fault in faults):
         return
-    defaults = plugin.make.default_faults if isinstance(plugin.make, HasDefaultFaults) else ()
-    platforms = defaults or {installed("fault")[fault].options.platform for fault in faults} - {"", on}
+
+    platforms: Collection[str] = plugin.make.default_faults if isinstance(plugin.make, HasDefaultFaults) else ()
+    if not platforms:
+        platforms = {installed("fault")[fault].options.platform for fault in faults} - {"", on}
     hint = (
         f"set `on` to {' or '.join(sorted(platforms))}, or use a chaos monkey and set `with.fault` to one of "
         f"{', '.join(_faults_on(on))}"
@@ -102,9 +112,11 @@ def try_to_create(plugin: Plugin, arguments: Mapping[str, Any], on: str = "") ->
         return None, [("", str(error), "")]
     except Exception as error:  # noqa: BLE001 - a plug-in may raise anything: it is one mistake in the configuration, not a traceback
         return None, [("", f"{plugin.name} cannot be created: {type(error).__name__}: {error}", "")]
-    lacks = missing_members(created, Monkey) if plugin.kind == "monkey" else []
-    message = f"{plugin.name} does not implement the simian_army.Monkey protocol: it is missing {', '.join(lacks)}"
-    return created, [("", message, "")] if lacks else []
+    missing = missing_members(created, Monkey) if plugin.kind == "monkey" else []
+    if not missing:
+        return created, []
+    message = f"{plugin.name} does not implement the simian_army.Monkey protocol: it is missing {', '.join(missing)}"
+    return created, [("", message, "")]
 
 
 def _wrong_names(plugin: Plugin, arguments: Mapping[str, Any]) -> list[Problem]:
@@ -124,7 +136,7 @@ def _wrong_names(plugin: Plugin, arguments: Mapping[str, Any]) -> list[Problem]:
 def _keys_beside(kind: str) -> Collection[str]:
     """Return the top-level keys of a monkey, notifier or guard entry. These do not belong in its ``with`` section."""
     sections = {"monkey": MonkeyEntry, "notifier": NoticeSection, "guard": GuardPlugin}
-    return {key for field in fields_of(sections[kind]).values() for key in field.keys}
+    return keys_of(fields_of(sections[kind]).values())
 
 
 def _unusable_faults(faults: Sequence[str], on: str) -> list[Problem]:
@@ -140,9 +152,14 @@ def _unusable_faults(faults: Sequence[str], on: str) -> list[Problem]:
 
 def configured_faults(settings: Settings, platform: str) -> tuple[object, ...]:
     """Return the classes of the faults that the configured monkeys may propose on a platform, without duplicates."""
-    names = dict.fromkeys(name for monkey in settings.monkeys if monkey.on == platform for name in used_faults(monkey))
-    classes = dict.fromkeys(installed("fault")[name].make for name in names if name in installed("fault"))
-    return tuple(cls for cls in classes if cls is not None)
+    names = list[str]()
+    for monkey in settings.monkeys:
+        if monkey.on == platform:
+            names += used_faults(monkey)
+
+    plugins = [installed("fault")[name] for name in names if name in installed("fault")]
+    classes = [plugin.make for plugin in plugins if plugin.make is not None]
+    return tuple(dict.fromkeys(classes))
 
 
 def used_faults(entry: MonkeyEntry) -> tuple[str, ...]:
@@ -174,8 +191,12 @@ def markable_kinds(settings: Settings, platform: str) -> tuple[str, ...]:
 
     A mark is a signed annotation or tag that records an active fault on the object.
     """
-    declared = [FaultOptions.of(fault) for fault in configured_faults(settings, platform)]
-    return tuple(sorted({kind for options in declared if options.reversible for kind in options.marked_kinds}))
+    kinds = set[str]()
+    for fault in configured_faults(settings, platform):
+        options = FaultOptions.of(fault)
+        if options.reversible:
+            kinds.update(options.marked_kinds)
+    return tuple(sorted(kinds))
 
 
 def _not_installed(key: str, kind: str, name: str) -> Problem:
@@ -211,10 +232,10 @@ def _refused_by_fault(monkey: Monkey) -> Iterator[Problem]:
     """Have the monkey propose a fault for a dummy target, and yield a problem for each invalid fault parameter."""
     name = monkey.needs.faults[0]
     plugin = installed("fault")[name]
-    theirs = not plugin.is_built_in
+    is_third_party = not plugin.is_built_in
     for proposed in monkey.propose([_ANY_TARGET], Random("")):  # noqa: S311 - there is only one target
         if isinstance(proposed, Fault):
-            yield from plugin.options.find_param_problems(name, proposed.params, allow_unknown=theirs)
+            yield from plugin.options.find_param_problems(name, proposed.params, allow_unknown=is_third_party)
 
 
 def _first_named(text: str, arguments: Mapping[str, Any]) -> str:

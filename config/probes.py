@@ -56,15 +56,22 @@ _OWN_HEADERS = frozenset(
 
 def _check_url(value: object) -> object:
     text = str(value)
-    try:
-        parts = urlsplit(text)
-        valid = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0
-        parts.hostname.encode("idna") if parts.hostname else b""
-    except ValueError:  # includes UnicodeError
-        valid = ""
-    if not valid or not text.isascii() or not text.isprintable() or " " in text or parts.fragment:
+    has_only_url_characters = text.isascii() and text.isprintable() and " " not in text
+    if not _is_http_url(text) or not has_only_url_characters:
         raise ValueError("invalid URL (value redacted): use a URL such as http://prometheus.shop:9090")
     return text
+
+
+def _is_http_url(text: str) -> bool:
+    """Return True for an http or https URL with a valid host and port, and no fragment."""
+    try:
+        parts = urlsplit(text)
+        if parts.scheme not in ("http", "https") or not parts.hostname or parts.port == 0:
+            return False
+        parts.hostname.encode("idna")  # fails if a label is empty or too long
+    except ValueError:  # includes UnicodeError
+        return False
+    return not parts.fragment
 
 
 def shown(url: str) -> str:
@@ -121,9 +128,9 @@ def login_mistakes(
         "headers": any(name.lower() == "authorization" for name in headers),
         key: "@" in urlsplit(url).netloc,
     }
-    given = [name for name, is_given in ways.items() if is_given]
-    if len(given) > 1 and given != ["bearer", key]:  # a bearer token has always taken precedence over user and password
-        yield given[0], f"{' and '.join(given)} are conflicting authentication methods", "use only one"
+    used = [name for name, is_used in ways.items() if is_used]
+    if len(used) > 1 and used != ["bearer", key]:  # a bearer token has always taken precedence over user and password
+        yield used[0], f"{' and '.join(used)} are conflicting authentication methods", "use only one"
 
 
 Token = Annotated[SecretStr, AfterValidator(_check_token)]
@@ -211,15 +218,18 @@ class ProbeSection(Section):
 
     @model_validator(mode="after")
     def _check_keys(self) -> ProbeSection:
-        given = [kind for kind in self.KEYS if getattr(self, kind)]
-        if len(given) != 1:
-            raise ValueError(f"specify exactly one of {', '.join(self.KEYS)} (found {' and '.join(given) or 'none'})")
-        kind = given[0]
-        known = self.KEYS[kind] | self.FOR_ALL | {kind}
-        unknown = sorted(self.model_fields_set - known)
-        wrong = [(key, f"`{key}` cannot be used with `{kind}`", self._used_by(key)) for key in unknown]
-        if wrong := wrong or list(self._missing_keys(kind)):
-            raise LocatedError(wrong)
+        kinds = [kind for kind in self.KEYS if getattr(self, kind)]
+        if len(kinds) != 1:
+            raise ValueError(f"specify exactly one of {', '.join(self.KEYS)} (found {' and '.join(kinds) or 'none'})")
+
+        kind = kinds[0]
+        allowed_keys = self.KEYS[kind] | self.FOR_ALL | {kind}
+        if other_keys := sorted(self.model_fields_set - allowed_keys):
+            raise LocatedError(
+                [(key, f"`{key}` cannot be used with `{kind}`", self._used_by(key)) for key in other_keys]
+            )
+        if mistakes := list(self._missing_keys(kind)):
+            raise LocatedError(mistakes)
         return self
 
     @property
@@ -235,7 +245,9 @@ class ProbeSection(Section):
     @property
     def seconds(self) -> float:
         """Return the timeout for a single check, in seconds."""
-        return self.timeout.total_seconds() if self.timeout else 5.0 if self.cloudwatch else 2.0
+        if self.timeout:
+            return self.timeout.total_seconds()
+        return 5.0 if self.cloudwatch else 2.0
 
     def _missing_keys(self, kind: str) -> Iterator[tuple[str, str, str]]:
         if kind == "prometheus" and self.query is None:
@@ -275,14 +287,13 @@ def misplaced(
 ) -> list[tuple[str, str, str]]:
     """Return an error for each probe that refers to a platform or monkey that is not configured."""
     wrong: list[tuple[str, str, str]] = []
-    for at, probe in sections.items():
+    for where, probe in sections.items():
         platform = NEEDS.get(probe.kind, "")
         if platform and platform not in platforms:
             wrong.append(
-                (f"{at}.{probe.kind}", f"the {platform} platform is not configured", f"add platforms.{platform}")
+                (f"{where}.{probe.kind}", f"the {platform} platform is not configured", f"add platforms.{platform}")
             )
-        unknown = [(n, name) for n, name in enumerate(probe.monkeys) if name not in monkeys]
-        wrong += [
-            (f"{at}.monkeys[{n}]", f"unknown monkey {name!r}", suggest_or_list(name, monkeys)) for n, name in unknown
-        ]
+        for number, name in enumerate(probe.monkeys):
+            if name not in monkeys:
+                wrong.append((f"{where}.monkeys[{number}]", f"unknown monkey {name!r}", suggest_or_list(name, monkeys)))
     return wrong

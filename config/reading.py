@@ -25,6 +25,7 @@ from simian_army.config.model import (
     Vet,
     checks_of,
     fields_of,
+    keys_of,
 )
 from simian_army.core.text import closest, counted, span, suggest, suggest_or_list
 
@@ -58,8 +59,8 @@ def read_section(kind: type[S], values: object, vet: Vet = allow_any_plugin) -> 
         values = check(kind, values)
     if not isinstance(values, Mapping):
         raise WrongValue("must be a mapping of keys to values")
-    given = [name for name, field in fields_of(kind).items() if not values.keys().isdisjoint(field.keys)]
-    section = kind(frozenset(given))
+    fields_set = [name for name, field in fields_of(kind).items() if not values.keys().isdisjoint(field.keys)]
+    section = kind(frozenset(fields_set))
     vars(section).update(_read_keys(kind, values, vet))
     for check in checks_of(kind, "", before=False):
         section = check(section, ValidationInfo(vet, vars(section)))
@@ -70,24 +71,27 @@ def _read_keys(kind: type[Section], values: Mapping[str, Any], vet: Vet) -> dict
     """Return each key's validated value, or its default, by attribute name."""
     unknown = _unknown_keys(values, fields_of(kind).values())
     misspelled = {meant for meant, _ in unknown.values()}
-    read = dict[str, Any]()
-    found = list[Found]()
+    validated = dict[str, Any]()
+    mistakes = list[Found]()
     for name, field in fields_of(kind).items():
-        given = [key for key in field.keys if key in values]
-        key = given[0] if given else field.alias
+        spellings = [key for key in field.keys if key in values]
+        key = spellings[0] if spellings else field.alias
+        is_optional_section = field.default == {}  # if omitted, it is read as an empty section
         try:
-            if given or field.default == {}:
-                _refuse_contradiction([(alias, values[alias]) for alias in given])
-                read[name] = _read_key(kind, name, values.get(key, {}), ValidationInfo(vet, read))
+            if spellings or is_optional_section:
+                _refuse_contradiction([(spelling, values[spelling]) for spelling in spellings])
+                validated[name] = _read_key(kind, name, values.get(key, {}), ValidationInfo(vet, validated))
             elif field.default is not REQUIRED:
-                read[name] = field.default
-            elif key not in misspelled:
-                found.append((key, "is missing", _example(field)))
+                validated[name] = field.default
+            elif key not in misspelled:  # otherwise it is reported once, as an unknown key
+                mistakes.append((key, "is missing", _example(field)))
         except ValueError as error:
-            found += [_explain(mistake, field) for mistake in _below(key, error)]
-    if found or unknown:
-        raise LocatedError([*found, *((key, "unknown key", hint) for key, (_, hint) in unknown.items())])
-    return read
+            mistakes += [_explain(mistake, field) for mistake in _below(key, error)]
+
+    mistakes += [(key, "unknown key", hint) for key, (_, hint) in unknown.items()]
+    if mistakes:
+        raise LocatedError(mistakes)
+    return validated
 
 
 def _explain(mistake: Found, field: FieldInfo) -> Found:
@@ -108,7 +112,7 @@ def _unknown_keys(values: Mapping[str, Any], fields: Collection[FieldInfo]) -> d
 
     The guessed key is an empty string if there is no good match.
     """
-    known = {key for field in fields for key in field.keys}
+    known = keys_of(fields)
     return {key: _meant(key, fields) for key in values if key not in known}
 
 
@@ -123,10 +127,14 @@ def _meant(key: str, fields: Collection[FieldInfo]) -> tuple[str, str]:
         for section in _sections_in(field.annotation):
             if any(key in inner.keys for inner in fields_of(section).values()):
                 return f"{field.alias}.{key}", f"did you mean {field.alias}.{key}?"
-    if any(field.alias == "with" for field in fields) and not suggest(key.lower(), names):
-        return "", f"plug-in parameters belong under `with`; {suggest_or_list(key.lower(), names)}"
-    similar_to_older = [field.alias for field in fields if suggest(key.lower(), field.keys[1:])]
-    name = similar_to_older[0] if similar_to_older else key.lower()
+    key = key.lower()
+    has_plugin_parameters = "with" in names
+    if has_plugin_parameters and not suggest(key, names):
+        return "", f"plug-in parameters belong under `with`; {suggest_or_list(key, names)}"
+
+    # If the key resembles an older name, suggest that field's current name.
+    renamed = [field.alias for field in fields if suggest(key, field.keys[1:])]
+    name = renamed[0] if renamed else key
     return closest(name, names), suggest_or_list(name, names)
 
 
@@ -137,10 +145,10 @@ def _sections_in(kind: Any) -> Iterator[type[Section]]:
         yield from _sections_in(inner)
 
 
-def _refuse_contradiction(given: Sequence[tuple[str, Any]]) -> None:
+def _refuse_contradiction(entries: Sequence[tuple[str, Any]]) -> None:
     """Raise ``ValueError`` if the file sets both a key and its alias, and the two values differ."""
-    for alias, other in given[1:]:
-        name, value = given[0]
+    for alias, other in entries[1:]:
+        name, value = entries[0]
         if other != value:
             raise ValueError(f"this key and its alias {alias} have different values: keep {name}, and remove {alias}")
 
@@ -207,7 +215,8 @@ def _read_list(parts: Sequence[Any], value: Any, vet: Vet) -> tuple[Any, ...]:
         raise WrongValue("must be a list: begin each entry with a dash (-)")
     if not isinstance(value, list | tuple):
         raise WrongValue("must be a list, such as [a, b]")
-    return tuple(_read_all({f"[{number}]": item for number, item in enumerate(value)}, parts[0], vet).values())
+    by_path = {f"[{number}]": item for number, item in enumerate(value)}
+    return tuple(_read_all(by_path, parts[0], vet).values())
 
 
 def _read_mapping(parts: Sequence[Any], value: Any, vet: Vet) -> dict[str, Any]:
@@ -217,16 +226,16 @@ def _read_mapping(parts: Sequence[Any], value: Any, vet: Vet) -> dict[str, Any]:
 
 
 def _read_all(values: Mapping[str, Any], kind: Any, vet: Vet) -> dict[str, Any]:
-    read = dict[str, Any]()
-    found = list[Found]()
+    validated = dict[str, Any]()
+    mistakes = list[Found]()
     for key, value in values.items():
         try:
-            read[key] = _read_as(kind, value, vet)
+            validated[key] = _read_as(kind, value, vet)
         except ValueError as error:
-            found += _below(key, error)
-    if found:
-        raise LocatedError(found)
-    return read
+            mistakes += _below(key, error)
+    if mistakes:
+        raise LocatedError(mistakes)
+    return validated
 
 
 def _choose(known: Mapping[str, Any], value: Any) -> Any:
@@ -253,13 +262,15 @@ def _read_text(value: Any) -> str:
 
 
 def _read_number(value: Any) -> float:
-    with suppress(ValueError, OverflowError):
-        if isinstance(value, int | float | str) and not isinstance(value, bool) and isfinite(number := float(value)):
-            return number
+    if isinstance(value, int | float | str) and not isinstance(value, bool):
+        with suppress(ValueError, OverflowError):
+            number = float(value)
+            if isfinite(number):
+                return number
     raise WrongValue("must be a number")
 
 
-def _read_whole_number(value: Any) -> int:
+def _read_integer(value: Any) -> int:
     number = _read_number(value)
     if not number.is_integer():
         raise WrongValue("must be an integer")
@@ -276,7 +287,7 @@ def _read_bool(value: Any) -> bool:
 SIMPLE: Mapping[Any, Callable[[Any], Any]] = {
     str: lambda value: _read_text(value).strip(),
     SecretStr: lambda value: SecretStr(_read_text(value)),
-    int: _read_whole_number,
+    int: _read_integer,
     float: _read_number,
     bool: _read_bool,
 }
@@ -308,6 +319,13 @@ def _below(key: str, error: ValueError) -> list[Found]:
 
     For example, if ``key`` is ``schedule``, an error at ``every`` becomes an error at ``schedule.every``.
     """
-    message = re.sub("^(True|False|None) ", lambda word: word[0].lower(), str(error))  # as YAML writes them
-    found = error.found if isinstance(error, LocatedError) else [("", message, "")]
-    return [(f"{key}.{at}" if at and at[0] != "[" else key + at, message, hint) for at, message, hint in found]
+    if not isinstance(error, LocatedError):
+        message = re.sub("^(True|False|None) ", lambda word: word[0].lower(), str(error))  # as YAML writes them
+        return [(key, message, "")]
+
+    mistakes = list[Found]()
+    for path, message, hint in error.found:
+        needs_dot = path and not path.startswith("[")
+        full_path = f"{key}.{path}" if needs_dot else key + path
+        mistakes.append((full_path, message, hint))
+    return mistakes

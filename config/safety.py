@@ -105,12 +105,14 @@ class ForeignLabel(Section):
         return self.label.startswith(KUBE_MONKEY_PREFIX)
 
     def _check_tool(self) -> None:
-        tool = next((tool for start, tool in KILLERS.items() if self.key.startswith(start)), None)
-        wider = [(number, fault) for number, fault in enumerate(self.faults) if fault not in POD_KILLS]
-        if tool and wider:
-            message = f"{self.key} belongs to {tool}, so it counts as an opt-in only for faults that kill pods"
-            hint = f"use only {', '.join(POD_KILLS)}"
-            raise LocatedError([(f"faults[{number}]", f"{fault}: {message}", hint) for number, fault in wider])
+        tool = next((name for prefix, name in KILLERS.items() if self.key.startswith(prefix)), None)
+        other_faults = [(number, fault) for number, fault in enumerate(self.faults) if fault not in POD_KILLS]
+        if not tool or not other_faults:
+            return
+
+        message = f"{self.key} belongs to {tool}, so it counts as an opt-in only for faults that kill pods"
+        hint = f"use only {', '.join(POD_KILLS)}"
+        raise LocatedError([(f"faults[{number}]", f"{fault}: {message}", hint) for number, fault in other_faults])
 
 
 class OptIn(Section):
@@ -213,13 +215,11 @@ def _check_policies(patterns: Names) -> Names:
 def _why_no_gate(name: str, known: Collection[str]) -> tuple[str, str]:
     """Explain why the rule ``name`` is not allowed in ``safety.conformity``, as (message, suggestion)."""
     if name in known:
-        return (
-            (
-                f"rule {name} cannot be a precondition for injecting faults, because it checks the results of earlier "
-                "faults"
-            ),
-            "remove it",
+        why = (
+            f"rule {name} cannot be a precondition for injecting faults, because it checks the results of earlier "
+            "faults"
         )
+        return why, "remove it"
     return f"unknown conformity rule {name}", suggest_or_list(name, known)
 
 

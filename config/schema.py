@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Annotated, Any, Literal
 from zoneinfo import ZoneInfo
@@ -56,11 +56,29 @@ LONGEST_HOLD = timedelta(hours=12)
 LONGEST_LEASE = timedelta(minutes=1)
 """The maximum duration of the leader lease. This limits how long failover takes if the leader dies."""
 
-SPARE = 3.0  # seconds that a lease must last beyond a request and a renewal
+SPARE = 3.0
+"""Seconds that a lease must last beyond a request and a renewal: the engine's ``LEASE_MARGIN``, and 1 s in transit."""
+
+SHORTEST_KEY = 16
+"""The minimum length of the fleet key. A shorter key would be easier to guess, and it signs the marks and ledger."""
 
 
 def _parse_cron(value: object) -> object:
     return Cron.parse(str(value))
+
+
+def _check_interval(every: timedelta) -> None:
+    if every < timedelta(seconds=1):
+        raise ValueError("`every` must be at least 1s")
+    if every > timedelta(days=1) and every % timedelta(days=1):
+        raise ValueError("an `every` interval longer than a day must be a whole number of days")
+
+
+def _check_mtbf(mtbf: timedelta, between: Window | None) -> None:
+    if mtbf < timedelta(days=1):
+        raise ValueError("`mtbf` must be at least 1d; to run more often, use `every`")
+    if between is None or between.over_midnight:
+        raise ValueError('`mtbf` requires a window that does not cross midnight, such as `between: "09:00-16:00"`')
 
 
 class Schedule(Section):
@@ -109,34 +127,34 @@ class Schedule(Section):
         """Convert Chaos Mesh's ``cron: "@every 2h"`` to ``every: 2h``."""
         if not isinstance(values, Mapping) or "every" in values:
             return values
-        cron, every, interval = str(values.get("cron")).strip().partition("@every ")
+        before, marker, interval = str(values.get("cron")).strip().partition("@every ")
+        if before or not marker:
+            return values
         others = {key: value for key, value in values.items() if key != "cron"}
-        return {**others, "every": interval} if every and not cron else values
+        return {**others, "every": interval}
 
     @model_validator(mode="after")
     def _check_keys(self) -> Schedule:
-        given = [name for name in ("every", "cron", "mtbf", "after") if getattr(self, name) is not None]
-        given += ["manual"] if self.manual else []
-        if len(given) != 1:
+        kinds = [name for name in ("every", "cron", "mtbf", "after") if getattr(self, name) is not None]
+        if self.manual:
+            kinds.append("manual")
+        if len(kinds) != 1:
             raise ValueError(
                 "specify exactly one of `every`, `cron`, `mtbf`, `after` or `manual` "
-                f"(found {' and '.join(given) or 'none'})"
+                f"(found {' and '.join(kinds) or 'none'})"
             )
-        if self.every is not None and self.every < timedelta(seconds=1):
-            raise ValueError("`every` must be at least 1s")
-        if self.every is not None and self.every > timedelta(days=1) and self.every % timedelta(days=1):
-            raise ValueError("an `every` interval longer than a day must be a whole number of days")
-        if self.mtbf is not None and self.mtbf < timedelta(days=1):
-            raise ValueError("`mtbf` must be at least 1d; to run more often, use `every`")
-        if self.mtbf is not None and (self.between is None or self.between.over_midnight):
-            raise ValueError('`mtbf` requires a window that does not cross midnight, such as `between: "09:00-16:00"`')
-        if self.mtbf is None and not self._ever_runs():
-            why = (
-                "no scheduled run falls within the `between` window (the interval set by `every` is counted from "
-                "midnight)"
-                if self.every
-                else "the `cron` expression specifies a nonexistent date, or a time outside the `between` window"
-            )
+
+        if self.every is not None:
+            _check_interval(self.every)
+        if self.mtbf is not None:
+            _check_mtbf(self.mtbf, self.between)
+        elif not self._ever_runs():
+            why = "the `cron` expression specifies a nonexistent date, or a time outside the `between` window"
+            if self.every:
+                why = (
+                    "no scheduled run falls within the `between` window (the interval set by `every` is counted from "
+                    "midnight)"
+                )
             raise ValueError(f"the schedule would never run: {why}")
         return self
 
@@ -256,38 +274,51 @@ class MonkeyEntry(Section):
     @model_validator(mode="after")
     def _check_monkey(self, info: ValidationInfo) -> MonkeyEntry:
         object.__setattr__(self, "plugin", info.check_plugin("monkey", self.use, self.with_, self.on))
-        wrong = list(self.select.misplaced(self.on))
-        wrong += self.segment.misplaced(self.on) if self.segment else ()
-        wrong += self.approval.misplaced(self.on) if self.approval else ()
-        wrong += announcement_mistakes(self)
-        wrong += self.each_group.misplaced(self) if self.each_group else ()
-        wrong += self.judge.too_short(self.hold) if self.judge else ()
-        wrong += hold_mistakes(self.plugin.needs.faults if self.plugin else (), self.hold)
-        wrong += restart_mistakes(self.plugin.needs.faults) if self.plugin and self.restart_callers else ()
+        if mistakes := [*self._section_mistakes(), *self._fault_mistakes(), *self._unsupported_keys()]:
+            raise LocatedError(mistakes)
+        return self
+
+    def _section_mistakes(self) -> Iterator[tuple[str, str, str]]:
+        """Check each nested section against the monkey's platform and its other keys."""
+        yield from self.select.misplaced(self.on)
+        if self.segment:
+            yield from self.segment.misplaced(self.on)
+        if self.approval:
+            yield from self.approval.misplaced(self.on)
+        yield from announcement_mistakes(self)
+        if self.each_group:
+            yield from self.each_group.misplaced(self)
+        if self.judge:
+            yield from self.judge.too_short(self.hold)
+
+    def _fault_mistakes(self) -> Iterator[tuple[str, str, str]]:
+        """Check that ``hold`` and ``restart_callers`` suit the monkey's faults, if its plug-in was loaded."""
+        if not self.plugin:
+            return
+        yield from hold_mistakes(self.plugin.needs.faults, self.hold)
+        if self.restart_callers:
+            yield from restart_mistakes(self.plugin.needs.faults)
+
+    def _unsupported_keys(self) -> Iterator[tuple[str, str, str]]:
+        """Yield an error for each key that this kind of monkey, or its platform, does not support."""
         if runs_tests(self.use):
             for_faults = {"hold", "steady_state", "traffic", "callers", "judge", "stages", "announce"}
-            unused = sorted(for_faults & self.model_fields_set)
             hint = "remove this key, and configure tests in the `resilience` section"
-            wrong += [(key, "does not apply to the `resilience` monkey", hint) for key in unused]
+            for key in sorted(for_faults & self.model_fields_set):
+                yield key, "does not apply to the `resilience` monkey", hint
         elif self.select.kinds and self.on == "kubernetes":
             why = "on Kubernetes, only the `resilience` monkey supports `kinds`"
-            wrong.append(("select.kinds", why, "to select pods by workload kind, use `owners`"))
-        wrong += [
-            (key, f"`{key}` is supported only on Kubernetes, not {self.on}", "use an `http` probe in `steady_state`")
-            for key, is_set in (("traffic", self.traffic), ("callers", self.callers))
-            if is_set and self.on != "kubernetes"
-        ]
-        if self.schedule.after and self.on != "kubernetes":
-            wrong.append(
-                (
-                    "schedule.after",
-                    f"running after a rollout is supported only on Kubernetes, not on {self.on}",
-                    "use `every`, `cron` or `mtbf`",
-                )
-            )
-        if wrong:
-            raise LocatedError(wrong)
-        return self
+            yield "select.kinds", why, "to select pods by workload kind, use `owners`"
+
+        if self.on == "kubernetes":
+            return
+        for key in ("traffic", "callers"):
+            if getattr(self, key):
+                why = f"`{key}` is supported only on Kubernetes, not {self.on}"
+                yield key, why, "use an `http` probe in `steady_state`"
+        if self.schedule.after:
+            why = f"running after a rollout is supported only on Kubernetes, not on {self.on}"
+            yield "schedule.after", why, "use `every`, `cron` or `mtbf`"
 
 
 class LeaderSection(Section):
@@ -406,20 +437,22 @@ class Settings(Section):
 
         This includes the ``steady_state`` probes and each monkey's ``judge`` section.
         """
-        found: dict[str, ProbeSection] = {**keyed("safety.probes", self.safety.probes)}
+        probes: dict[str, ProbeSection] = {**keyed("safety.probes", self.safety.probes)}
         for number, monkey in enumerate(self.monkeys):
-            found |= keyed(f"monkeys[{number}].steady_state", monkey.steady_state)
+            probes |= keyed(f"monkeys[{number}].steady_state", monkey.steady_state)
             if monkey.judge:
-                found[f"monkeys[{number}].judge"] = monkey.judge
+                probes[f"monkeys[{number}].judge"] = monkey.judge
         for number in range(len(self.immune.watch)):
-            found |= self.immune.probes(number)
-        return found | self.game_day_objects.keyed_probes()
+            probes |= self.immune.probes(number)
+        return probes | self.game_day_objects.keyed_probes()
 
     @field_validator("key")
     @classmethod
     def _check_key(cls, value: SecretStr) -> SecretStr:
-        if len(value.get_secret_value()) < 16:
-            raise ValueError("the fleet key is shorter than 16 characters: generate one with `openssl rand -hex 32`")
+        if len(value.get_secret_value()) < SHORTEST_KEY:
+            raise ValueError(
+                f"the fleet key is shorter than {SHORTEST_KEY} characters: generate one with `openssl rand -hex 32`"
+            )
         return value
 
     @model_validator(mode="after")
@@ -437,25 +470,32 @@ class Settings(Section):
         ]
         if self.personal and self.monkeys:  # `simian halt` would refuse to stop them
             mistakes.append(("personal", "cannot be combined with `monkeys`", "remove `personal`"))
-        hint = "add `announced` to the `on` list of a `notices` entry, as in `on: [announced, stuck, halted, judged]`"
-        mistakes += [
-            (f"monkeys[{number}].announce", "no notifier is configured to send announcements", hint)
-            for number, monkey in enumerate(self.monkeys)
-            if monkey.announce and not any(Phase.ANNOUNCED in notice.on for notice in self.notices)
-        ]
+        mistakes += self._undelivered_announcements()
         mistakes += self.game_day_objects.mistakes(self.monkeys)
         probes = self.probes()
         mistakes += misplaced(probes, self.platforms.given, names)
-        for number, monkey in enumerate(self.monkeys):
-            key = f"monkeys[{number}].select"
-            select = monkey.select
-            mistakes += self.platforms.unmatched("aws", f"{key}.regions", select.regions)
-            mistakes += self.platforms.unmatched("toxiproxy", f"{key}.endpoints", select.endpoints)
-        for key, probe in probes.items():
-            mistakes += self.platforms.unmatched("aws", f"{key}.regions", probe.regions)
+        mistakes += self._unmatched_scopes(probes)
         if mistakes:
             raise LocatedError(mistakes)
         return self
+
+    def _undelivered_announcements(self) -> Iterator[tuple[str, str, str]]:
+        """Yield an error for each monkey with ``announce``, unless a notifier sends announcements."""
+        if any(Phase.ANNOUNCED in notice.on for notice in self.notices):
+            return
+        hint = "add `announced` to the `on` list of a `notices` entry, as in `on: [announced, stuck, halted, judged]`"
+        for number, monkey in enumerate(self.monkeys):
+            if monkey.announce:
+                yield f"monkeys[{number}].announce", "no notifier is configured to send announcements", hint
+
+    def _unmatched_scopes(self, probes: Mapping[str, ProbeSection]) -> Iterator[tuple[str, str, str]]:
+        """Yield an error for each region or endpoint that a monkey or probe names, but ``platforms`` does not."""
+        for number, monkey in enumerate(self.monkeys):
+            key = f"monkeys[{number}].select"
+            yield from self.platforms.unmatched("aws", f"{key}.regions", monkey.select.regions)
+            yield from self.platforms.unmatched("toxiproxy", f"{key}.endpoints", monkey.select.endpoints)
+        for key, probe in probes.items():
+            yield from self.platforms.unmatched("aws", f"{key}.regions", probe.regions)
 
     @model_validator(mode="after")
     def _check_comparisons(self) -> Settings:
@@ -492,16 +532,9 @@ class Settings(Section):
             why = "no monkey defines `steady_state`, so there is nothing to watch after a fault"
             hint = "add `steady_state` to a monkey, or remove `after_fault`"
             raise LocatedError([("immune.after_fault", why, hint)])
-        if self.immune.after_rollout and not self.platforms.kubernetes:
-            raise LocatedError(
-                [
-                    (
-                        "immune.after_rollout",
-                        "watching rollouts is supported only on Kubernetes",
-                        "add `platforms.kubernetes`",
-                    )
-                ]
-            )
+        if immune.after_rollout and not self.platforms.kubernetes:
+            why = "watching rollouts is supported only on Kubernetes"
+            raise LocatedError([("immune.after_rollout", why, "add `platforms.kubernetes`")])
         return self
 
     @model_validator(mode="after")

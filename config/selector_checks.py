@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from simian_army.core.errors import ConfigError
@@ -33,14 +34,19 @@ def _wrong_kinds(section: schema.MonkeyEntry, monkey: Monkey, kinds: FaultKinds)
     """Yield ``(message, suggestion)`` for each error in ``select.kinds``."""
     needs = needs_of(monkey, section.on)
     selected = section.select.kinds
-    of_faults = {fault: kinds.options[fault].target_kinds for fault in needs.faults}
-    possible = list(dict.fromkeys([kind for each in of_faults.values() for kind in each] or needs.kinds))
-    unknown = [kind for kind in selected if kind not in possible]
-    for kind in unknown:
-        yield f"monkey {section.name} does not support targets of kind {kind!r}", suggest_or_list(kind, possible)
-    for fault, own in of_faults.items():
-        if selected and not unknown and not {*own} & {*selected}:
-            yield f"fault {fault} supports none of the listed target kinds", f"add {' or '.join(own)}"
+    kinds_by_fault = {fault: kinds.options[fault].target_kinds for fault in needs.faults}
+    kinds_of_faults = list(chain.from_iterable(kinds_by_fault.values()))
+    supported = list(dict.fromkeys(kinds_of_faults or needs.kinds))
+
+    unsupported = [kind for kind in selected if kind not in supported]
+    for kind in unsupported:
+        yield f"monkey {section.name} does not support targets of kind {kind!r}", suggest_or_list(kind, supported)
+    if unsupported or not selected:
+        return
+
+    for fault, target_kinds in kinds_by_fault.items():
+        if set(target_kinds).isdisjoint(selected):
+            yield f"fault {fault} supports none of the listed target kinds", f"add {' or '.join(target_kinds)}"
 
 
 def check_selectors(loaded: LoadedConfig, entries: Mapping[str, ConfiguredMonkey], kinds: FaultKinds) -> None:
@@ -50,33 +56,43 @@ def check_selectors(loaded: LoadedConfig, entries: Mapping[str, ConfiguredMonkey
     """
     mistakes = []
     for number, section in enumerate(loaded.settings.monkeys):
-        selectors = entries[section.name].selectors if section.name in entries else ()
-        if section.select.kinds and section.name in entries:
-            wrong = _wrong_kinds(section, entries[section.name].monkey, kinds)
-            mistakes += [loaded.mistake(f"monkeys[{number}].select.kinds", *each) for each in wrong]
-        not_on_nodes = [
-            selector.kind for selector in selectors if selector.placement and selector.kind not in KINDS_ON_NODES
-        ]
-        if not_on_nodes and section.on == PLATFORM:
-            key = f"monkeys[{number}].select.{'nodes' if section.select.nodes else 'zones'}"
-            hint = "use `labels`, `names` or `namespaces` instead"
-            mistakes.append(loaded.mistake(key, f"{not_on_nodes[0]} targets cannot be selected by node or zone", hint))
-        if any(selector.kind == NODE for selector in selectors) and NO_SCOPE not in Scopes(
-            (section.select.namespaces,)
-        ):
-            key = f"monkeys[{number}].select.namespaces"
-            problem = "nodes are not namespaced, so `namespaces` would not restrict which nodes are selected"
-            hint = "use a separate monkey that selects nodes with `labels`, `names` or `zones`"
-            mistakes.append(loaded.mistake(key, problem, hint))
-        if section.schedule.after and selectors and not any(selector.kind in ROLLED_OUT for selector in selectors):
-            problem = (
-                f"`after: rollout` would never trigger, because {selectors[0].kind} targets do not belong to a "
-                "Deployment or StatefulSet"
-            )
-            hint = "use `every`, `cron` or `mtbf`"
-            mistakes.append(loaded.mistake(f"monkeys[{number}].schedule.after", problem, hint))
-        if section.announce and section.name in entries and not entries[section.name].monkey.needs.faults:
-            problem = f"the {section.use} monkey injects no faults, so there is nothing to announce"
-            mistakes.append(loaded.mistake(f"monkeys[{number}].announce", problem, "remove it"))
+        entry = entries.get(section.name)
+        if entry is None:
+            continue
+        for key, problem, hint in _check_monkey(section, entry, kinds):
+            mistakes.append(loaded.mistake(f"monkeys[{number}].{key}", problem, hint))
     if mistakes:
         raise ConfigError(mistakes)
+
+
+def _check_monkey(
+    section: schema.MonkeyEntry, entry: ConfiguredMonkey, kinds: FaultKinds
+) -> Iterator[tuple[str, str, str]]:
+    """Yield ``(key, message, suggestion)`` for each of a monkey's settings that does not suit its kinds of target."""
+    if section.select.kinds:
+        for problem, hint in _wrong_kinds(section, entry.monkey, kinds):
+            yield "select.kinds", problem, hint
+
+    placed_kinds = [selector.kind for selector in entry.selectors if selector.placement]
+    not_on_nodes = [kind for kind in placed_kinds if kind not in KINDS_ON_NODES]
+    if not_on_nodes and section.on == PLATFORM:
+        key = "select.nodes" if section.select.nodes else "select.zones"
+        problem = f"{not_on_nodes[0]} targets cannot be selected by node or zone"
+        yield key, problem, "use `labels`, `names` or `namespaces` instead"
+
+    target_kinds = [selector.kind for selector in entry.selectors]
+    if NODE in target_kinds and NO_SCOPE not in Scopes((section.select.namespaces,)):
+        problem = "nodes are not namespaced, so `namespaces` would not restrict which nodes are selected"
+        hint = "use a separate monkey that selects nodes with `labels`, `names` or `zones`"
+        yield "select.namespaces", problem, hint
+
+    has_rollouts = any(kind in ROLLED_OUT for kind in target_kinds)
+    if section.schedule.after and target_kinds and not has_rollouts:
+        problem = (
+            f"`after: rollout` would never trigger, because {target_kinds[0]} targets do not belong to a "
+            "Deployment or StatefulSet"
+        )
+        yield "schedule.after", problem, "use `every`, `cron` or `mtbf`"
+
+    if section.announce and not entry.monkey.needs.faults:
+        yield "announce", f"the {section.use} monkey injects no faults, so there is nothing to announce", "remove it"

@@ -15,10 +15,13 @@ from simian_army.results.request_stream import RATE
 
 ALL = Amount(100, percent=True)
 LONGEST_PAGE = timedelta(seconds=10)
+"""The longest response time that an HTTP probe can allow, because no probe's timeout may exceed it."""
 
 
 def _parse_ready(value: object) -> object:
-    return ALL if value == "all" else value if isinstance(value, Amount) else Amount.parse(value)
+    if value == "all":
+        return ALL
+    return value if isinstance(value, Amount) else Amount.parse(value)
 
 
 def _parse_within(value: object) -> object:
@@ -102,16 +105,27 @@ class SteadyStateSection(ProbeSection):
         If ``timeout`` is not set, the default timeout is extended for slow probes. A CloudWatch metric probe gets at
         least 5 s. An HTTP probe gets at least twice its allowed response time (``within``), up to a maximum of 10 s.
         """
-        slowest = self.within.total_seconds() if self.http and self.within else 0.0
-        slowest = 5.0 if self.cloudwatch_metric else 2 * slowest
-        return super().seconds if self.timeout else max(super().seconds, min(10.0, slowest))
+        default = super().seconds
+        if self.timeout:
+            return default
+        if self.cloudwatch_metric:
+            return max(default, 5.0)
+        if self.http and self.within:
+            twice_allowed = 2 * self.within.total_seconds()
+            return max(default, min(twice_allowed, LONGEST_PAGE.total_seconds()))
+        return default
 
     @property
     def keys_for_target(self) -> list[str]:
         """Return this probe's target-specific settings, such as a ``query`` that contains placeholders."""
-        queries = {"query": [self.query] if self.query else [], "matchers": self.matchers}
-        found = [key for key, texts in queries.items() if any(text.names for text in texts)]
-        return [*found, *(["node_pressure"] if self.node_pressure else [])]
+        keys = list[str]()
+        if self.query and self.query.names:
+            keys.append("query")
+        if any(matcher.names for matcher in self.matchers):
+            keys.append("matchers")
+        if self.node_pressure:
+            keys.append("node_pressure")
+        return keys
 
     def _missing_keys(self, kind: str) -> Iterator[tuple[str, str, str]]:
         yield from super()._missing_keys(kind)

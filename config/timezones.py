@@ -22,9 +22,9 @@ NOWHERE = {
 
 
 def _check_zone(value: str) -> str:
-    instead = NOWHERE.get(value.partition("/")[0])
-    if instead:
-        raise _error(f"{value!r} is {instead}, not a geographic time zone", _most_similar(value.partition("/")[2]))
+    first_part, _, rest = value.partition("/")
+    if description := NOWHERE.get(first_part):
+        raise _error(f"{value!r} is {description}, not a geographic time zone", _most_similar(rest))
     try:
         ZoneInfo(value)
     except (ZoneInfoNotFoundError, ValueError, OSError) as error:
@@ -50,11 +50,12 @@ def _most_similar(value: str) -> str:
     known = sorted(name for name in available_timezones() if name.partition("/")[0] not in NOWHERE)
     by_name = {name.casefold(): name for name in known}
     by_city = {name.rpartition("/")[2].casefold(): name for name in reversed(known)}
-    exact = by_name.get(wanted) or by_city.get(wanted)
-    if exact or not wanted:
-        return exact or ""
-    near = get_close_matches(wanted, by_name, n=1, cutoff=0.75)
-    if near:
-        return by_name[near[0]]
-    cities = get_close_matches(wanted, by_city, n=1, cutoff=0.75)
-    return by_city[cities[0]] if cities else ""
+    if exact := by_name.get(wanted) or by_city.get(wanted):
+        return exact
+    if not wanted:
+        return ""
+
+    for zones in (by_name, by_city):
+        if matches := get_close_matches(wanted, zones, n=1, cutoff=0.75):
+            return zones[matches[0]]
+    return ""

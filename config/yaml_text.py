@@ -202,7 +202,8 @@ def _unreadable(path: Path, text: str, error: yaml.YAMLError) -> ConfigError:
     fix = next((fix for part, fix in _FIXES if part in problem), "")
     if opened and "expected ','" in problem:
         fix = f"add a comma, or close the bracket opened on line {opened.line + 1}"
-    if any(map(_INVISIBLE.search, text.splitlines()[max(0, line - 2) : line])):
+    nearby_lines = text.splitlines()[max(0, line - 2) : line]
+    if any(map(_INVISIBLE.search, nearby_lines)):
         fix = "this line or the previous one contains an invisible character; retype both lines"
     return _error(path, line, f"invalid YAML: {problem}", fix)
 

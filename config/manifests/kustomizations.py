@@ -40,7 +40,8 @@ def find_changes(files: Sequence[str]) -> Changes:
     """Find the kustomization files in ``files``, and return a summary of the patches and other changes in them."""
     patches: set[str] = set()
     changing: list[str] = []
-    for file in (Path(file) for file in files if Path(file).name in NAMES):
+    kustomizations = [Path(file) for file in files if Path(file).name in NAMES]
+    for file in kustomizations:
         content = _read(file)
         changes = list(_changes(content))
         patches.update(normpath(file.parent / path) for path in changes if path)
@@ -50,9 +51,8 @@ def find_changes(files: Sequence[str]) -> Changes:
         return Changes(frozenset(patches))
     folder = quote(changing[0]) if len(changing) == 1 else "FOLDER"
     command = f"to check them, run `kubectl kustomize {folder} | simian conform -f -`"
-    return Changes(
-        frozenset(patches), f"the changes that kustomize would apply in {join_first(changing, NAMED)}; {command}"
-    )
+    sentence = f"the changes that kustomize would apply in {join_first(changing, NAMED)}; {command}"
+    return Changes(frozenset(patches), sentence)
 
 
 def _read(file: Path) -> dict[str, Any]:
@@ -70,6 +70,11 @@ def _changes(content: dict[str, Any]) -> Iterator[str]:
     """
     for field in FIELDS:
         entries = content.get(field)
-        for entry in entries if isinstance(entries, list) else ():
+        if not isinstance(entries, list):
+            continue
+        for entry in entries:
             path = entry.get("path") if isinstance(entry, dict) else entry
-            yield path if isinstance(path, str) and "\n" not in path else ""
+            if isinstance(path, str) and "\n" not in path:
+                yield path
+            else:
+                yield ""

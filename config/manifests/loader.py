@@ -92,21 +92,20 @@ def line_of(content: Any, path: str, default: int) -> int:
     If the field is missing, return the line of its closest parent, or ``default`` if no part of the path exists.
     """
     line = default
-    found = _first_step(content, path)
-    while found is not None:
-        line = content.lines[found[0]]
-        content = content[found[0]]
-        path = found[1]
-        found = _first_step(content, path)
+    while step := _first_step(content, path):
+        key, path = step
+        line = content.lines[key]
+        content = content[key]
     return line
 
 
 def _first_step(content: Any, path: str) -> tuple[Any, str] | None:
     """Split a field path into its first key or index and the remainder. Return None if ``content`` lacks that key."""
     if isinstance(content, Items):
-        number = _NUMBER.match(path)
-        found = number and int(number[1]) < len(content)
-        return (int(number[1]), path[number.end() :].removeprefix(".")) if number and found else None
+        match = _NUMBER.match(path)
+        if not match or int(match[1]) >= len(content):
+            return None
+        return int(match[1]), path[match.end() :].removeprefix(".")
     if not isinstance(content, Section):
         return None
     keys = [key for key in content.lines if path == key or path.startswith((f"{key}.", f"{key}["))]

@@ -79,18 +79,25 @@ def read_manifests(paths: Sequence[str]) -> Manifests:
     gaps: list[str] = []
     for path in paths:
         files = _files(path)
-        before = len(objects) + len(mistakes)
+        count_before = len(objects) + len(mistakes)
         changes = Changes() if path in files else find_changes(files)
         for file in files:
             if normpath(file) not in changes.patches:
                 _read_file(file, objects, mistakes)
-        if len(objects) + len(mistakes) > before:
-            gaps += [changes.sentence] if changes.sentence else []
-        else:  # checking nothing must not look like a clean result
-            hint = "check that the previous command in the pipeline succeeded" if path == STDIN else ""
-            hint = f"this check does not cover {changes.sentence}" if changes.sentence else hint
-            mistakes.append(Mistake(path, 0, "", "no Kubernetes objects found", hint))
+        is_empty = len(objects) + len(mistakes) == count_before
+        if is_empty:  # checking nothing must not look like a clean result
+            mistakes.append(Mistake(path, 0, "", "no Kubernetes objects found", _hint_if_empty(path, changes)))
+        elif changes.sentence:
+            gaps.append(changes.sentence)
     return Manifests(objects, mistakes, gaps)
+
+
+def _hint_if_empty(path: str, changes: Changes) -> str:
+    if changes.sentence:
+        return f"this check does not cover {changes.sentence}"
+    if path == STDIN:
+        return "check that the previous command in the pipeline succeeded"
+    return ""
 
 
 def _files(path: str) -> Sequence[str]:
@@ -99,19 +106,20 @@ def _files(path: str) -> Sequence[str]:
         return (path,)
     if not place.is_dir():
         raise UsageError(f"{path}: no such file or directory")
-    found = sorted(str(file) for file in place.rglob("*") if file.suffix.lower() in ENDINGS and file.is_file())
-    if not found:
+    files = sorted(str(file) for file in place.rglob("*") if file.suffix.lower() in ENDINGS and file.is_file())
+    if not files:
         raise UsageError(f"{path}: the directory contains no manifest files ({', '.join(ENDINGS)})")
-    return found
+    return files
 
 
 def _read_file(file: str, objects: list[Manifest], mistakes: list[Mistake]) -> None:
     """Append a file's valid objects to ``objects``, and its errors to ``mistakes``."""
     try:
         for manifest in _read(file):
-            found = [_field_mistake(manifest, wrong) for wrong in find_mistakes(manifest.content)]
-            mistakes += found
-            if not found and isinstance(manifest.content.get("kind"), str):  # a chart's values file has no kind
+            field_mistakes = [_field_mistake(manifest, wrong) for wrong in find_mistakes(manifest.content)]
+            mistakes += field_mistakes
+            has_kind = isinstance(manifest.content.get("kind"), str)  # a chart's values file has none
+            if has_kind and not field_mistakes:
                 objects.append(manifest)
     except ConfigError as error:
         mistakes += error.mistakes
@@ -145,18 +153,18 @@ def _read(file: str) -> Iterator[Manifest]:
 
 def _check_size(file: str, node: yaml.Node, content: Any) -> None:
     """Reject YAML aliases that would expand a small file to a huge or infinite size."""
-    left = [content]
+    unvisited = [content]
     count = 0
-    while left:
-        value = left.pop()
+    while unvisited:
+        value = unvisited.pop()
         count += 1
         if count > MOST_VALUES:
             problem = f"the document is too large to be a manifest: it expands to more than {MOST_VALUES} values"
             raise _mistake(file, node.start_mark.line + 1, problem)
         if isinstance(value, dict):
-            left += value.values()
+            unvisited += value.values()
         elif isinstance(value, list):
-            left += value
+            unvisited += value
 
 
 def _text(file: str) -> str:
@@ -196,7 +204,9 @@ def _explain(text: str, error: yaml.YAMLError) -> tuple[int, str, str]:
     """Return a YAML error's line number, description and suggested fix."""
     mark = getattr(error, "problem_mark", None) or getattr(error, "context_mark", None)
     problem = getattr(error, "problem", None) or str(error).splitlines()[0]
-    return mark.line + 1 if mark else 0, f"invalid YAML: {problem}", TEMPLATE_HINT if "{{" in text else ""
+    line = mark.line + 1 if mark else 0
+    hint = TEMPLATE_HINT if "{{" in text else ""
+    return line, f"invalid YAML: {problem}", hint
 
 
 def _mistake(file: str, line: int, message: str, hint: str = "") -> ConfigError:
