@@ -180,6 +180,16 @@ def test_network_tables_give_refusals_and_outside_peers(tmp_path):
     assert (missing.refusals(), missing.peers()) == (-1, {})
 
 
+def test_neighbours_are_the_hosts_that_have_replied(tmp_path):
+    rows = [
+        "IP address  HW type  Flags  HW address         Mask  Device",
+        "172.18.0.2  0x1      0x2    02:42:ac:12:00:02  *     eth0",
+        "172.18.0.9  0x1      0x0    00:00:00:00:00:00  *     eth0",
+    ]
+    (tmp_path / "arp").write_text("\n".join(rows))
+    assert KernelTables(str(tmp_path)).neighbours() == {"172.18.0.2"}
+
+
 def test_our_own_connections_are_not_peers(tmp_path):
     (tmp_path / "tcp").write_text("0: 0500C80A:D001 0700600A:18EB 01\n1: 0500C80A:D002 0800600A:18EB 01")
     tables = KernelTables(str(tmp_path))

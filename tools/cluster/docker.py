@@ -1,7 +1,7 @@
 """A private Docker engine with Compose, in the same kind of namespaces as a real node. It needs root.
 
 Nothing on the machine changes, and no packet leaves the namespaces, so images are loaded instead of pulled. Clients run
-outside, and cannot reach containers or published ports, much as with Docker Desktop.
+outside, and cannot reach containers or published ports, unless they use ``on_host``.
 """
 
 from __future__ import annotations
@@ -52,6 +52,10 @@ class Engine:
         if done.returncode:
             raise PartDiedError(f"docker {' '.join(words)} ended with {done.returncode}:\n{done.stderr[-1500:]}")
         return done.stdout
+
+    def on_host(self, *command: str) -> list[str]:
+        """Return a command that runs in the engine's network namespace, where published ports can be reached."""
+        return ["nsenter", f"--target={self.namespaces.pid}", "--net", "--", *command]
 
     def load(self, image: Archive, *aliases: str) -> None:
         """Load an image, under its own name and these others."""

@@ -81,9 +81,26 @@ async def _run() -> None:
         sys.stdout.write(f"{HEALTH}{json.dumps(health)}\n{tick}\n")
         sys.stdout.flush()
 
-    harness = Harness(host, spec, lambda: instructions.step, emit, KernelTables(served=[spec.port]))
+    tables = KernelTables(served=[spec.port])
+    harness = Harness(host, spec, lambda: instructions.step, emit, tables)
     harness.proxy.taps = Taps()
-    await asyncio.gather(harness.run(), *([_probe(prober, instructions)] if spec.port else []))
+    probing = [_probe(prober, instructions)] if spec.port else []
+    await asyncio.gather(harness.run(), _watch_neighbours(harness, tables), *probing)
+
+
+async def _watch_neighbours(harness: Harness, tables: KernelTables) -> None:
+    """Report each container that the application has contacted, with port 0 in case no connection can be seen.
+
+    A short connection leaves no socket behind if the server closes it first, but its ARP entry stays.
+    """
+    known: set[str] = set()
+    while True:
+        if new := tables.neighbours() - known:
+            known |= new
+            without_port = [(address, 0) for address in sorted(new)]
+            contacted = dict.fromkeys([*harness.network.contacted, *tables.peers(), *without_port])
+            harness.network = harness.network._replace(contacted=list(contacted))
+        await asyncio.sleep(TICK)
 
 
 async def _probe(prober: Prober, instructions: _Instructions) -> None:

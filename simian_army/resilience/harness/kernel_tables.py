@@ -15,6 +15,9 @@ from simian_army.resilience.harness.messages import ACCEPTED, BUSY_WINDOW, IN_BA
 ESTABLISHED = 1
 LISTENING = 10
 
+_RESOLVED = "0x2"
+"""The flags of an ARP entry whose host has replied."""
+
 _LONGEST_ACK_DELAY = 0.5
 """The limit in RFC 9293. A later acknowledgement belongs to a keepalive probe."""
 
@@ -145,6 +148,10 @@ class KernelTables:
             peer = str(_address(each.peer_address)), each.peer_port
             peers[peer] = peers.get(peer, False) or each.state == ESTABLISHED
         return peers
+
+    def neighbours(self) -> set[str]:
+        """Return the addresses on the namespace's own networks with which it has exchanged packets. This is quick."""
+        return {address for address, _, flags, *_ in self._rows("arp") if flags == _RESOLVED}
 
     def is_busy(self) -> bool:
         """Return whether a connection to a server outside the pod awaits a reply, or has carried data recently.

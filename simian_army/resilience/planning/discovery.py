@@ -16,7 +16,7 @@ _MOST_LISTED = 10
 
 
 class Peer(NamedTuple):
-    """The IP address and port of a server to which a replica has connected."""
+    """The IP address and port of a server to which a replica has connected. The port is 0 if it was not seen."""
 
     address: str
     port: int

@@ -16,5 +16,16 @@ services:
     volumes: ["unused:/data"]
     profiles: [shell]
 
+  members:
+    image: python:3.13-alpine
+    command: [python3, -B, /app/members.py]
+    environment: {BIND_ADDRESS: 0.0.0.0}
+    expose: [8000]
+    volumes: [".:/app:ro"]
+    profiles: [members]
+
+  prices:
+    expose: [9000]
+
 networks: {unused: {}}
 volumes: {uploads: {}, unused: {}}

@@ -29,6 +29,24 @@ def test_a_connection_to_another_service_reveals_it(shop):
     assert not planned.discovery.identify([peer]).dependencies
 
 
+def test_without_a_socket_the_exposed_port_is_tested(shop):
+    planned = shop.plan()
+
+    [cache] = planned.discovery.identify([Peer(planned.service.addresses_of("cache")[0], 0)]).dependencies
+
+    assert (cache.ports, cache.problem) == ((6379,), "")
+
+
+@pytest.mark.parametrize(("port", "is_dependency"), [(0, False), (6379, True)])
+def test_only_a_socket_shows_that_the_service_calls_its_own_caller(shop, port, is_dependency):
+    shop.config["services"]["cache"]["depends_on"] = {"web": {"condition": "service_started"}}
+    planned = shop.plan()
+
+    findings = planned.discovery.identify([Peer(planned.service.addresses_of("cache")[0], port)])
+
+    assert bool(findings.dependencies) is is_dependency
+
+
 def test_only_dependency_tests_look_for_connections(shop):
     assert shop.plan(only=["dependency"]).plan.watches_connections
     assert not shop.plan(only=["shutdown"]).plan.watches_connections

@@ -2,12 +2,14 @@
 
 import json
 import os
+import shlex
 import shutil
 import signal
 import subprocess
 import sys
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import yaml
@@ -26,6 +28,13 @@ COPY *.py /
 CMD python3 fixed.py; echo stopped
 """
 BOTH_FLAWS = "--request /export --request /products --experiment stop --experiment hang"
+LOG_IN = shlex.join([sys.executable, "members.py", "log-in"])
+RUNS = {
+    "web": BOTH_FLAWS,
+    "fixed": f"{BOTH_FLAWS} --parallel 2",
+    "shell": "--request /healthz --only shutdown",
+    "members": f"--request /products --experiment refusal --outage 2 --login {shlex.quote(LOG_IN)}",
+}
 
 
 class Project:
@@ -33,6 +42,7 @@ class Project:
         self.engine = engine
         self.folder = shutil.copytree(HERE.parents[2] / "examples/catalog", engine.folder / "catalog")
         shutil.copy(HERE / "overrides.yaml", self.folder / "compose.override.yaml")
+        shutil.copy(HERE / "members.py", self.folder)
         (self.folder / "shell.Dockerfile").write_text(SHELL_AS_PID_1)
         (self.folder / ".env").write_text("COMPOSE_PROJECT_NAME=shop\nCOMPOSE_REMOVE_ORPHANS=true\n")
 
@@ -50,8 +60,9 @@ class Project:
 
     @contextmanager
     def testing(self, arguments):
+        words = ["test", "--json", "--image", PYTHON, "--compose", *shlex.split(arguments)]
         with subprocess.Popen(
-            [sys.executable, "-m", "simian_army", "test", "--json", "--image", PYTHON, "--compose", *arguments.split()],
+            self.engine.on_host(sys.executable, "-m", "simian_army", *words),
             cwd=self.folder,
             env=os.environ | self.engine.environment | {"TMPDIR": str(self.engine.folder)},
             stdout=subprocess.PIPE,
@@ -75,19 +86,35 @@ def project():
         yield project
 
 
-def test_flaws_are_found_and_the_project_is_untouched(project):
+@pytest.fixture(scope="module")
+def runs(project):
+    """The JSON document and the exit code of each run, and whether the runs have changed anything in the engine."""
     before = project.everything()
-    runs = {"web": BOTH_FLAWS, "fixed": f"{BOTH_FLAWS} --parallel 2", "shell": "--request /healthz --only shutdown"}
-
     with ExitStack() as stack:  # side by side, since they mostly wait
-        processes = {name: stack.enter_context(project.testing(f"{name} {runs[name]}")) for name in runs}
-        results = {name: json.loads(process.communicate()[0]) for name, process in processes.items()}
+        processes = {name: stack.enter_context(project.testing(f"{name} {RUNS[name]}")) for name in RUNS}
+        documents = {name: json.loads(process.communicate(timeout=600)[0]) for name, process in processes.items()}
+    codes = {name: process.returncode for name, process in processes.items()}
+    return SimpleNamespace(documents=documents, codes=codes, changes=project.everything() ^ before)
 
-    found = {name: {each["id"] for each in result["weaknesses"]} for name, result in results.items()}
-    assert found == {"web": {"cuts-requests-in-flight", "no-timeout"}, "fixed": set(), "shell": {"ignores-sigterm"}}
-    assert [process.returncode for process in processes.values()] == [1, 0, 1], results
-    assert "hunter" not in json.dumps(results)
-    assert project.everything() == before
+
+def test_flaws_are_found_and_the_project_is_untouched(runs):
+    def weaknesses(service):
+        return {weakness["id"] for weakness in runs.documents[service]["weaknesses"]}
+
+    assert weaknesses("web") == {"cuts-requests-in-flight", "no-timeout"}
+    assert weaknesses("shell") == {"ignores-sigterm"}
+    assert runs.codes == {"web": 1, "fixed": 0, "shell": 1, "members": 0}, runs.documents
+    assert "hunter" not in json.dumps(runs.documents)
+    assert not runs.changes
+
+
+def test_short_connections_behind_a_login_reveal_a_dependency(runs):
+    document = runs.documents["members"]
+
+    [discovered] = document["discovery"]["dependencies"]
+    assert (discovered["name"], discovered["source"]["kind"]) == ("prices", "connection")
+    [route] = document["dependencies"][0]["routes"]
+    assert route["refused"]["outcome"] == "fails", document
 
 
 def test_services_names_lead_only_to_the_users_container(project):

@@ -36,10 +36,13 @@ class ComposeDiscovery(Struct):
         for neighbour in self.candidates:
             addresses = self.service.addresses_of(neighbour.name)
             contacted = [peer for peer in peers if peer.address in addresses]
-            if not contacted:
+            connected = [peer for peer in contacted if peer.port]
+            # Without a socket, the direction is unknown: a reverse proxy may still be calling a reused address.
+            may_be_caller = not connected and self.service.name in neighbour.definition.depends_on
+            if not contacted or may_be_caller:
                 continue
-            ports = tuple(peer.port for peer in contacted)
-            dependency = Dependency(neighbour.name, ports=ports, source=Source("connection", str(contacted[0])))
+            source = Source("connection", str(connected[0]) if connected else contacted[0].address)
+            dependency = Dependency(neighbour.name, ports=tuple(peer.port for peer in connected), source=source)
             redirect = redirect_name(self.service, dependency, neighbour, own_ports)
             self.redirects[neighbour.name] = redirect
             dependencies.append(redirect.dependency)
