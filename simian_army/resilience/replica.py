@@ -8,7 +8,7 @@ from __future__ import annotations
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Protocol
 
 import msgspec
@@ -84,6 +84,7 @@ class Replica(ABC):
     - ``unready``: the containers whose readiness probe is failing now.
     - ``mode``, ``mode_began``: the proxy's current mode, and when it last changed.
     - ``after_poll``: a callback that may end any wait by raising an error.
+    - ``waiting``: shows the user what a block waits for, and for how many seconds at most.
     - ``writes``, ``is_out_of_writes``: how many writes it has been sent, and whether an experiment needed more.
     - ``warnings``: notes for the report, about behaviour that is not a weakness.
     - ``nouns``: the terms for this kind of replica.
@@ -106,6 +107,7 @@ class Replica(ABC):
         self.mode = FORWARD
         self.mode_began = 0.0
         self.after_poll: Callable[[], None] = lambda: None
+        self.waiting: Callable[[str, float], AbstractContextManager[None]] = lambda _subject, _seconds: nullcontext()
         self.writes = 0
         self.is_out_of_writes = False
         self.warnings: list[str] = []
@@ -214,6 +216,11 @@ class Replica(ABC):
                 raise WritesEnded(OUT_OF_WRITES)
             self.after_poll()
         return True
+
+    def wait_for(self, subject: str, condition: Callable[[], object], seconds: float, every: float = 0.0) -> bool:
+        """Wait like ``wait_until``, and meanwhile show the limit and the ``subject``, such as ``the pod to exit``."""
+        with self.waiting(subject, seconds):
+            return self.wait_until(condition, seconds, every)
 
     def pause(self, seconds: float) -> None:
         """Wait without polling.

@@ -33,7 +33,7 @@ from simian_army.resilience.running.fix_verification import try_fixes
 from simian_army.resilience.running.overlaps import Overlapped, Overlaps
 from simian_army.resilience.running.parallel import ParallelResults
 from simian_army.resilience.running.progress_tracker import ProgressTracker
-from simian_army.resilience.running.reporting import ContextReporter, with_notes, with_plots, with_test
+from simian_army.resilience.running.reporting import ContextReporter, with_plots, with_test
 
 _WORTH_STARTING = 170
 """The seconds that must be left to begin a dependency's test. Its first experiments count even if time runs out."""
@@ -241,7 +241,9 @@ class Runner(Struct):
                 if postpone:
                     postpone(str(overlap))
                 self._announce("waiting for the fault to end")
-                if not self.overlaps.wait_for_gap(self.progress, self.clock, self._last_start):
+                with self.context.waiting("the fault to end", self._last_start - self.clock.monotonic()):
+                    has_ended = self.overlaps.wait_for_gap(self.progress, self.clock, self._last_start)
+                if not has_ended:
                     self._has_given_up = True
                     raise
                 self._announce("resuming the tests after the fault")
@@ -276,7 +278,7 @@ class Runner(Struct):
         self.report = replace(self.report, writes=self.context.writes.count)
 
     def _note(self, *notes: str) -> None:
-        self.report = with_notes(self.report, *notes)
+        self.report = self.report.with_notes(*notes)
 
     def _why_skipped(self, planned: ResilienceTest) -> str:
         """Return why a test cannot begin; empty if it can."""

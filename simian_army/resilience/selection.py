@@ -38,13 +38,9 @@ def select_experiments(plan: Plan, report: ResilienceReport, events: Sequence[st
     if named := [each for each in plan.dependencies if each not in others]:
         narrow = replace(narrow, dependencies=named, delayable=others, watches_connections=False)
     outdated = set(plan.notes())
-    return narrow, replace(
-        report,
-        tests=narrow.tests,
-        notes=(*(note for note in report.notes if note not in outdated), *narrow.notes()),
-        expected=expected_seconds(narrow),
-        annotations={},
-    )
+    notes = tuple(note for note in report.notes if note not in outdated)
+    report = replace(report, tests=narrow.tests, notes=notes, expected=expected_seconds(narrow), annotations={})
+    return narrow, report.with_notes(*narrow.notes())
 
 
 def omitted_failures(plan: Plan, usage: Usage | None, tried: Collection[str]) -> tuple[str, ...]:

@@ -13,8 +13,8 @@ from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, 
 from simian_army.core.resilience.nouns import CONTAINER
 from simian_army.core.values import replace
 from simian_army.resilience.planning.options import TestOptions
-from tests.resilience.scripted_app import App
-from tests.resilience.simulation import Pod, World
+from tests.resilience.scripted_app import NEVER, App
+from tests.resilience.simulation import WINDOW, Pod, World
 
 HANG = Position(2, 8, (RunningExperiment(2, "hang", "Redis at cache:6379"),), remaining=100, at_least=80)
 WAITING = replace(HANG, waits=(Wait(1, "hang", "the process to recover", 150),))
@@ -55,8 +55,25 @@ def test_wait_has_its_subject_and_its_limit():
     positions = [report.position for report in world.reports if report.position]
     waits = [wait for position in positions for wait in position.waits if wait.event == "refusal"]
     assert [wait.subject for wait in waits] == ["the outage to end", "the pod to recover"]
-    assert [wait.seconds for wait in waits] == pytest.approx([5, 145], abs=2)
+    assert [wait.seconds for wait in waits] == pytest.approx([5, 150], abs=2)
     assert not positions[-1].waits
+
+
+def waits_of(reports):
+    """Return the limit of each wait that a run has shown, by its subject."""
+    positions = [report.position for report in reports if report.position]
+    return {wait.subject: wait.seconds for position in positions for wait in position.waits}
+
+
+@pytest.mark.slow
+def test_probe_controls_show_their_limits():
+    world = World(
+        App(liveness_uses_store=True, workers=1, timeout=NEVER), Pod(liveness="http"), hang=timedelta(seconds=20)
+    )
+    world.plan = replace(world.plan, options=TestOptions(attended=True, fail_fast=True))
+    world.fail("hang")
+    waits = waits_of(world.reports)
+    assert waits["a probe to fail under load alone"] == waits["a probe to fail without requests"] >= WINDOW
 
 
 def test_narrow_terminal_still_shows_the_wait(monkeypatch, capsys):
@@ -82,7 +99,7 @@ def test_log_has_one_line_for_a_long_wait(capsys, seconds, lines):
 
 @pytest.mark.parametrize("is_silent", [False, True])
 def test_weakness_is_shown_once_its_experiment_has_ended(capsys, is_silent):
-    printer = ProgressPrinter(date(2027, 1, 4), is_silent=is_silent)
+    printer = ProgressPrinter(date(2027, 1, 4), TestOptions(as_json=is_silent))
     running = ResilienceTest("shutdown", weaknesses=(Weakness("ignores-sigterm", "was killed", ""),))
     ended = replace(running, experiments=(ExperimentResult(Experiment("stop")),))
     mentions = []
@@ -95,7 +112,7 @@ def test_weakness_is_shown_once_its_experiment_has_ended(capsys, is_silent):
 
 @pytest.mark.parametrize("risk", [{"writes": WriteCount(10)}, {"is_worker": True}, {"nouns": CONTAINER}])
 def test_json_run_still_warns_first(capsys, risk):
-    printer = ProgressPrinter(date(2027, 1, 4), is_silent=True)
+    printer = ProgressPrinter(date(2027, 1, 4), TestOptions(as_json=True))
     for _ in range(2):
         printer.show_report(ResilienceReport("", notes=("Data is at risk.",), **risk), "")
     assert capsys.readouterr() == ("", "Data is at risk.\n")

@@ -337,8 +337,8 @@ def test_fleets_halt_ends_a_running_test(shop, monkeypatch):
 @pytest.mark.slow
 def test_forbidden_halt_is_reported_and_the_test_continues(shop, developer):
     halt_fleet(shop, "simian-army")
-    done = simian(shop, *TEST, *HERE)
-    assert (done.returncode, "could not be read" in done.stderr) == (0, True), done
+    done = simian(shop, *TEST, *HERE, "--verbose")
+    assert (done.returncode, "cannot stop this test" in done.stderr) == (0, True), done
     assert "permission to list priorityclasses" in done.stdout
     assert "blackouts, probes and protected namespaces do not apply" in done.stderr
     assert "403 " not in done.stdout + done.stderr

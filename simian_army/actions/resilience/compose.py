@@ -5,10 +5,12 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from functools import cache
 from pathlib import Path
 
 from simian_army.actions.resilience.options import check_options, check_probes
 from simian_army.actions.resilience.settings import read_exemptions, read_settings
+from simian_army.core.values import replace
 from simian_army.resilience.planning.options import TestOptions
 from simian_army.resilience.replicas.compose.docker import Docker, project_directory
 from simian_army.resilience.replicas.compose.engine import check_engine, read_inventory
@@ -27,6 +29,7 @@ from simian_army.resilience.subject import Subject
 def prepare_compose(options: TestOptions, host: Host) -> Iterator[Subject]:
     """Yield the Compose service as the subject of a test."""
     docker = Docker(os.environ, options.env_file)
+    host = replace(host, notify=cache(host.notify))  # several replicas would repeat a message
     planned = plan_compose(options, docker, host)
     yield Subject(
         planned.plan,

@@ -9,10 +9,13 @@ from typing import TYPE_CHECKING
 from simian_army.app.cluster import cluster_settings
 from simian_army.core.clock import SystemClock
 from simian_army.core.errors import Forbidden, PlatformError
+from simian_army.core.resilience.model import Detail
 from simian_army.platforms.kubernetes.halts import HaltAnnotations
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
+
+_NO_GUARDS = "This test has no configuration, so a fleet's blackouts, probes and protected namespaces do not apply."
 
 
 def describe_fleet_guards(loaded: LoadedConfig) -> Iterator[str]:
@@ -21,16 +24,18 @@ def describe_fleet_guards(loaded: LoadedConfig) -> Iterator[str]:
     name = loaded.settings.halt.configmap
     if personal is None:
         return
-    yield "This test has no configuration, so a fleet's blackouts, probes and protected namespaces do not apply."
+    yield Detail(_NO_GUARDS)
     with closing(HaltAnnotations.connect(cluster_settings(loaded), SystemClock())) as port:
         for namespace in personal.halt_namespaces:
-            yield f"The fleet's halt (ConfigMap {namespace}/{name}) {_state(port, namespace, name)}."
+            yield _describe_halt(port, namespace, name)
 
 
-def _state(port: HaltAnnotations, namespace: str, name: str) -> str:
+def _describe_halt(port: HaltAnnotations, namespace: str, name: str) -> str:
+    halt = f"The fleet's halt (ConfigMap {namespace}/{name})"
     try:
-        return f"was read, and is {'set' if port.on_configmap(namespace, name) else 'not set'}"
+        is_set = port.on_configmap(namespace, name)
     except Forbidden:
-        return "could not be read with your permissions, so it cannot stop this test"
+        return f"You may not read the halt ConfigMap {namespace}/{name}, so it cannot stop this test."
     except PlatformError as error:
-        return f"could not be read: {error}"
+        return f"{halt} could not be read: {error}."
+    return f"{halt} was read, and is set." if is_set else Detail(f"{halt} was read, and is not set.")

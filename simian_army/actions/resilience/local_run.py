@@ -20,7 +20,7 @@ from simian_army.actions.resilience.resolution import resolve
 from simian_army.actions.resilience.selection import apply_selection, check_experiments
 from simian_army.actions.resilience.worker import as_worker, read_jobs
 from simian_army.core.clock import Clock
-from simian_army.core.resilience.model import ResilienceReport
+from simian_army.core.resilience.model import OpeningNote, ResilienceReport
 from simian_army.core.threads import stop_on_signals
 from simian_army.core.values import Value, replace
 from simian_army.report.model import Report
@@ -63,7 +63,7 @@ def run_locally(
         project = read_project(subject.directory or Path.cwd(), subject.project)
         found = _DRY_RUN
         if not options.dry_run:
-            tests = replace(tests, notes=(*tests.notes, f"The service's output goes to {log}"))
+            tests = tests.with_notes(OpeningNote(f"The service's output goes to {log}"))
             tests, found = _run(replace(subject, report=tests), clock, show)
     found = with_writes(found, tests)
     report = build_report(f"{SCOPE}-{secrets.token_hex(4)}", tests, found, started, clock.now())

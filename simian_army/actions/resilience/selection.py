@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from simian_army.core.errors import Refused, UsageError
+from simian_army.core.resilience.model import Detail
 from simian_army.core.values import replace
 from simian_army.resilience.estimates import expected_seconds
 from simian_army.resilience.planning.options import TestOptions
 from simian_army.resilience.running.parallel import MAX_REPLICAS
-from simian_army.resilience.running.reporting import with_notes
 from simian_army.resilience.selection import check_events, select_experiments
 from simian_army.resilience.subject import Subject
 
@@ -25,7 +25,9 @@ def apply_selection(subject: Subject, options: TestOptions) -> Subject:
     plan, report = select_experiments(subject.plan, subject.report, options.experiment)
     if options.parallel != 1:
         _check_parallel(subject, options)
-        report = with_notes(report, f"Up to {options.parallel} replicas run at a time, each with its own test traffic.")
+        report = report.with_notes(
+            Detail(f"Up to {options.parallel} replicas run at a time, each with its own test traffic.")
+        )
     report = replace(report, selected=options.selected, expected=expected_seconds(plan, options.parallel))
     return replace(subject, plan=plan, report=report, replicas=options.parallel)
 

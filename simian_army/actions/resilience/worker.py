@@ -16,7 +16,6 @@ from simian_army.resilience.planning.options import TestOptions
 from simian_army.resilience.replicas.local.addresses import Command
 from simian_army.resilience.replicas.local.job_command import JobCommand
 from simian_army.resilience.replicas.local.launchers import is_docker
-from simian_army.resilience.running.reporting import with_notes
 from simian_army.resilience.subject import Subject
 from simian_army.resilience.workers.planning import plan_for_worker
 
@@ -52,7 +51,7 @@ def as_worker(subject: Subject, jobs: JobCommand) -> Subject:
     """Return the subject with the tests of a worker."""
     plan, report = plan_for_worker(subject.plan, subject.report, jobs)
     if is_docker(jobs.command.words):
-        report = with_notes(report, _OUTLIVES_CLIENT)
+        report = report.with_notes(_OUTLIVES_CLIENT)
     parallel_problem = "workers would take each other's jobs; omit --parallel, and use --experiment for a shorter run"
     return replace(subject, plan=plan, report=report, parallel_problem=parallel_problem)
 

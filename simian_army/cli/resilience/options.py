@@ -132,6 +132,10 @@ class Results:
     fail_on: FailTestOnOption = None
     report: ReportFiles = None
     as_json: AsJson = False
+    verbose: Annotated[
+        bool,
+        typer.Option("--verbose", help="Also print the plan, every dependency's table, and why checks do not apply."),
+    ] = False
 
 
 class Local:

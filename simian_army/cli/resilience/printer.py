@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from datetime import date
 from typing import Any
 
@@ -28,6 +27,9 @@ from simian_army.core.resilience.model import (
 )
 from simian_army.core.resilience.nouns import CONTAINER
 from simian_army.core.text import counted
+from simian_army.core.values import replace
+from simian_army.resilience.planning.options import TestOptions
+from simian_army.resilience.replicas.local.service import is_local
 from simian_army.results.denials import without_reasons
 from simian_army.results.model import Result, Word
 from simian_army.results.record import RunRecord
@@ -36,6 +38,7 @@ from simian_army.results.resilience.discovery import SCHEDULED, discovery_json
 from simian_army.results.resilience.exemptions import accept_command
 from simian_army.results.resilience.result import annotate_command, patch_command
 from simian_army.results.resilience.skipped_checks import skipped_checks
+from simian_army.results.resilience.untested import PROBE_CHECKS
 
 OPTING_IN = (
     "Opting in allows one extra pod of this workload. The pod gets no traffic, but is a real replica: it runs the init "
@@ -49,15 +52,17 @@ _ROW_COLORS = {str(word): color for word, color in COLORS.items()}
 class ProgressPrinter(Struct):
     """Prints each result of a run as soon as it is known. ``today`` dates the exemptions that it suggests.
 
-    ``printed`` is the number of finished tests printed so far, or None until the heading has been printed.
+    Without the ``options`` of ``simian test``, it prints every detail. ``printed`` is the number of finished tests
+    printed so far, or None until the opening has been printed.
     """
 
     today: date
-    is_silent: bool = False
+    options: TestOptions = TestOptions(verbose=True)
     repeater: Repeater | None = None
     printed: int | None = None
     line: ProgressLine = field(default_factory=ProgressLine)
-    _notes: int = 0
+    _seen_notes: set[str] = field(default_factory=set)
+    _closing_notes: list[str] = field(default_factory=list)
     _weaknesses: set[tuple[str, str]] = field(default_factory=set)
 
     def show(self, record: RunRecord) -> None:
@@ -67,15 +72,13 @@ class ProgressPrinter(Struct):
 
     def show_report(self, report: ResilienceReport | None, activity: str) -> None:
         """Print the new results in a report, and the current activity."""
-        if report and not self.is_silent:
+        if report and self.options.as_json:
+            self._note_risks(report)
+            self._note_weaknesses(report)
+        elif report:
             self._print_tests(report, report.finished)
             for running in filter(_has_confirmed_weaknesses, report.tests[report.finished :]):
-                self._print_weaknesses(report, running)
-        elif report and not self._notes and _risks_data(report):  # the JSON document's notes would come too late
-            output.note(" ".join(report.notes))
-            self._notes = len(report.notes)
-        if report and self.is_silent:
-            self._note_weaknesses(report)
+                self._print_weaknesses(running)
         if report and report.position:
             self.line.update(report.position, activity)
         else:
@@ -91,36 +94,61 @@ class ProgressPrinter(Struct):
 
     def finish_report(self, report: ResilienceReport, *, is_dry_run: bool) -> None:
         """Print one report's remaining results, its dependency table, its fixes and its warnings."""
-        self._print_tests(report, len(report.tests), is_dry_run=is_dry_run)
-        _print_inapplicable(report)
-        print_table(report)
-        print_fixes(report, self.today, self.repeater)
-        if command := annotate_command(report.workload, report.annotations):
+        self.options = replace(self.options, dry_run=is_dry_run)  # a configuration can also ask for a dry run
+        is_brief = self.options.is_brief
+        self._print_tests(report, len(report.tests))
+        if is_brief:
+            _summarise_inapplicable(report, self.options)
+        else:
+            _print_inapplicable(report)
+        for note in self._closing_notes:
+            output.say(note, hang=0)
+        print_table(report, is_brief=is_brief)
+        print_fixes(report, self.today, self.repeater, is_brief=is_brief)
+        command = annotate_command(report.workload, report.annotations)
+        if command and (_has_observed_dependency(report) or not is_brief):
             output.say(SCHEDULED, hang=0)
             output.command(command, indent=2)
         for warning in report.warnings:
             output.say(f"Warning: {warning}", "yellow", hang=0)
 
-    def _print_tests(self, report: ResilienceReport, count: int, *, is_dry_run: bool = False) -> None:
+    def _print_tests(self, report: ResilienceReport, count: int) -> None:
         if self.printed is None:
-            revision = f" (revision {report.revision})" if report.revision else ""
-            place = report.nouns.place
-            heading = f"{'Would test' if is_dry_run else 'Testing'} {report.name}{revision} {place}."
-            output.say(" ".join((heading, *_duration(report), *report.notes)), hang=0)
-            self._notes = len(report.notes)
+            self._print_opening(report)
         for test in report.tests[self.printed or 0 : count]:
-            self._print_weaknesses(report, test)
-            if not test.weaknesses:
-                _print_row(report, test, test.result, test.evidence)
-            _print_untested(report, test)
-        for note in report.notes[self._notes :]:
+            self._print_weaknesses(test)
+            if not (test.weaknesses or (self.options.is_brief and _is_inapplicable(report, test))):
+                _print_row(test, test.result, test.evidence)
+            _print_untested(test)
+        for note in self._take_new_notes(report):
             output.say(note, hang=0)
         self.printed = max(count, self.printed or 0)
-        self._notes = len(report.notes)
 
-    def _print_weaknesses(self, report: ResilienceReport, test: ResilienceTest) -> None:
+    def _print_opening(self, report: ResilienceReport) -> None:
+        """Print what is tested. In brief output, the notes that can wait are printed after the results."""
+        verb = "Would test" if self.options.dry_run else "Testing"
+        revision = f" (revision {report.revision})" if report.revision else ""
+        output.say(f"{verb} {report.name}{revision} {report.nouns.place}{_duration(report)}.", hang=0)
+        for note in self._take_new_notes(report):
+            if self.options.is_brief and note not in report.opening_notes:
+                self._closing_notes.append(note)
+            else:
+                output.say(note, hang=0)
+
+    def _take_new_notes(self, report: ResilienceReport) -> list[str]:
+        hidden = report.details if self.options.is_brief else ()
+        new = [note for note in report.notes if note not in self._seen_notes and note not in hidden]
+        self._seen_notes.update(new)
+        return new
+
+    def _note_risks(self, report: ResilienceReport) -> None:
+        """Print the first notes on stderr if real data is at risk, since the JSON document would come too late."""
+        if _risks_data(report) and not self._seen_notes:
+            output.note(" ".join(self._take_new_notes(report)))
+
+    def _print_weaknesses(self, test: ResilienceTest) -> None:
         for weakness in self._take_new_weaknesses(test):
-            _print_row(report, test, "exempt" if weakness.exempt else "failed", f"{weakness.evidence} ({weakness.id})")
+            _print_row(test, "exempt" if weakness.exempt else "failed", f"{weakness.evidence} ({weakness.id})")
 
     def _note_weaknesses(self, report: ResilienceReport) -> None:
         """Name each new weakness on stderr, since the JSON document comes only at the end."""
@@ -184,37 +212,60 @@ def _needs_label(denial: Verdict) -> bool:
     return denial.fix is not None and denial.fix.change == "label"
 
 
-def _duration(report: ResilienceReport) -> Iterator[str]:
-    if report.expected:
-        length = counted(round(report.expected / 60), "minute") if report.expected >= 60 else f"{report.expected:.0f} s"
-        yield f"This takes about {length} if nothing is wrong."
+def _has_observed_dependency(report: ResilienceReport) -> bool:
+    """Return whether the run has found a dependency that a dry run would not show."""
+    return any(test.source and test.source.kind == "connection" for test in report.tests)
 
 
-def _print_row(report: ResilienceReport, test: ResilienceTest, result: Word | str, text: str) -> None:
-    start = f"  {'FAILED' if result == 'failed' else result:<10}  "
-    width = max(len(each.heading) for each in report.tests)
-    columns = f"{start}{test.heading:<{width}}  "
-    color = _ROW_COLORS.get(result, "yellow")
-    if len(columns) <= output.width() / 2:
-        output.say(columns + text, color, hang=len(columns))
-    else:  # a third column would have room for only a few words per line
-        output.say(f"{start}{test.heading}: {text}", color, hang=len(start))
+def _is_inapplicable(report: ResilienceReport, test: ResilienceTest) -> bool:
+    """Return whether none of a test's checks applies, and the user has not asked for that test."""
+    is_requested = bool(test.dependency) or test.title in report.selected
+    return bool(test.checks) and not (is_requested or any(check.applies for check in test.checks))
 
 
-def _print_untested(report: ResilienceReport, test: ResilienceTest) -> None:
+def _duration(report: ResilienceReport) -> str:
+    if not report.expected:
+        return ""
+    length = counted(round(report.expected / 60), "minute") if report.expected >= 60 else f"{report.expected:.0f} s"
+    return f": about {length} if nothing is wrong"
+
+
+def _print_row(test: ResilienceTest, result: Word | str, text: str) -> None:
+    label = "FAILED" if result == "failed" else result
+    _print_labelled(label, f"{test.heading}: {text}", _ROW_COLORS.get(result, "yellow"))
+
+
+def _print_labelled(label: str, text: str, color: str = "") -> None:
+    start = f"  {label:<10}  "
+    output.say(start + text, color, hang=len(start))
+
+
+def _print_untested(test: ResilienceTest) -> None:
     """Print the checks that were not tested, unless the test's own row explains them."""
     for skipped in skipped_checks([test], applies=True):
         if test.weaknesses or skipped.reason not in test.evidence:
-            _print_row(report, test, "not tested", f"{', '.join(skipped.ids)}: {skipped.reason}")
+            _print_row(test, "not tested", f"{', '.join(skipped.ids)}: {skipped.reason}")
 
 
 def _print_inapplicable(report: ResilienceReport) -> None:
     """Print one row for each reason why checks do not apply, such as that they need a cluster."""
-    start = f"  {'n/a':<10}  "
     for skipped in skipped_checks(report.tests, applies=False):
         verb = "does" if len(skipped.ids) == 1 else "do"
         scope = f" to {', '.join(skipped.tests)}" if skipped.tests else ""
-        output.say(f"{start}{', '.join(skipped.ids)} {verb} not apply{scope}: {skipped.reason}", hang=len(start))
+        _print_labelled("n/a", f"{', '.join(skipped.ids)} {verb} not apply{scope}: {skipped.reason}")
+
+
+def _summarise_inapplicable(report: ResilienceReport, options: TestOptions) -> None:
+    """Print one row for all checks that do not apply."""
+    ids = {check for skipped in skipped_checks(report.tests, applies=False) for check in skipped.ids}
+    if not ids:
+        return
+    probes = {"--liveness": options.liveness, "--readiness": options.readiness}
+    missing = [option for option, path in probes.items() if not path]
+    needs_probes = missing and is_local(report) and ids & PROBE_CHECKS
+    remedy = f" (some need {' or '.join(missing)})" if needs_probes else ""
+    verb = "does" if len(ids) == 1 else "do"
+    _print_labelled("n/a", f"{counted(len(ids), 'check')} {verb} not apply{remedy}; see --verbose")
 
 
 def _test_json(test: ResilienceTest) -> dict[str, Any]:

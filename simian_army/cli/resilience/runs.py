@@ -28,7 +28,7 @@ from simian_army.cli.resilience.printer import ProgressPrinter, as_document, ine
 from simian_army.cli.resilience.still_open import print_still_open
 from simian_army.core.clock import SystemClock
 from simian_army.core.errors import UsageError
-from simian_army.core.resilience.model import ResilienceReport
+from simian_army.core.resilience.model import Detail, ResilienceReport
 from simian_army.core.threads import stop_on_signals
 from simian_army.resilience.planning.options import TestOptions
 from simian_army.results.denials import not_eligible
@@ -42,9 +42,7 @@ Outcome: TypeAlias = tuple[Result, Sequence[ResilienceReport]]
 def show_local_run(options: TestOptions) -> Outcome:
     """Test a process or a Compose service."""
     clock = SystemClock()
-    printer = ProgressPrinter(
-        clock.now().date(), is_silent=options.as_json, repeater=local_repeater(options, os.environ)
-    )
+    printer = ProgressPrinter(clock.now().date(), options, local_repeater(options, os.environ))
     with printer.line.ticking("starting"):
         run = run_locally(options, clock, printer.show_report, output.note)
     record = RunRecord(run.report.id, planned_tests=[run.tests])
@@ -71,11 +69,12 @@ def show_cluster_run(options: TestOptions) -> Outcome:
         options.image, tuple(options.external_host), options.halt_namespace, tuple(options.allow_env)
     )
     loaded = config_for_test(options.config or DEFAULT_CONFIG, options.kube_context, name, personal)
-    if guards := " ".join(describe_fleet_guards(loaded)):
-        output.note(guards)
+    for sentence in describe_fleet_guards(loaded):
+        if not (options.is_brief and isinstance(sentence, Detail)):
+            output.note(sentence)
     with open_context(loaded) as context, stop_on_signals() as stop:
         repeater = cluster_repeater(options, loaded.settings.resilience.as_settings())
-        printer = ProgressPrinter(context.clock.now().date(), is_silent=options.as_json, repeater=repeater)
+        printer = ProgressPrinter(context.clock.now().date(), options, repeater)
         workload_test = WorkloadTest(context, name, options, options.dry_run, printer.show, stop)
         with printer.line.ticking("reading the workload"):
             events = workload_test.run()

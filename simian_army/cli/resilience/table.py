@@ -9,18 +9,30 @@ from simian_army.core.log_lines import safe_line
 from simian_army.core.resilience.model import DependencyFacts, ResilienceReport
 from simian_army.results.resilience import dependency_table
 
+_MOST_WEAKNESSES = 2
+"""With more kinds of weakness, their fixes leave no room for the table in 60 lines of brief output."""
 
-def print_table(report: ResilienceReport) -> None:
-    """Print one table if the terminal is wide enough, or else one for each dependency."""
-    if not (dependencies := dependency_table.measured_dependencies(report)):
+
+def print_table(report: ResilienceReport, *, is_brief: bool) -> None:
+    """Print the table, in parts if the terminal is narrow. Brief output has only the dependencies with a weakness."""
+    dependencies = _weak_dependencies(report) if is_brief else dependency_table.measured_dependencies(report)
+    if not dependencies:
         return
     whole = [dependency_table.heads(dependencies), *dependency_table.rows(dependencies)]
     tables = [whole] if _fits(whole) else [table for each in dependencies for table in _narrow_tables(each)]
     for heads, *rows in tables:
         output.say("")
         output.grid(list(map(safe_line, heads)), rows)
-    for remark in dependency_table.remarks(dependencies):
-        output.say(remark, hang=0)
+    if not is_brief:
+        for remark in dependency_table.remarks(dependencies):
+            output.say(remark, hang=0)
+
+
+def _weak_dependencies(report: ResilienceReport) -> list[DependencyFacts]:
+    kinds = {weakness.id for test in report.tests for weakness in test.weaknesses}
+    if len(kinds) > _MOST_WEAKNESSES:
+        return []
+    return [test.facts for test in report.tests if test.facts and test.weaknesses]
 
 
 def _narrow_tables(dependency: DependencyFacts) -> Iterator[list[tuple[str, ...]]]:

@@ -12,7 +12,7 @@ from simian_army.core.resilience.discovery import RequestPath, Source
 from simian_army.core.resilience.experiments import Experiment, ExperimentResult, Position
 from simian_army.core.resilience.nouns import POD, Nouns
 from simian_army.core.resilience.request_plots import Plot
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
 
 TEST_POD = "test-pod"
 """The fault kind that runs resilience tests. It harms no existing pod, so it does not count towards fault limits."""
@@ -351,6 +351,18 @@ class WriteCount(Value):
     problem: str = ""
 
 
+class OpeningNote(str):
+    """A note that a user must see before the tests begin, such as a warning about real data."""
+
+    __slots__ = ()
+
+
+class Detail(str):
+    """A note that the terminal shows only with ``--verbose`` or ``--dry-run``."""
+
+    __slots__ = ()
+
+
 class ResilienceReport(Value, omit_defaults=True):
     """The results of one run's resilience tests on a workload.
 
@@ -359,6 +371,7 @@ class ResilienceReport(Value, omit_defaults=True):
     ``expected`` is how many seconds the tests usually take, and ``time_limit`` how many they may take. The ledger
     stores ``plots`` apart from the report, so only a report that was read from a whole run has them.
 
+    - ``opening_notes``, ``details``: the ``notes`` that were added as an ``OpeningNote`` or as a ``Detail``.
     - ``longest_time_limit``: what ``time_limit`` may grow to, if the run finds further dependencies.
     - ``paths``: the URL paths that were given, or the one that the run has chosen.
     - ``unused_paths``: the given paths that were not requested, because the port does not serve HTTP.
@@ -399,6 +412,18 @@ class ResilienceReport(Value, omit_defaults=True):
     writes: WriteCount | None = None
     nouns: Nouns = POD
     position: Position | None = None
+    opening_notes: tuple[str, ...] = ()
+    details: tuple[str, ...] = ()
+
+    def with_notes(self, *notes: str) -> ResilienceReport:
+        """Return the report with these notes appended, without duplicates."""
+        new = [note for note in dict.fromkeys(notes) if note not in self.notes]
+        return replace(  # only plain strings can be stored
+            self,
+            notes=(*self.notes, *map(str, new)),
+            opening_notes=(*self.opening_notes, *(str(note) for note in new if isinstance(note, OpeningNote))),
+            details=(*self.details, *(str(note) for note in new if isinstance(note, Detail))),
+        )
 
     @property
     def warnings(self) -> list[ResilienceWarning]:

@@ -82,7 +82,8 @@ def _works_without(attempt: ExperimentAttempt) -> bool:
     def works(period: Period) -> bool:
         return all(period.recovered_after(route) is not None for route in routes)
 
-    return not routes or works(hold(attempt.replica, attempt.traffic(routes), OUTAGE.total_seconds(), works))
+    with attempt.context.waiting(f"responses without {attempt.usage.label}", OUTAGE.total_seconds()):
+        return not routes or works(hold(attempt.replica, attempt.traffic(routes), OUTAGE.total_seconds(), works))
 
 
 def _recover(attempt: ExperimentAttempt) -> Period:

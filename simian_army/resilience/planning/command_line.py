@@ -46,7 +46,7 @@ def format_command(options: TestOptions, *, with_outputs: bool = False, for_flee
     if options.login and not _names_only_files(options.login):
         shown = replace(shown, login=LOGIN)
     if not with_outputs:
-        shown = replace(shown, report=(), as_json=False, dry_run=False, fail_on=None)
+        shown = replace(shown, report=(), as_json=False, verbose=False, dry_run=False, fail_on=None)
 
     if for_fleet:
         return _fleet_command(shown)

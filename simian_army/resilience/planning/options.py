@@ -94,6 +94,7 @@ class TestOptions(Value, kw_only=True):
     fail_on: str | None = None
     report: Sequence[Path] = ()
     as_json: bool = False
+    verbose: bool = False
 
     routes: Routes = Routes()
     schemes: Mapping[str, str] = {}
@@ -103,6 +104,11 @@ class TestOptions(Value, kw_only=True):
     def tests(self) -> Sequence[str]:
         """The names of the tests to run."""
         return self.only or (STARTUP, SHUTDOWN, DEPENDENCY)
+
+    @property
+    def is_brief(self) -> bool:
+        """True if the terminal shows only the essentials."""
+        return not (self.verbose or self.dry_run or self.as_json)
 
     @property
     def selected(self) -> tuple[str, ...]:

@@ -12,6 +12,8 @@ from simian_army.core.resilience.model import (
     SHORTEST_TIME_LIMIT,
     SHUTDOWN,
     STARTUP,
+    Detail,
+    OpeningNote,
     ResilienceSettings,
     ResilienceTest,
 )
@@ -277,17 +279,17 @@ class Plan(Value):
 
     def _notes_on_requests(self) -> Iterator[str]:
         if self.has_writes:
-            yield (
+            yield OpeningNote(
                 f"Writes are real, and are not undone: the tests send at most {self.max_writes:,} (--max-writes), "
                 f"to {', '.join(self.endpoint.writes)}."
             )
         if self.endpoint.candidates:
             paths = ", then ".join(self.endpoint.possible_paths)
-            yield f"No URL path was given, so the tests try {paths}, if {self.endpoint.port_name} serves HTTP."
+            yield Detail(f"No URL path was given, so the tests try {paths}, if {self.endpoint.port_name} serves HTTP.")
         elif not self.endpoint.paths or self.endpoint.protocol == "other":
             yield f"The tests request no URL path; they only open connections to {self.endpoint.port_name}."
         if self.watches_connections:
-            yield (
+            yield Detail(
                 f"More dependencies may be found in the {self.nouns.test_replica}'s connections, and are then tested "
                 "too."
             )
@@ -296,13 +298,13 @@ class Plan(Value):
 
     def _notes_on_dependencies(self) -> Iterator[str]:
         scope = f"try only {', '.join(self.failures)}" if self.failures else f"refuse connections for {self._outage} s"
-        yield (
+        yield Detail(
             f"Dependency tests send at most {self.settings.rate:g} requests a second, "
             f"with at most {self.settings.outstanding} outstanding, and {scope}."
         )
         if self.fills_pool and (burst := self.settings.burst):
             pace = "at that rate" if self.settings.burst_rate else "all together"
-            yield (
+            yield Detail(
                 "To fill the connection pool before a failover and before requests pile up, they also send a burst of "
                 f"up to {counted(burst, 'request')}, {pace} (resilience.burst)."
             )

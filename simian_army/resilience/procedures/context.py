@@ -237,10 +237,11 @@ class ExperimentContext(Struct):
         self._setup = Setup(step, dependency, fixes, is_disposable=bool(dependency) and not will_stop)
         replica = self._latest = self.replicas.start(self._setup)
         replica.mode = step.mode
+        replica.waiting = self.waiting
         self.writes.track(replica)
         if step.mode != FORWARD:  # any other replica first has to pass its baseline
             self.session.watch(replica, self.routes)
-        if not replica.wait_until(lambda: replica.tick.number, PENDING_LIMIT):
+        if not replica.wait_for(f"the {self.nouns.test_replica} to start", lambda: replica.tick.number, PENDING_LIMIT):
             raise NotTested(
                 f"the {self.nouns.test_replica} did not start within {PENDING_LIMIT:g} s: {replica.waiting_reason()}"
             )
@@ -279,8 +280,6 @@ class ExperimentContext(Struct):
             self._wait_for_baseline(replica, since)
         if self._finds_paths(replica):
             return self.serve(dependency, *changes, will_stop=will_stop, logs_in=logs_in)
-        if logs_in and self.plan.watches_connections:
-            replica.begin(Step())  # after its first step, a sidecar rarely lists the connections unless it is idle
         self.session.watch(replica, self.routes)
         self._served.add(dependency)
         replica.note_healthy_start()
@@ -306,14 +305,14 @@ class ExperimentContext(Struct):
         def is_migrating() -> bool:
             return not replica.ready and replica.tick.is_busy
 
-        with self.waiting(f"the {self.nouns.replica} to become ready", seconds):
-            is_met = replica.wait_until(condition, seconds)
+        subject = f"the {self.nouns.replica} to become ready"
+        is_met = replica.wait_for(subject, condition, seconds)
         if not is_met and is_migrating():
             self.announce(
                 f"waiting for the {self.nouns.test_replica} to finish starting, because it may be migrating a database"
             )
             replica.wait_until(lambda: condition() or not is_migrating(), math.inf)  # the run's time limit applies
-            return replica.wait_until(condition, CANDIDATE_LIMIT)
+            return replica.wait_for(subject, condition, CANDIDATE_LIMIT)
         return bool(condition())
 
     @contextmanager
@@ -373,7 +372,7 @@ class ExperimentContext(Struct):
             self.writes.expect_accepted(routes)
             return self._expect_running(replica) and (all(map(is_rejected, unserved())) or bool(endless()))
 
-        replica.wait_until(is_known, self.plan.settings.request_timeout + 10)
+        replica.wait_for("successful responses", is_known, self.plan.settings.request_timeout + 10)
         if streams := endless():
             self.routes = [replace(route, is_endless=route.is_endless or route.index in streams) for route in routes]
             step = traffic(self.routes, self.plan.settings.rate)._replace(abandons=True)
@@ -422,7 +421,7 @@ class ExperimentContext(Struct):
             is_rejected = len(statuses) >= ENOUGH and {*statuses} <= _CLIENT_ERRORS
             return self._expect_running(replica) and (is_rejected or route.is_served(replica.requests(since)))
 
-        replica.wait_until(is_known, CANDIDATE_LIMIT)
+        replica.wait_for(f"{route.path} to work", is_known, CANDIDATE_LIMIT)
         return route.is_served(replica.requests(since))
 
     def _expect_running(self, replica: Replica) -> bool:

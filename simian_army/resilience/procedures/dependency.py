@@ -207,8 +207,11 @@ def _refuse_briefly(replica: Replica, usage: Usage, plan: Plan) -> Period:
         return all(len(finished(route.own(period.requests))) > 1 for route in usage.used_routes)
 
     step = traffic(usage.routes, plan.settings.rate, REFUSE)
-    began = hold(replica, step, SETTLE + 2 * max(route.latency for route in usage.routes)).began
-    return watch(replica, began, (plan.settings.outage or OUTAGE).total_seconds(), have_responded)
+    shortest = SETTLE + 2 * max(route.latency for route in usage.routes)
+    longest = (plan.settings.outage or OUTAGE).total_seconds()
+    with replica.waiting(f"responses without {usage.label}", max(shortest, longest)):
+        began = hold(replica, step, shortest).began
+        return watch(replica, began, longest, have_responded)
 
 
 def needs_refusal(failure: Failure, usage: Usage, plan: Plan) -> bool:

@@ -292,21 +292,21 @@ class ExperimentAttempt(Struct):
     def _watch_recovery(self, failure: Period) -> Period:
         routes = self.usage.routes
         step = self.traffic(routes, patience=CONNECT_LIMIT)._replace(mode=FORWARD, abandons=True)
-        # After a short outage, a probe that has broken permanently needs the rest of its window to show that.
-        began = hold(self.replica, step, max(SETTLE, self.probe_window - failure.seconds)).began
+        began = self.replica.begin(step)
 
         def is_known(period: Period) -> bool:
             is_idle = not self.usage.affected_routes and period.seconds >= CONNECT_LIMIT
             return self.has_recovered(period) and (bool(period.opened) or is_idle)
 
-        if self.never_recovers:
-            return watch(self.replica, began, CONNECT_LIMIT, is_known)
+        # After a short outage, a probe that has broken permanently needs the rest of its window to show that.
+        shortest = max(SETTLE, self.probe_window - failure.seconds)
         # A server with one worker first has to work through the requests that have piled up.
         backlog = failure.most_waiting * max(route.latency for route in routes if _is_in(route.index, self.step))
-        limit = self.reconnect_limit + backlog
-        with self.waiting_for_recovery(began, limit):
+        limit = CONNECT_LIMIT if self.never_recovers else self.reconnect_limit + backlog
+        with self.waiting_for_recovery(began, max(shortest, limit)):
+            watch(self.replica, began, shortest)
             period = watch(self.replica, began, limit, is_known)
-        return self.wait_for_readiness(period, routes)
+        return period if self.never_recovers else self.wait_for_readiness(period, routes)
 
     def _warm_up(self, routes: Sequence[Route]) -> None:
         """Request only these routes, without a pause, which would let a pool validate its connections."""

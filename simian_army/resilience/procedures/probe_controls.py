@@ -17,7 +17,8 @@ def explain_restart(attempt: ExperimentAttempt, period: Period, container: str) 
     attempt.context.announce("finding out why the liveness probe failed")
     seconds = max(attempt.probe_window, period.seconds)
     replica = attempt.context.serve(attempt.usage.name)
-    load = hold(replica, attempt.step._replace(mode=FORWARD), seconds)
+    with replica.waiting("a probe to fail under load alone", seconds):
+        load = hold(replica, attempt.step._replace(mode=FORWARD), seconds)
     if load.restart:
         replica = attempt.context.serve(attempt.usage.name)
     quiet = _fail_without_requests(attempt, replica, seconds)
@@ -39,7 +40,8 @@ def _fail_without_requests(
     attempt: ExperimentAttempt, replica: Replica, seconds: float, is_known: Condition | None = None
 ) -> Period:
     hold(replica, Step(), attempt.settings.request_timeout, lambda _: not replica.tick.waiting)
-    period = hold(replica, Step(mode=attempt.failure.mode), seconds, is_known)
+    with replica.waiting("a probe to fail without requests", seconds):
+        period = hold(replica, Step(mode=attempt.failure.mode), seconds, is_known)
     if period.restart and period.restart.cause != "probe":
         raise NotTested(
             f"a probe failed, and a second {attempt.context.nouns.replica} exited (code {period.restart.exit_code}) "

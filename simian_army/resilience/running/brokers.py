@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from simian_army.core.resilience.model import CONSUMERS_OFF
+from simian_army.core.resilience.model import CONSUMERS_OFF, OpeningNote
 from simian_army.resilience.procedures.context import ExperimentContext
 
 BROKER_PORTS: Mapping[str, tuple[int, ...]] = {
@@ -28,7 +28,7 @@ def broker_warnings(context: ExperimentContext) -> Iterator[str]:
     contacted = context.proxied_ports | {peer.port for peer in context.peers}
     for broker, ports in BROKER_PORTS.items():
         for port in sorted(contacted.intersection(ports)):
-            yield (
+            yield OpeningNote(
                 f"Warning: the test pod connected to port {port}, which is usually {broker}. If the pod consumes from "
                 f"a queue, a test can lose real jobs. {CONSUMERS_OFF}"
             )

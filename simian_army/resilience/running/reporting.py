@@ -30,9 +30,9 @@ class ContextReporter(Struct):
         """Return the report with everything that has been found so far."""
         report = replace(report, inconclusive=self.context.breakdown)
         report = self._add_paths(report)
-        report = with_notes(report, *broker_warnings(self.context), *self.context.warnings)
+        report = report.with_notes(*broker_warnings(self.context), *self.context.warnings)
         if (timing := self.context.job_timing) and timing.problem:
-            report = with_notes(report, f"The busy worker is not tested: {timing.problem}.")
+            report = report.with_notes(f"The busy worker is not tested: {timing.problem}.")
         if not self.discovery:
             return report
         if self.context.plan.watches_connections:
@@ -58,7 +58,7 @@ class ContextReporter(Struct):
             report = replace(report, unused_paths=endpoint.paths)
             why = "No path worked" if context.lacks_path else "The port does not serve HTTP"
             notes.append(f"{why}, so the tests only open connections to {endpoint.port_name}.")
-        return with_notes(report, *notes)
+        return report.with_notes(*notes)
 
     def _add_dependencies(self, report: ResilienceReport, discovery: Discovery) -> ResilienceReport:
         context = self.context
@@ -70,17 +70,12 @@ class ContextReporter(Struct):
         if found.outside:
             notes.append(describe_outside(found.outside))
         return replace(
-            with_notes(report, *notes),
+            report.with_notes(*notes),
             tests=(*report.tests, *(each.test for each in found.dependencies)),
             outside_addresses=(*report.outside_addresses, *map(str, found.outside)),
             expected=context.plan.expected,
             time_limit=context.plan.time_limit,
         )
-
-
-def with_notes(report: ResilienceReport, *notes: str) -> ResilienceReport:
-    """Return the report with these notes appended, without duplicates."""
-    return replace(report, notes=tuple(dict.fromkeys((*report.notes, *notes))))
 
 
 def with_test(report: ResilienceReport, index: int, test: ResilienceTest) -> ResilienceReport:

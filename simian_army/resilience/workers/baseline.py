@@ -53,8 +53,7 @@ class Workers(Value):
         remedies = self.context.plan.remedies
         dependency = self.dependency(name)
         worker = self.context.start(Step(), name)
-        with self.context.waiting("a healthy worker to complete a job", self.jobs.timeout):
-            _wait_for_job(worker, self.jobs.submit(), self.jobs.timeout, remedies.fails_when_proxied or _SAME_QUEUE)
+        _wait_for_job(worker, self.jobs.submit(), self.jobs.timeout, remedies.fails_when_proxied or _SAME_QUEUE)
         if any(address in dependency.addresses for address, _ in worker.tick.network.peers):
             raise NotTested(
                 f"the worker connects to {dependency.label} by IP address, as Redis Sentinel and Kafka clients do, "
@@ -84,7 +83,7 @@ class Workers(Value):
         late = [job for job in jobs if job.end and job.end.seconds > self.timing.usual + SETTLE]
         if late:
             queued = len(late) + 2  # with the interrupted job, and one whose command is still waiting
-            worker.wait_until(lambda: worker.timeline.exits, queued * self.timing.usual)
+            worker.wait_for("the queue to empty", lambda: worker.timeline.exits, queued * self.timing.usual)
         return bool(late)
 
     def expect_working(self, worker: Replica, backlog: int = 0) -> None:
@@ -99,8 +98,7 @@ class Workers(Value):
         may_be_blocked = interrupted is not None and not is_done(interrupted)
         remedy = _RELEASE_JOB if may_be_blocked else "check the real dependencies, and run the test again"
         try:
-            with self.context.waiting("a healthy worker to complete a job", limit):
-                _wait_for_job(worker, self.jobs.submit(), limit, remedy)
+            _wait_for_job(worker, self.jobs.submit(), limit, remedy)
         except NotTested as error:
             if may_be_blocked:
                 self.context.breakdown = f"{_BLOCKED}: {error}"
@@ -127,15 +125,18 @@ class Workers(Value):
 
 def wait_without_worker(stopped: Replica, job: Job, age: float) -> None:
     """Wait until a job command has ended, or has run for ``age`` seconds. A stopped replica cannot be polled."""
-    while not job.end and job.age < age:
-        stopped.pause(POLL_EVERY)
+    with stopped.waiting("the job command to end without a worker", age - job.age):
+        while not job.end and job.age < age:
+            stopped.pause(POLL_EVERY)
 
 
 def _verify_command(context: ExperimentContext, jobs: Jobs) -> JobTiming:
     context.announce("checking that the worker completes a job")
     worker = context.start(Step())
     first = jobs.submit()
-    is_prompt = worker.wait_until(lambda: first.end or worker.timeline.exits, min(_SLOW_JOB, jobs.timeout), POLL_EVERY)
+    patience = min(_SLOW_JOB, jobs.timeout)
+    with worker.waiting("the first job", jobs.timeout):
+        is_prompt = worker.wait_until(lambda: first.end or worker.timeline.exits, patience, POLL_EVERY)
     if not is_prompt:
         first.show_output()
         context.announce(f"still waiting for the first job, for up to {jobs.timeout:g} s; {_SAME_QUEUE}")
@@ -160,7 +161,7 @@ def _verify_command(context: ExperimentContext, jobs: Jobs) -> JobTiming:
     # This job is already in the queue, so its time excludes the command's start, which can take seconds.
     waited = queued.age
     worker = context.start(Step())
-    worker.wait_until(lambda: queued.end or worker.timeline.exits, jobs.timeout, POLL_EVERY)
+    worker.wait_for("the queued job", lambda: queued.end or worker.timeline.exits, jobs.timeout, POLL_EVERY)
     if not is_done(queued):
         return JobTiming(usual, running=usual, patience=waited)
     context.offer(worker)
@@ -169,7 +170,11 @@ def _verify_command(context: ExperimentContext, jobs: Jobs) -> JobTiming:
 
 def _wait_for_job(worker: Replica, job: Job, limit: float, remedy: str) -> float:
     """Return how long a job command took, or show its output and raise ``NotTested``."""
-    worker.wait_until(lambda: job.end or worker.timeline.exits or worker.tick.unreachable, limit - job.age, POLL_EVERY)
+
+    def is_known() -> object:
+        return job.end or worker.timeline.exits or worker.tick.unreachable
+
+    worker.wait_for("a healthy worker to complete a job", is_known, limit - job.age, POLL_EVERY)
     if worker.tick.unreachable:
         raise NotTested("the proxy cannot reach the dependency; check that the dependency is running")
     if worker.timeline.exits:

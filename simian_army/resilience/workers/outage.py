@@ -68,7 +68,8 @@ def _confirm(workers: Workers, stuck: WorkerOutage, backlog: Sequence[Job]) -> I
     workers.context.announce("checking that a fresh worker completes the jobs")
     fresh = workers.context.start(Step(), stuck.experiment.dependency)
     waiting = [job for job in backlog if not job.end]
-    if waiting and fresh.wait_until(lambda: any(map(is_done, waiting)), 2 * workers.timing.usual + SETTLE, POLL_EVERY):
+    limit = 2 * workers.timing.usual + SETTLE
+    if waiting and fresh.wait_for("a fresh worker to take over", lambda: any(map(is_done, waiting)), limit, POLL_EVERY):
         yield stuck
     workers.work_off(fresh, backlog)
     workers.expect_working(fresh, len(backlog))
@@ -97,7 +98,7 @@ def _expect_stuck(workers: Workers, worker: Replica, jobs: Sequence[Job]) -> Non
     if not workers.work_off(worker, jobs):
         return
     job = workers.jobs.submit()
-    worker.wait_until(lambda: job.end, 2 * workers.timing.usual + SETTLE, POLL_EVERY)
+    worker.wait_for("one more job", lambda: job.end, 2 * workers.timing.usual + SETTLE, POLL_EVERY)
     if is_done(job):
         raise NotTested(
             "the worker resumed, but the job command gave up too early to show when; "

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from datetime import timedelta
 
-from simian_army.core.resilience.model import OUTAGE, STARTUP, ResilienceReport
+from simian_army.core.resilience.model import OUTAGE, STARTUP, Detail, OpeningNote, ResilienceReport
 from simian_army.core.values import replace
 from simian_army.resilience.harness.messages import REFUSE
 from simian_army.resilience.planning.jobs import Jobs
 from simian_army.resilience.planning.plan import Endpoint, Plan
 from simian_army.resilience.workers.events import BUSY, DISRUPTIONS
 
-LOST_JOBS = (
+LOST_JOBS = OpeningNote(
     "Warning: jobs that are already in the queue may be lost, and the test's own jobs may remain there afterwards."
 )
 
@@ -37,10 +37,11 @@ def plan_for_worker(plan: Plan, report: ResilienceReport, jobs: Jobs) -> tuple[P
     plan = replace(plan, endpoint=Endpoint(0), names=names, settings=settings, jobs=jobs)
     notes = (
         LOST_JOBS,
-        f"The tests wait up to {jobs.timeout:g} s for a job to be done or redelivered (--job-timeout).",
+        Detail(f"The tests wait up to {jobs.timeout:g} s for a job to be done or redelivered (--job-timeout)."),
         *(note for note in report.notes if note not in about_requests),
     )
-    return plan, replace(report, tests=plan.tests, notes=notes, time_limit=plan.time_limit, is_worker=True)
+    report = replace(report, tests=plan.tests, notes=(), time_limit=plan.time_limit, is_worker=True)
+    return plan, report.with_notes(*notes)
 
 
 def outage_seconds(plan: Plan, event: str) -> float | None:

@@ -88,7 +88,5 @@ def _expect_caught(done_after: float, exited_after: float) -> None:
 def _wait_for_redelivery(workers: Workers, replacement: Replica, job: Job, seconds: float) -> None:
     if job.end:
         return
-    with workers.context.waiting("the job to be redelivered", seconds):
-        has_ended = replacement.wait_until(lambda: job.end, seconds)
-    if not has_ended:
+    if not replacement.wait_for("the job to be redelivered", lambda: job.end, seconds):
         workers.expect_working(replacement)  # this also gives a job that was redelivered just in time its turn

@@ -28,6 +28,8 @@ _TOPICS = {
 }
 """The topics that a reader expects a pass to cover, each with the checks that cover it."""
 
+PROBE_CHECKS = frozenset({*_TOPICS["liveness probes"], *_TOPICS["readiness probes"]})
+
 _NEVER_COVERED = ("background threads", "simultaneous failures")
 _NEVER_COVERED_ON_WORKER = ("hangs", "jobs that an outage loses or repeats", "simultaneous failures")
 

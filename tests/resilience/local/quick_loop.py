@@ -26,7 +26,7 @@ LONGEST_RUN = 1200  # seconds
 def retest() -> Iterator[Figure]:
     """Find a missing timeout in a whole test, set a timeout of 2 s, and run the command that was printed."""
     with _redis() as address:
-        found, _ = _simian_test(_arguments([address]), timeout="", exit_code=1)
+        found, _ = _simian_test(["--verbose", *_arguments([address])], timeout="", exit_code=1)
         advice = found.replace("\\\n", "").partition("\nno-timeout (")[2]
         words = shlex.split(re.findall(r"simian(?:_army)? test (.+)", advice)[0])
         others = re.findall(r"`(--experiment [^`]+)`", advice)[0].split()

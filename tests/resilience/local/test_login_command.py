@@ -18,13 +18,13 @@ from tests.resilience.compose.recorded import Shop
 from tools.cluster.waiting import until
 
 
-def wait_until(condition, *_):
+def wait_for(_subject, condition, *_):
     until("the command's end", condition, 60, every=0.01)
     return True
 
 
-def log_in(script, wait=wait_until):
-    return run_login(shlex.join(["sh", "-c", script]), "http://127.0.0.1:8000", SimpleNamespace(wait_until=wait))
+def log_in(script, wait=wait_for):
+    return run_login(shlex.join(["sh", "-c", script]), "http://127.0.0.1:8000", SimpleNamespace(wait_for=wait))
 
 
 def test_the_command_gets_the_address_and_prints_headers():

@@ -4,7 +4,7 @@ import os
 import socket
 import sys
 import threading
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -71,6 +71,15 @@ def test_requests_reach_the_only_port_over_ipv6(replicas):
 def test_two_ports_need_the_option(replicas):
     with replicas(python(LISTEN, f"other_{LISTEN}")) as start, pytest.raises(NotTested, match="--port"):
         start().wait_until(lambda: False, LIMIT)
+
+
+def test_the_wait_for_the_exit_shows_the_grace_period(replicas):
+    waits = []
+    with replicas(python(LISTEN)) as start:
+        replica = start()
+        replica.waiting = lambda *wait: nullcontext(waits.append(wait))
+        replica.stop(grace=25)
+    assert waits == [("the process to exit", 25)]
 
 
 def sharing(port):

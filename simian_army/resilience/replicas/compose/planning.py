@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from simian_army.core.errors import Refused, UsageError
-from simian_army.core.resilience.model import DEPENDENCY, ResilienceReport, ResilienceSettings
+from simian_army.core.resilience.model import DEPENDENCY, OpeningNote, ResilienceReport, ResilienceSettings
 from simian_army.core.resilience.nouns import CONTAINER
 from simian_army.core.text import join_first, printable
 from simian_army.core.values import Value, replace
@@ -122,7 +122,9 @@ def _describe_mounts(service: Service) -> str:
 
 
 def _warnings(service: Service, *, is_worker: bool) -> Iterator[str]:
-    yield f"The test container uses the real data of the project {service.project.name}: its volumes and services."
+    yield OpeningNote(
+        f"The test container uses the real data of the project {service.project.name}: its volumes and services."
+    )
     if is_worker and not service.definition.has_restart_policy:
         yield (
             f"Warning: {service.name} has no restart policy, so a worker that exits stays down. "

@@ -128,7 +128,7 @@ class RunningContainer(Replica):
             raise NotTested("Docker could not send the stop signal to the test container; run the test again")
         sent = self.now()
         self._end_traffic()
-        if is_late := not self.wait_until(lambda: container.has_exited, grace, POLL_EVERY):
+        if is_late := not self.wait_for("the container to exit", lambda: container.has_exited, grace, POLL_EVERY):
             container.send("SIGKILL")
             if not self.wait_until(lambda: container.has_exited, _EXIT_LIMIT):
                 return Termination(grace)
@@ -208,7 +208,10 @@ class RunningContainer(Replica):
         cause = "ran out of memory and " if state.is_out_of_memory else ""
         event = f"the test container {cause}exited with code {code}"
         shown = "".join(f"\n  {line}" for line in container.last_lines())
-        self._host.notify(f"{event}{'; its last output:' if shown else ', without output'}{shown}")
+        if self._has_seen_failure and self._plan.options.is_brief:  # each experiment may repeat the crash
+            self._host.notify(f"{event}; its output is in {self._host.output}")
+        else:
+            self._host.notify(f"{event}{'; its last output:' if shown else ', without output'}{shown}")
         is_from_outside = code in _FROM_OUTSIDE and not state.is_out_of_memory
         self._restart = Restart(self._service.name, "unknown" if is_from_outside else "exit", code)
         if not self._has_seen_failure:

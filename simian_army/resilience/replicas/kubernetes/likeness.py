@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 
 from simian_army.core.model import Json
+from simian_army.core.resilience.model import Detail
 from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.facts import at
 from simian_army.platforms.kubernetes.pod_states import containers_of
@@ -54,7 +55,7 @@ class Likeness(Value):
                 "test pod runs whatever its tag points to."
             )
         if self.resources:
-            yield "The test pod has the resources that a VerticalPodAutoscaler gave a running replica."
+            yield Detail("The test pod has the resources that a VerticalPodAutoscaler gave a running replica.")
 
 
 def likeness_to(replica: Json | None, template: Json) -> Likeness:

@@ -9,7 +9,15 @@ from simian_army.core.errors import Refused
 from simian_army.core.model import Json, Target
 from simian_army.core.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.printed_commands import simian
-from simian_army.core.resilience.model import DEPENDENCY, SHUTDOWN, TEST_ENV, TEST_POD, ResilienceReport
+from simian_army.core.resilience.model import (
+    DEPENDENCY,
+    SHUTDOWN,
+    TEST_ENV,
+    TEST_POD,
+    Detail,
+    OpeningNote,
+    ResilienceReport,
+)
 from simian_army.core.subjects import REVISION
 from simian_army.core.values import Value, replace
 from simian_army.platforms.kubernetes.facts import at, items_at
@@ -155,13 +163,13 @@ def plan_tests(
         revision=str(target.facts.get(REVISION) or ""),
         tests=plan.tests,
         selected=options.selected,
-        notes=(*notes, *plan.notes()),
         expected=plan.expected,
         time_limit=plan.time_limit,
         longest_time_limit=plan.longest_time_limit,
         paths=plan.endpoint.given,
         successors=options.routes.successors,
     )
+    report = report.with_notes(*notes, *plan.notes())
     redirects = {each.name: each for each in (*dependencies, *delayable)}
     report = replace(report, annotations=matching_annotations(workload, redirects, report))
     plan, report = select_experiments(plan, report, options.experiment)
@@ -197,23 +205,23 @@ def _expect_consent(workload: Workload, isolation: Isolation, around: Surroundin
 def _notes(template: Json, design: PodDesign, around: Surroundings) -> Iterator[str]:
     reason = design.isolation.gated_because
     if design.isolation.keeps_identity:
-        yield f"The test pod uses a readiness gate to avoid receiving traffic, because {reason}."
-        yield "Errors from the test pod may appear in the service's metrics."
+        yield Detail(f"The test pod uses a readiness gate to avoid receiving traffic, because {reason}.")
+        yield OpeningNote("Errors from the test pod may appear in the service's metrics.")
     else:
-        yield "No Service sends traffic to the test pod."
+        yield Detail("No Service sends traffic to the test pod.")
     for budget in design.isolation.budgets[:1]:
-        yield (
+        yield Detail(
             f"PodDisruptionBudget {budget} selects the test pod, so a drain of its node fails at first. "
             "That ends the test, and a second drain succeeds if you wait about 15 s."
         )
     if names := [each["name"] for each in items_at(template, "spec.initContainers")]:
-        yield f"Each test pod runs the workload's init containers ({', '.join(names)})."
+        yield OpeningNote(f"Each test pod runs the workload's init containers ({', '.join(names)}).")
     if design.variables:
-        yield f"The annotation {TEST_ENV} sets {', '.join(design.variables)} in the test pod."
+        yield Detail(f"The annotation {TEST_ENV} sets {', '.join(design.variables)} in the test pod.")
     if name := around.mesh_proxy:
         yield f"The test's requests bypass {name}, so the shutdown test does not show whether that proxy drains."
     for header in design.target.secret_headers:
-        yield f"The header {header.name} comes from the key {header.key} of Secret {header.secret}."
+        yield Detail(f"The header {header.name} comes from the key {header.key} of Secret {header.secret}.")
     yield from design.likeness.notes()
-    yield from telemetry_warnings(template)
+    yield from map(OpeningNote, telemetry_warnings(template))
     yield from around.notes()

@@ -95,7 +95,8 @@ class RunningPod(Replica):
 
         start_thread(watch)
         deleted = self.now()
-        if self.delete(grace):
+        self._request_deletion(grace)
+        if self.wait_for("the pod to exit", lambda: self.is_gone, grace + SILENCE, POLL_EVERY):
             self.wait_until(lambda: not is_watching, 5)
         self.obj = states[-1] if states else self.obj
         events = self.port.pod_reads().events(target)
@@ -106,10 +107,13 @@ class RunningPod(Replica):
 
     def delete(self, grace: int) -> bool:
         """Delete the pod, and wait until it is gone. Return False on timeout."""
+        self._request_deletion(grace)
+        return self.wait_until(lambda: self.is_gone, grace + SILENCE, POLL_EVERY)  # the log is removed with the pod
+
+    def _request_deletion(self, grace: int) -> None:
         self.is_deleted = True
         with suppress(Gone, Conflict):
             self.port.delete(self.target, grace)
-        return self.wait_until(lambda: self.is_gone, grace + SILENCE, POLL_EVERY)  # the log is removed with the pod
 
     def _write_step(self, step: Step) -> None:
         operations = [{"op": "add", "path": _STEP_POINTER, "value": encode(step)}]

@@ -10,12 +10,13 @@ from simian_army.core.kubernetes.label_selectors import Labels, compile_selector
 from simian_army.core.model import Json
 from simian_army.core.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.printed_commands import kubectl
+from simian_army.core.resilience.model import Detail
 from simian_army.platforms.kubernetes.facts import at, items_at
 
 PRIORITY_CLASSES = "priorityclasses.scheduling.k8s.io"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
-UNCHECKED_PRIORITY = (
+UNCHECKED_PRIORITY = Detail(
     "Not checked: whether the test pod could preempt pods with a negative priority. "
     f"That needs permission to list {PRIORITY_CLASSES}."
 )

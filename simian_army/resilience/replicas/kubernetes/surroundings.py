@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from simian_army.core.errors import Forbidden, PlatformError
 from simian_army.core.model import Json
 from simian_army.core.ports.kubernetes import KubernetesResiliencePort
+from simian_army.core.resilience.model import Detail
 from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.facts import at, items_at, ready
 from simian_army.resilience.replicas.kubernetes.mesh import find_proxy, read_mesh_policies
@@ -51,7 +52,7 @@ class Surroundings(Value):
     def notes(self) -> Iterator[str]:
         """Yield a note for each precaution that could not be checked."""
         for resource in self.unchecked:
-            yield f"Not checked: {PRECAUTIONS[resource]}. That needs permission to list {resource}."
+            yield Detail(f"Not checked: {PRECAUTIONS[resource]}. That needs permission to list {resource}.")
 
 
 def read_surroundings(

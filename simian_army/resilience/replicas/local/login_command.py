@@ -47,7 +47,9 @@ def run_login(command: str, url: str, replica: Replica) -> Headers:
         raise NotTested(f"the login command cannot be started: {error.strerror}; check --login") from error
     output = in_background(lambda: _read(cast(IO[bytes], process.stdout)))
     try:
-        has_ended = replica.wait_until(lambda: output.done() and process.poll() is not None, TIME_LIMIT, TICK)
+        has_ended = replica.wait_for(
+            "the login command", lambda: output.done() and process.poll() is not None, TIME_LIMIT, TICK
+        )
     finally:
         with suppress(ProcessLookupError, PermissionError):  # macOS reports the latter for a group that has ended
             os.killpg(process.pid, signal.SIGKILL)

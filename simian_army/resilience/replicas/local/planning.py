@@ -8,7 +8,7 @@ from datetime import timedelta
 
 from simian_army.core.errors import Refused
 from simian_army.core.resilience.discovery import RequestPath, Source
-from simian_army.core.resilience.model import DEPENDENCY, SHUTDOWN, ResilienceReport, ResilienceSettings
+from simian_army.core.resilience.model import DEPENDENCY, SHUTDOWN, Detail, ResilienceReport, ResilienceSettings
 from simian_army.core.resilience.nouns import PROCESS
 from simian_army.core.text import join_first
 from simian_army.core.values import Value, replace
@@ -114,21 +114,23 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
         changes_data = plan.has_writes or service.is_worker
         unconfirmed = _assumed_variables(service, redirects.values()) if changes_data else {}
         if unconfirmed:
-            notes.append(f"The command first starts unchanged, to show that it loads {', '.join(unconfirmed)} itself.")
+            notes.append(
+                Detail(f"The command first starts unchanged, to show that it loads {', '.join(unconfirmed)} itself.")
+            )
         yield LocalPlan(service, plan, redirects, empty_report(KIND, service.name, plan, notes), unconfirmed)
 
 
 def empty_report(kind: str, name: str, plan: Plan, notes: Sequence[str]) -> ResilienceReport:
     """Return the report of a process or a container before its tests. The ``notes`` precede the plan's own."""
-    return ResilienceReport(
+    report = ResilienceReport(
         f"{SCOPE}/{kind}/{name}",
         tests=plan.tests,
-        notes=(*notes, *plan.notes()),
         expected=plan.expected,
         time_limit=plan.time_limit,
         paths=plan.endpoint.given,
         nouns=plan.nouns,
     )
+    return report.with_notes(*notes, *plan.notes())
 
 
 def plan_endpoint(port: int, requests: tuple[HttpRequest, ...], liveness: str, readiness: str) -> Endpoint:
@@ -164,14 +166,14 @@ def _assumed_variables(service: Service, redirects: Collection[Redirect]) -> dic
 
 def _replacements(redirects: Collection[Redirect], service: Service) -> Iterator[str]:
     for each in (each for each in redirects if each.places):
-        yield f"For its test, {each.dependency} is replaced with a proxy's address in {', '.join(each.places)}."
+        yield Detail(f"For its test, {each.dependency} is replaced with a proxy's address in {', '.join(each.places)}.")
         if each.loses_tls_name:
             yield (
                 f"The TLS certificate of {each.dependency} will not match the proxy's address. If the service verifies "
                 "it, test with --compose or in a cluster, where the name stays the same."
             )
     if service.port and any(each.places for each in redirects):
-        yield "The number of refused connections is not tested here."
+        yield Detail("The number of refused connections is not tested here.")
 
 
 def _others(service: Service, named: Collection[Address]) -> Iterator[str]:

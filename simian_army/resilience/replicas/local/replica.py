@@ -166,7 +166,7 @@ class RunningProcess(Replica):
         process.send(self._service.stop_signal)
         self.wait_until(lambda: process.signalled or process.exit, _THREAD_LIMIT, _DELIVERY_POLL)
         self._end_traffic()
-        is_killed = not self.wait_until(lambda: process.exit, grace, POLL_EVERY)
+        is_killed = not self.wait_for("the process to exit", lambda: process.exit, grace, POLL_EVERY)
         process.kill()
         if not (end := process.exit):
             return Termination(grace)
@@ -245,7 +245,10 @@ class RunningProcess(Replica):
         Raises:
             NotTested: nothing had been done to the process yet.
         """
-        self._host.notify(f"{self._service.name} {end}{describe_output(last_lines) or ', without output'}")
+        if self._has_seen_failure and self._planned.plan.options.is_brief:  # each experiment may repeat the crash
+            self.watcher.warn(f"{self._service.name} {end}; its output is in {self._host.output}")
+        else:
+            self._host.notify(f"{self._service.name} {end}{describe_output(last_lines) or ', without output'}")
         self._restart = Restart(CONTAINER, "unknown" if end.signal in _FROM_OUTSIDE else "exit", end.code)
         if self._has_seen_failure:
             return
