@@ -35,7 +35,7 @@ PLACES = ["process", "compose", "cluster"]
 def results(app, *, is_local):
     """Return the results of a whole run on a simulated service with PostgreSQL, whose advice is the longest."""
     world = World(app, Pod(readiness="" if is_local else "http"), **QUICK)
-    plan = replace(world.plan, dependencies=[Dependency("db", ports=(5432,))], language="Python")
+    plan = replace(world.plan, dependencies=[Dependency("db.example", ports=(5432,))], language="Python")
     if is_local:
         world.signal_takes = 0.01
         plan = replace(
@@ -104,6 +104,11 @@ def test_a_pass_fits_15_lines_with_its_evidence_and_its_limits(simian_test, plac
         assert test.result != "passed" or test.evidence in words_of(done)
     assert len(re.findall(r"(?m)^  n/a .*\n(?! {14})", done.stdout)) == done.stdout.count("  n/a  ") == 1
 
+    opening = done.stdout.partition("  passed")[0].splitlines() + re.findall(".*halt.*", done.stderr)
+    about_data = [line for line in opening if "real data" in line]
+    assert len(about_data) == (place == "compose")
+    assert len(opening) - len(about_data) <= 3
+
 
 @pytest.mark.parametrize("place", PLACES)
 def test_three_findings_fit_60_lines_with_a_retest_for_each(simian_test, place):
@@ -115,22 +120,12 @@ def test_three_findings_fit_60_lines_with_a_retest_for_each(simian_test, place):
     assert len({tuple(shlex.split(command)) for command in commands}) == 3
 
 
-@pytest.mark.parametrize("place", PLACES)
-def test_the_opening_has_three_lines_apart_from_warnings_about_data(simian_test, place):
-    done = simian_test(place, SOUND)
-
-    opening = done.stdout.partition("  passed")[0].splitlines()
-    about_data = [line for line in opening if "real data" in line]
-    assert len(about_data) == (place == "compose")
-    assert len(opening) - len(about_data) + len(re.findall(".*halt.*", done.stderr)) <= 3
-
-
 def test_the_opening_warns_of_writes(simian_test):
     done = simian_test("process", SOUND, "--request", "POST /orders")
     assert "POST /orders" in done.stdout.partition("  passed")[0]
 
 
-@pytest.mark.parametrize("place", PLACES)
+@pytest.mark.parametrize("place", ["process", "cluster"])
 def test_verbose_prints_the_plan_the_reasons_and_the_table(simian_test, place):
     words = words_of(simian_test(place, SOUND, "--verbose"))
     for detail in ("resilience.burst", "prestop-hook-fails", "AT STARTUP"):

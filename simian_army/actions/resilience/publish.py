@@ -72,7 +72,7 @@ def _publish(context: Context, workload: Target, report: ResilienceReport, time:
             summary = _write(cluster, workload, report, time)
     except SimianError as error:
         return _explain(context, name, error)
-    message = f"Published a summary for your team in the annotation {ANNOTATION} of {name}."
+    message = f"Published a summary in the annotation {ANNOTATION} of {name}."
     if summary and (still_open := _passed_but_open(summary, report)):
         message += (
             f" It still lists {', '.join(still_open)}, which an earlier test found on other routes or under other "

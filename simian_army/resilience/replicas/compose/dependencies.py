@@ -7,6 +7,7 @@ from itertools import count
 
 from simian_army.core.errors import UsageError
 from simian_army.core.resilience.discovery import Source
+from simian_army.core.resilience.model import Detail
 from simian_army.core.text import quoted, suggest_or_list
 from simian_army.core.values import Value, replace
 from simian_army.resilience.harness.messages import Forward
@@ -66,7 +67,8 @@ def plan_dependencies(
         if name in named or not (each.requirement or each.references):
             continue
         if reason := _why_left_out(service, each, docker):
-            notes.append(f"{name} is not tested as a dependency, because {reason}.")
+            note = f"{name} is not tested as a dependency, because {reason}."
+            notes.append(Detail(note) if _runs_once(each) else note)
         else:
             chosen[name] = Dependency(name, source=_source(service, each))
     taken = {port, *service.definition.declared_ports}
@@ -135,8 +137,12 @@ def _start_command(neighbours: Sequence[Neighbour], docker: Docker) -> str:
     return docker.compose_command("up", "--detach", *scales, *(neighbour.name for neighbour in neighbours))
 
 
+def _runs_once(neighbour: Neighbour) -> bool:
+    return neighbour.has_completed or bool(neighbour.requirement and neighbour.requirement.is_completion)
+
+
 def _why_left_out(service: Service, neighbour: Neighbour, docker: Docker) -> str:
-    if neighbour.has_completed or (neighbour.requirement and neighbour.requirement.is_completion):
+    if _runs_once(neighbour):
         return "it runs only once"
     if not neighbour.is_running:
         if neighbour.definition.has_no_replicas:

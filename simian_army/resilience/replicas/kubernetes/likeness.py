@@ -50,7 +50,7 @@ class Likeness(Value):
     def notes(self) -> Iterator[str]:
         """Yield what a user should know about the differences from the template and from the real replicas."""
         if self.unpinned:
-            yield (
+            yield Detail(
                 f"The image of {', '.join(self.unpinned)} could not be pinned to a running replica's digest, so the "
                 "test pod runs whatever its tag points to."
             )
