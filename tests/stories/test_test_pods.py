@@ -307,7 +307,7 @@ def miss_the_agent_once(monkeypatch, module):
 @pytest.mark.slow
 def test_uses_an_agent_that_took_the_lease_meanwhile(shop, results, monkeypatch):
     results.append(PASSED)
-    miss_the_agent_once(monkeypatch, "resilience")
+    miss_the_agent_once(monkeypatch, "resilience.workload")
     with shop.app() as app, running_agent(app):
         done = simian(shop, "test", "shop/web", "--only", "shutdown")
     assert done.returncode == 0, done

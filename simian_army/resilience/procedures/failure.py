@@ -327,7 +327,8 @@ class ExperimentAttempt(Struct):
     def _fill_pool(self, routes: Sequence[Route]) -> None:
         replica = self.replica
         size = self.experiment.conditions.burst or 0
-        period = self.send_burst(routes, size)
+        with replica.waiting("the burst to fill the pool", size + self.settings.request_timeout):
+            period = self.send_burst(routes, size)
         burst = replica.tick.burst
         if period.restart:
             raise NotTested(
