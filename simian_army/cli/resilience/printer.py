@@ -106,7 +106,7 @@ class ProgressPrinter(Struct):
         print_table(report, is_brief=is_brief)
         print_fixes(report, self.today, self.repeater, is_brief=is_brief)
         command = annotate_command(report.workload, report.annotations)
-        if command and (_has_observed_dependency(report) or not is_brief):
+        if command and not is_brief:
             output.say(SCHEDULED, hang=0)
             output.command(command, indent=2)
         for warning in report.warnings:
@@ -210,11 +210,6 @@ def _risks_data(report: ResilienceReport) -> bool:
 
 def _needs_label(denial: Verdict) -> bool:
     return denial.fix is not None and denial.fix.change == "label"
-
-
-def _has_observed_dependency(report: ResilienceReport) -> bool:
-    """Return whether the run has found a dependency that a dry run would not show."""
-    return any(test.source and test.source.kind == "connection" for test in report.tests)
 
 
 def _is_inapplicable(report: ResilienceReport, test: ResilienceTest) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct, field
 
 from simian_army.core.resilience.discovery import RequestPath
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest
+from simian_army.core.resilience.model import Detail, ResilienceReport, ResilienceTest
 from simian_army.core.resilience.request_plots import MAX_PLOTS, merge_plots
 from simian_army.core.values import replace
 from simian_army.resilience.harness.response import REDIRECTS
@@ -66,7 +66,10 @@ class ContextReporter(Struct):
         self._identified |= peers
         found = discovery.identify(sorted(peers))
         context.plan = replace(context.plan, dependencies=(*context.plan.dependencies, *found.dependencies))
-        notes = [f"Found the dependency {each.label} through {each.source}." for each in found.dependencies]
+        notes: list[str] = [
+            Detail(f"Found the dependency {dependency.label} through {dependency.source}.")
+            for dependency in found.dependencies
+        ]
         if found.outside:
             notes.append(describe_outside(found.outside))
         return replace(
