@@ -213,7 +213,7 @@ def _weakness(name: str, verdict: Verdict, plan: Plan, outcomes: Sequence[Outcom
     for each in outcomes:
         if own := failures_in(each.verdicts).get(name):
             experiments += [*own.after, each.behind(own)]
-    advice = verdict.advice or all_checks()[name].advice_for(plan.language, _server(plan, outcomes))
+    advice = verdict.advice or all_checks()[name].advice_for(plan.language, _server(plan, outcomes), plan.libraries)
     exempt = plan.exempt.get(name, "")
     return Weakness(name, verdict.evidence, advice, exempt=exempt, experiments=tuple(dict.fromkeys(experiments)))
 

@@ -47,7 +47,9 @@ def results_with(path: str, dependency: str, exempt: str, container: str) -> Res
         ResilienceTest(
             "dependency",
             dependency,
-            weaknesses=(Weakness("no-timeout", hangs, all_checks()["no-timeout"].advice_for(), exempt=exempt),),
+            weaknesses=(
+                Weakness("no-timeout", hangs, all_checks()["no-timeout"].advice_for("Node.js"), exempt=exempt),
+            ),
             checks=(CheckResult("no-timeout", "failed", hangs),),
             facts=DependencyFacts(dependency, (route,), "exits", "", 4.9, False),
         ),

@@ -61,8 +61,8 @@ def test_manifest_shows_the_language_and_the_scheme():
     ("language", "server", "libraries"),
     [
         ("Node.js", MYSQL, ["mysql2 for Node.js"]),
-        ("", REDIS, ["ioredis", "redis-py"]),
-        ("Go", None, ["pgx"]),
+        ("Node.js", REDIS, ["ioredis", "node-redis"]),
+        ("Python", None, ["libpq (psycopg, ActiveRecord)", "asyncpg", "redis-py"]),
         ("PHP", REDIS, []),
     ],
 )

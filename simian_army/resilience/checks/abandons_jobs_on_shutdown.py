@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from simian_army.core.resilience.model import SHUTDOWN
+from simian_army.resilience.planning.libraries import BULLMQ, CELERY, RQ
 from simian_army.resilience.verdicts.advice import Setting
 from simian_army.resilience.verdicts.check import Check, Verdict, failed, passed
 from simian_army.resilience.verdicts.launcher import launcher_verdict
@@ -52,13 +53,13 @@ CHECK = Check(
             "Celery",
             "a longer grace period, or `task_acks_late = True` (on Redis, with a `visibility_timeout` in "
             "`broker_transport_options` that exceeds the longest job, such as 60)",
-            ("Python",),
+            (CELERY,),
         ),
         Setting(
             "RQ",
             "a longer grace period, or `retry=Retry(max=3)` with `--worker-ttl 30 --maintenance-interval 30`",
-            ("Python",),
+            (RQ,),
         ),
-        Setting("BullMQ", '`process.on("SIGTERM", () => worker.close().then(() => process.exit(0)))`', ("Node.js",)),
+        Setting("BullMQ", '`process.on("SIGTERM", () => worker.close().then(() => process.exit(0)))`', (BULLMQ,)),
     ),
 )

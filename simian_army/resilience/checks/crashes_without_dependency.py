@@ -7,7 +7,7 @@ from simian_army.core.resilience.nouns import Nouns
 from simian_army.core.values import replace
 from simian_army.resilience.observations.outage import Outage, Trait
 from simian_army.resilience.observations.timeline import Period
-from simian_army.resilience.planning.software import POSTGRESQL
+from simian_army.resilience.planning.libraries import NODE_POSTGRES
 from simian_army.resilience.verdicts.advice import Setting
 from simian_army.resilience.verdicts.check import Check, Verdict, failed, not_tested, passed
 
@@ -45,5 +45,5 @@ CHECK = Check(
     needs=Trait.RUNNING | Trait.READ_ONLY,
     verdict=verdict,
     advice="Handle connection errors and error responses: fail the request, keep running, and reconnect.",
-    settings=(Setting("node-postgres", "a listener for the pool's `error` event", ("Node.js",), (POSTGRESQL,)),),
+    settings=(Setting("node-postgres", "a listener for the pool's `error` event", (NODE_POSTGRES,)),),
 )

@@ -9,6 +9,7 @@ from simian_army.core.resilience.model import SHUTDOWN
 from simian_army.core.text import counted
 from simian_army.resilience.harness.messages import REFUSED
 from simian_army.resilience.observations.start_and_stop import Shutdown
+from simian_army.resilience.planning.libraries import NODE_HTTP
 from simian_army.resilience.verdicts.advice import Setting
 from simian_army.resilience.verdicts.check import (
     Check,
@@ -64,5 +65,5 @@ CHECK = Check(
     verdict=verdict,
     advice="Once the server is shutting down, send `Connection: close` with every response, and close idle "
     "connections.",
-    settings=(Setting("Node.js", "set that header whenever `server.listening` is false", ("Node.js",)),),
+    settings=(Setting("Node.js", "set that header whenever `server.listening` is false", (NODE_HTTP,)),),
 )

@@ -10,6 +10,7 @@ from simian_army.core.values import replace
 from simian_army.resilience.fixes import LongerGracePeriod
 from simian_army.resilience.observations.start_and_stop import Shutdown
 from simian_army.resilience.observations.traffic import Route, usual_error
+from simian_army.resilience.planning.libraries import NET_HTTP, NODE_HTTP
 from simian_army.resilience.verdicts.advice import Setting
 from simian_army.resilience.verdicts.check import (
     Check,
@@ -113,7 +114,7 @@ CHECK = Check(
     fix_summary="Longer grace period, if the container was killed",
     split_from="drops-requests-on-shutdown",
     settings=(
-        Setting("Node.js", "`server.close()` on SIGTERM, started with `node` instead of `npm start`", ("Node.js",)),
-        Setting("Go", "`server.Shutdown` on SIGTERM", ("Go",)),
+        Setting("Node.js", "`server.close()` on SIGTERM, started with `node` instead of `npm start`", (NODE_HTTP,)),
+        Setting("Go", "`server.Shutdown` on SIGTERM", (NET_HTTP,)),
     ),
 )

@@ -7,7 +7,23 @@ from simian_army.core.text import counted
 from simian_army.resilience.observations.outage import Outage, Trait
 from simian_army.resilience.observations.timeline import Period
 from simian_army.resilience.observations.traffic import Route, usual_error
-from simian_army.resilience.planning.software import MARIADB, MYSQL, POSTGRESQL, REDIS, VALKEY
+from simian_army.resilience.planning.libraries import (
+    ACTIVE_RECORD,
+    ASYNCPG,
+    DJANGO,
+    GO_MYSQL,
+    HIKARICP,
+    IOREDIS,
+    LIB_PQ,
+    MYSQL2,
+    NODE_POSTGRES,
+    NODE_REDIS,
+    PGX,
+    PSYCOPG,
+    REDIS_PY,
+    TYPEORM,
+)
+from simian_army.resilience.planning.software import POSTGRESQL
 from simian_army.resilience.verdicts.advice import Setting
 from simian_army.resilience.verdicts.check import Check, Verdict, not_applicable, not_recovered, not_tested, passed
 
@@ -65,25 +81,36 @@ CHECK = Check(
     advice="Close a connection when a call on it times out, instead of returning it to the pool. A deadline around the "
     "request answers the caller, but may not free the connection.",
     settings=(
-        Setting("JDBC", "`socketTimeout`", ("Java",), (POSTGRESQL, MYSQL, MARIADB)),
+        Setting("JDBC", "`socketTimeout`", (HIKARICP,)),
         Setting(
             "libpq (psycopg, ActiveRecord)",
             "`tcp_user_timeout`, `keepalives_idle` and `keepalives_interval`",
-            ("Python", "Ruby"),
+            (PSYCOPG, ACTIVE_RECORD, DJANGO),
             (POSTGRESQL,),
         ),
-        Setting("asyncpg", "`command_timeout` on the pool, and `timeout` in `acquire()`", ("Python",), (POSTGRESQL,)),
+        Setting("asyncpg", "`command_timeout` on the pool, and `timeout` in `acquire()`", (ASYNCPG,)),
+        Setting("node-postgres", "`query_timeout`, with `pool.query()` or `release(error)`", (NODE_POSTGRES,)),
         Setting(
-            "node-postgres", "`query_timeout`, with `pool.query()` or `release(error)`", ("Node.js",), (POSTGRESQL,)
+            "TypeORM",
+            "`query_timeout` and `maxLifetimeSeconds: 60` in `extra`. It keeps a connection that has timed out",
+            (TYPEORM,),
+            (POSTGRESQL,),
         ),
         Setting(
             "mysql2 for Node.js",
             "no setting closes the connection, so call `destroy()` when a query's `timeout` expires",
-            ("Node.js",),
-            (MYSQL, MARIADB),
+            (MYSQL2,),
         ),
-        Setting("ioredis", "`socketTimeout` as well as `commandTimeout`", ("Node.js",), (REDIS, VALKEY)),
-        Setting("redis-py", "`socket_timeout`", ("Python",), (REDIS, VALKEY)),
-        Setting("pgx", "a deadline on the query's context", ("Go",), (POSTGRESQL,)),
+        Setting("ioredis", "`socketTimeout` as well as `commandTimeout`", (IOREDIS,)),
+        Setting("node-redis", "`destroy()` and `connect()` when your own timer for a command expires", (NODE_REDIS,)),
+        Setting("redis-py", "`socket_timeout`", (REDIS_PY,)),
+        Setting("pgx", "a deadline on the query's context", (PGX,)),
+        Setting(
+            "database/sql with lib/pq",
+            "no setting that was tried frees a full pool. Use pgx's `stdlib` driver, with a deadline on the "
+            "query's context",
+            (LIB_PQ,),
+        ),
+        Setting("database/sql with go-sql-driver/mysql", "a deadline on the query's context", (GO_MYSQL,)),
     ),
 )

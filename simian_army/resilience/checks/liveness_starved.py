@@ -6,6 +6,7 @@ from simian_army.core.resilience.model import DEPENDENCY
 from simian_army.core.text import counted
 from simian_army.resilience.checks.liveness_follows_dependency import without_probe
 from simian_army.resilience.observations.outage import Outage, ProbeRestart, Trait
+from simian_army.resilience.planning.libraries import GUNICORN
 from simian_army.resilience.verdicts.advice import Setting
 from simian_army.resilience.verdicts.check import Check, Verdict, failed, not_applicable, not_tested, passed
 
@@ -52,5 +53,5 @@ CHECK = Check(
     advice="Answer the liveness probe outside the workers that serve requests, or use a TCP probe.",
     fix=Outage.tcp_liveness_probe,
     fix_summary="TCP liveness probe",
-    settings=(Setting("gunicorn", "`--worker-class=gevent`", ("Python",)),),
+    settings=(Setting("gunicorn", "`--worker-class=gevent`", (GUNICORN,)),),
 )

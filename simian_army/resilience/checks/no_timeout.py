@@ -6,7 +6,24 @@ from simian_army.core.resilience.model import DEPENDENCY
 from simian_army.resilience.observations.outage import Outage, Trait
 from simian_army.resilience.observations.timeline import Period
 from simian_army.resilience.observations.traffic import ENOUGH, Route, finished
-from simian_army.resilience.planning.software import MARIADB, MYSQL, POSTGRESQL, REDIS, VALKEY
+from simian_army.resilience.planning.libraries import (
+    ACTIVE_RECORD,
+    ASYNCPG,
+    DJANGO,
+    GO_MYSQL,
+    HIKARICP,
+    IOREDIS,
+    LIB_PQ,
+    MYSQL2,
+    NODE_POSTGRES,
+    NODE_REDIS,
+    PGX,
+    PSYCOPG,
+    REDIS_PY,
+    SQLALCHEMY,
+    TYPEORM,
+)
+from simian_army.resilience.planning.software import POSTGRESQL
 from simian_army.resilience.verdicts.advice import Setting
 from simian_army.resilience.verdicts.check import Check, Verdict, failed, not_applicable, not_tested, passed
 
@@ -70,63 +87,73 @@ CHECK = Check(
         Setting(
             "JDBC with HikariCP",
             "`socketTimeout` in the URL, with `connection-timeout` and `validation-timeout`",
-            ("Java",),
-            (POSTGRESQL, MYSQL, MARIADB),
+            (HIKARICP,),
         ),
         Setting(
             "libpq (psycopg, ActiveRecord)",
             "a deadline around the request, because there is no read timeout",
-            ("Python", "Ruby"),
+            (PSYCOPG, ACTIVE_RECORD),
             (POSTGRESQL,),
         ),
         Setting(
             "Django on gunicorn",
             "the gevent worker, with `gevent.Timeout` in a middleware. With `pool`, also set `connect_timeout`, and "
             "a pool `timeout` that is shorter than the deadline",
-            ("Python",),
+            (DJANGO,),
             (POSTGRESQL,),
         ),
         Setting(
             "FastAPI with SQLAlchemy",
             "`asyncio.wait_for` in a middleware, with `pool_timeout`, `connect_timeout`, `tcp_user_timeout` and "
-            "keepalives. No setting frees a thread that is waiting for a frozen server",
-            ("Python",),
+            "keepalives. A frozen server still blocks the thread",
+            (SQLALCHEMY,),
             (POSTGRESQL,),
         ),
         Setting(
             "asyncpg",
             "`timeout` and `command_timeout` on the pool, and `timeout` in `acquire()`. `asyncio.wait_for` alone "
             "does not free the connection",
-            ("Python",),
-            (POSTGRESQL,),
+            (ASYNCPG,),
         ),
         Setting(
             "ActiveRecord with PostgreSQL",
-            "no setting limits the wait for a frozen server. Use `connect_timeout`, and `Timeout.timeout` with your "
-            "own error class in a middleware that then calls the connection's `throw_away!`",
-            ("Ruby",),
+            "`connect_timeout`, and `Timeout.timeout` with your own error class in a middleware that then calls the "
+            "connection's `throw_away!`",
+            (ACTIVE_RECORD,),
             (POSTGRESQL,),
         ),
         Setting(
             "node-postgres",
             "`query_timeout` and `connectionTimeoutMillis`, with `pool.query()` or `release(error)`",
-            ("Node.js",),
+            (NODE_POSTGRES,),
+        ),
+        Setting(
+            "TypeORM",
+            "`query_timeout`, `connectionTimeoutMillis` and `maxLifetimeSeconds: 60` in `extra`",
+            (TYPEORM,),
             (POSTGRESQL,),
         ),
         Setting(
             "mysql2 for Node.js",
             "`connectTimeout`, and a `timeout` on each query, followed by `destroy()`. The wait for the pool has no "
             "timeout, so set `queueLimit`",
-            ("Node.js",),
-            (MYSQL, MARIADB),
+            (MYSQL2,),
         ),
-        Setting("ioredis", "`commandTimeout` and `socketTimeout`", ("Node.js",), (REDIS, VALKEY)),
-        Setting("redis-py", "`socket_timeout` and `socket_connect_timeout`", ("Python",), (REDIS, VALKEY)),
+        Setting("ioredis", "`commandTimeout` and `socketTimeout`", (IOREDIS,)),
         Setting(
-            "pgx",
-            "`http.TimeoutHandler`, with queries on the request's context, and `connect_timeout`",
-            ("Go",),
-            (POSTGRESQL,),
+            "node-redis",
+            "a timer around each command that calls `destroy()` and `connect()`. Avoid `socketTimeout`, "
+            "after which it does not reconnect",
+            (NODE_REDIS,),
         ),
+        Setting("redis-py", "`socket_timeout` and `socket_connect_timeout`", (REDIS_PY,)),
+        Setting("pgx", "`http.TimeoutHandler`, with queries on the request's context, and `connect_timeout`", (PGX,)),
+        Setting(
+            "database/sql with lib/pq",
+            "`http.TimeoutHandler` and `connect_timeout`. A context's deadline does not end a query, unless "
+            "you switch to pgx's `stdlib` driver",
+            (LIB_PQ,),
+        ),
+        Setting("database/sql with go-sql-driver/mysql", "a deadline on the query's context", (GO_MYSQL,)),
     ),
 )

@@ -5,6 +5,24 @@ from __future__ import annotations
 from simian_army.core.resilience.model import DEPENDENCY
 from simian_army.core.text import counted
 from simian_army.resilience.observations.outage import Outage, Trait
+from simian_army.resilience.planning.libraries import (
+    ASYNCPG,
+    DJANGO,
+    GO_MYSQL,
+    HIKARICP,
+    IOREDIS,
+    LIB_PQ,
+    MYSQL2,
+    NODE_POSTGRES,
+    NODE_REDIS,
+    PGX,
+    PSYCOPG,
+    REDIS_PY,
+    SQLALCHEMY,
+    TYPEORM,
+)
+from simian_army.resilience.planning.software import POSTGRESQL
+from simian_army.resilience.verdicts.advice import Setting
 from simian_army.resilience.verdicts.check import Check, Verdict, failed, not_applicable, not_tested, passed
 
 
@@ -47,4 +65,33 @@ CHECK = Check(
     verdict=verdict,
     advice="Close a connection when it rejects a write as read-only, check the server's role when connecting, or "
     "limit the lifetime of connections to a minute.",
+    settings=(
+        Setting("HikariCP with PostgreSQL", "`targetServerType=primary` in the URL", (HIKARICP,), (POSTGRESQL,)),
+        Setting("psycopg's pool", "`target_session_attrs=read-write`", (PSYCOPG,)),
+        Setting("asyncpg", "`target_session_attrs=read-write`", (ASYNCPG,)),
+        Setting(
+            "Django",
+            "the default `CONN_MAX_AGE = 0`, or `target_session_attrs=read-write` in `OPTIONS`",
+            (DJANGO,),
+            (POSTGRESQL,),
+        ),
+        Setting(
+            "SQLAlchemy",
+            "set `is_disconnect` in a `handle_error` listener, for SQLSTATE 25006 or MySQL's error 1290",
+            (SQLALCHEMY,),
+        ),
+        Setting("redis-py", "`connection_pool.disconnect()` on `ReadOnlyError`", (REDIS_PY,)),
+        Setting("node-postgres", "`pool.query()`, or `release(error)` after a failed transaction", (NODE_POSTGRES,)),
+        Setting("TypeORM", "`maxLifetimeSeconds: 60` in `extra`", (TYPEORM,), (POSTGRESQL,)),
+        Setting("mysql2 for Node.js", "`pool.query()`, or `destroy()` after error 1290 in a transaction", (MYSQL2,)),
+        Setting("ioredis", "a `reconnectOnError` that returns true for `READONLY`", (IOREDIS,)),
+        Setting("node-redis", "`destroy()` and `connect()` after a `READONLY` error, if `isReady`", (NODE_REDIS,)),
+        Setting("pgx", "`target_session_attrs=read-write`", (PGX,)),
+        Setting(
+            "database/sql with lib/pq",
+            "`target_session_attrs=read-write`, or `SetConnMaxLifetime(time.Minute)`",
+            (LIB_PQ,),
+        ),
+        Setting("database/sql with go-sql-driver/mysql", "`rejectReadOnly=true`", (GO_MYSQL,)),
+    ),
 )

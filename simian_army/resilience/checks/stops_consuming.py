@@ -6,6 +6,7 @@ import math
 
 from simian_army.core.resilience.model import DEPENDENCY
 from simian_army.core.text import counted
+from simian_army.resilience.planning.libraries import BULLMQ, CELERY, RQ
 from simian_army.resilience.planning.software import RABBITMQ, REDIS, VALKEY
 from simian_army.resilience.verdicts.advice import Setting
 from simian_army.resilience.verdicts.check import Check, Verdict, failed, passed
@@ -50,17 +51,16 @@ CHECK = Check(
             '`broker_transport_options = {"socket_timeout": 5, "socket_connect_timeout": 5, "retry_on_timeout": True, '
             '"health_check_interval": 5}`, with `redis_socket_timeout = 5` and `result_backend_always_retry = True` '
             "for the result backend",
-            ("Python",),
+            (CELERY,),
             (REDIS, VALKEY),
         ),
-        Setting("Celery on RabbitMQ", "the default settings, which include heartbeats", ("Python",), (RABBITMQ,)),
+        Setting("Celery on RabbitMQ", "the default settings, which include heartbeats", (CELERY,), (RABBITMQ,)),
         Setting(
             "RQ",
             "`--worker-ttl 30` and a supervisor that also restarts after exit code 0 (a busy worker then exits, and no "
             "setting that was tried made it resume)",
-            ("Python",),
-            (REDIS, VALKEY),
+            (RQ,),
         ),
-        Setting("BullMQ", "`connection: { socketTimeout: 15000 }`", ("Node.js",), (REDIS, VALKEY)),
+        Setting("BullMQ", "`connection: { socketTimeout: 15000 }`", (BULLMQ,)),
     ),
 )

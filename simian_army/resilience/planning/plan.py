@@ -22,6 +22,7 @@ from simian_army.core.text import counted
 from simian_army.core.values import Value
 from simian_army.resilience.planning.jobs import Jobs
 from simian_army.resilience.planning.languages import Language
+from simian_army.resilience.planning.libraries import Library
 from simian_army.resilience.planning.options import Need, TestOptions
 from simian_army.resilience.planning.routes import GET, HttpRequest
 from simian_army.resilience.planning.software import Software, identify
@@ -185,6 +186,7 @@ class Plan(Value):
     - ``delayable``: if the shutdown test runs without dependency tests, the dependencies whose replies it may delay.
     - ``failures``: the names of the only failures to try; empty for all. ``fills_pool``: one of them sends a burst.
     - ``nouns``: the terms that messages use for a replica. ``language``: the service's programming language.
+    - ``libraries``: those that the project's package manifests list.
     - ``jobs``: submits the jobs with which a queue worker is tested; None for a service that gets requests.
     - ``options``: the user's or the monkey's options, which may contain credentials.
     """
@@ -203,6 +205,7 @@ class Plan(Value):
     fills_pool: bool = True
     nouns: Nouns = POD
     language: Language = ""
+    libraries: frozenset[Library] = frozenset()
     jobs: Jobs | None = None
     options: TestOptions = TestOptions()
 

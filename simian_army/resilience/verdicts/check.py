@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from typing import Generic, Literal, TypeVar
 
 from simian_army.core.resilience.experiments import Experiment
@@ -11,8 +11,9 @@ from simian_army.resilience.fixes import Fix
 from simian_army.resilience.observations.outage import Trait
 from simian_army.resilience.observations.traffic import Route
 from simian_army.resilience.planning.languages import Language
+from simian_army.resilience.planning.libraries import Library
 from simian_army.resilience.planning.software import Software
-from simian_army.resilience.verdicts.advice import Advice, Setting
+from simian_army.resilience.verdicts.advice import Advice, Setting, select_advice
 
 Observed = TypeVar("Observed")
 
@@ -119,9 +120,11 @@ class Check(Value, Generic[Observed]):
     shown_by: tuple[str, ...] = ()
     is_for_workers: bool = False
 
-    def advice_for(self, language: Language = "", server: Software | None = None) -> str:
-        """Return the advice, followed by the settings that fit the service's language and its dependency."""
-        return str(Advice(self.advice, tuple(each for each in self.settings if each.fits(language, server))))
+    def advice_for(
+        self, language: Language = "", server: Software | None = None, libraries: Collection[Library] = ()
+    ) -> str:
+        """Return the advice, followed by the settings that fit the service's language, dependency and libraries."""
+        return str(select_advice(Advice(self.advice, self.settings), language, server, libraries))
 
     def split_advice(self, stored: str) -> Advice:
         """Separate the settings from stored advice, to show them as a list. Any other advice remains one paragraph."""

@@ -3,6 +3,7 @@
 import pytest
 
 from simian_army.core.errors import UsageError
+from simian_army.resilience.planning.libraries import NODE_REDIS
 from simian_army.resilience.replicas.compose.dependencies import PROXY
 from simian_army.resilience.replicas.compose.docker import project_directory
 from simian_army.resilience.replicas.compose.documents import LABEL
@@ -260,3 +261,9 @@ def test_only_a_server_is_asked_to_switch_its_consumers_off(shop):
     shop.stop("web")
     assert shop.files()[1]["environment"]["SIMIAN_TEST"] == "1"
     assert "SIMIAN_TEST" not in shop.files(job="./submit")[1]["environment"]
+
+
+def test_libraries_come_from_the_build_context(shop, tmp_path):
+    (tmp_path / "package.json").write_text('{"dependencies": {"redis": "5"}}')
+    shop.web["build"] = {"context": str(tmp_path)}
+    assert shop.plan().plan.libraries == {NODE_REDIS}

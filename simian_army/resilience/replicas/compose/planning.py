@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from pathlib import Path
 
 from simian_army.core.errors import Refused, UsageError
 from simian_army.core.resilience.model import DEPENDENCY, OpeningNote, ResilienceReport, ResilienceSettings
@@ -12,6 +13,7 @@ from simian_army.core.values import Value, replace
 from simian_army.resilience.harness.attached import Probing
 from simian_army.resilience.planning.languages import infer_language
 from simian_army.resilience.planning.options import TestOptions
+from simian_army.resilience.planning.package_manifests import find_libraries
 from simian_army.resilience.planning.plan import Endpoint, Plan, Remedies
 from simian_army.resilience.replicas.compose.dependencies import Redirect, plan_dependencies
 from simian_army.resilience.replicas.compose.discovery import ComposeDiscovery
@@ -94,6 +96,7 @@ def plan_tests(service: Service, choices: Choices, docker: Docker) -> ComposePla
         delayable=() if is_tested else dependencies,
         nouns=CONTAINER,
         language=infer_language(service.command.words, service.command.environment),
+        libraries=find_libraries(service.definition.source_folder) or find_libraries(Path()),
         options=options,
     )
     discovery = ComposeDiscovery(service, choices.endpoint.port, dict(found.redirects))

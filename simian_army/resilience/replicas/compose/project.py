@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -92,6 +93,11 @@ class Definition(Value):
     def has_no_replicas(self) -> bool:
         """True if `docker compose up` starts no container, as for a service that only builds a base image."""
         return 0 in (self.scale, self.deploy.get("replicas"))
+
+    @property
+    def source_folder(self) -> Path:
+        """The folder from which the image is built, or else the current one."""
+        return Path((self.build or {}).get("context", ""))
 
     @property
     def published(self) -> list[Port]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 from simian_army.core.errors import Refused
@@ -22,6 +23,7 @@ from simian_army.core.subjects import REVISION
 from simian_army.core.values import Value, replace
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.resilience.planning.options import TestOptions
+from simian_army.resilience.planning.package_manifests import find_libraries
 from simian_army.resilience.planning.plan import Plan
 from simian_army.resilience.replica import Setup
 from simian_army.resilience.replicas.kubernetes.annotations import matching_annotations
@@ -150,6 +152,7 @@ def plan_tests(
         watches_connections=searches,
         delayable=delayable,
         language=serving_language(workload.template, requests.endpoint),
+        libraries=find_libraries(Path()) if options.attended else frozenset(),
         options=options,
     )
     if plan.is_empty and around.mesh_proxy:

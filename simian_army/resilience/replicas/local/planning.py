@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from datetime import timedelta
+from pathlib import Path
 
 from simian_army.core.errors import Refused
 from simian_army.core.resilience.discovery import RequestPath, Source
@@ -14,6 +15,7 @@ from simian_army.core.text import join_first
 from simian_army.core.values import Value, replace
 from simian_army.resilience.planning.languages import infer_language
 from simian_army.resilience.planning.options import Need, TestOptions
+from simian_army.resilience.planning.package_manifests import find_libraries
 from simian_army.resilience.planning.plan import (
     CLUSTER_ONLY,
     UNKNOWN_PORT,
@@ -105,6 +107,7 @@ def plan_tests(service: Service, choices: Choices) -> Iterator[LocalPlan]:
             remedies=REMEDIES,
             nouns=PROCESS,
             language=infer_language(service.command.words),
+            libraries=find_libraries(Path()),
             delayable=() if is_tested else dependencies,
             options=options,
         )
