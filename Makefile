@@ -7,10 +7,12 @@ UV := $(or $(shell command -v uv 2>/dev/null),.tools/bin/uv)
 BIN := .venv/bin
 WORKERS ?= 4
 WEAKNESSES = $(BIN)/python -m tools.weaknesses
-# SERVICES=shutdown selects the repeated shutdown tests, and no SERVICES selects everything
-COMPARED = $(filter-out shutdown,$(SERVICES))
+# SERVICES=shutdown selects the repeated shutdown tests, SERVICES=demotion the real promotions, and no SERVICES selects everything
+COMPARED = $(filter-out shutdown demotion,$(SERVICES))
 COMPARES = $(if $(SERVICES),$(COMPARED),all)
 REPEATS_SHUTDOWN = $(if $(SERVICES),$(filter shutdown,$(SERVICES)),all)
+PROMOTES = $(if $(SERVICES),$(filter demotion,$(SERVICES)),all)
+PROMOTION_OPTIONS = $(if $(filter 1,$(REFRESH)),--refresh) $(if $(RESULTS),--results '$(RESULTS)') $(if $(PARALLEL),--parallel $(PARALLEL))
 SHUTDOWN_OPTIONS = $(if $(REPEATS),--repeats $(REPEATS)) $(if $(BUSY),--busy $(BUSY)) $(if $(PARALLEL),--parallel $(PARALLEL))
 WEAKNESS_OPTIONS = --services $(COMPARED:%='%') $(if $(RESULTS),--results '$(RESULTS)')
 # crash tests mostly wait for heartbeats, deadlines and timeouts
@@ -112,6 +114,7 @@ weaknesses: .venv/.ready ## compare `simian test` with real failures on a real n
 	@REAL=1 $(BIN)/python -m tests.cluster.stock_programs
 	@$(if $(and $(COMPARES),$(filter 1,$(REFRESH))),$(WEAKNESSES) observe $(WEAKNESS_OPTIONS))
 	@$(if $(COMPARES),$(WEAKNESSES) compare $(WEAKNESS_OPTIONS) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(PARALLEL),--parallel $(PARALLEL)),true); status=$$?; \
+	$(if $(PROMOTES),$(WEAKNESSES).promotions $(PROMOTION_OPTIONS),true) || status=1; \
 	$(if $(REPEATS_SHUTDOWN),$(WEAKNESSES).busy_shutdown $(SHUTDOWN_OPTIONS),true) && exit $$status
 
 cluster: .venv/.ready ## start a real control plane for experiments

@@ -35,8 +35,9 @@ class Postgres:
     Raises (entering): PartDiedError or NeverError when it does not start.
     """
 
-    def __init__(self, binaries: Path) -> None:
+    def __init__(self, binaries: Path, **settings: str) -> None:
         self._binaries = binaries
+        self._settings = SETTINGS | settings
         self._numbers = count(1)
         self._part: Part | None = None
         self.port = free_port()
@@ -82,7 +83,7 @@ class Postgres:
         """Start it, unless it runs, and wait until it answers."""
         if self._part and self._part.code is None:
             return
-        settings = [word for name, value in SETTINGS.items() for word in ("-c", f"{name}={value}")]
+        settings = [word for name, value in self._settings.items() for word in ("-c", f"{name}={value}")]
         command = self._as_nobody("postgres", "-D", str(self._data), "-p", str(self.port), *settings)
         self._part = Part(command, self._holder.path / "postgres.log")
         until("PostgreSQL to answer", self._answers, 120)

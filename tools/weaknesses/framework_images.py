@@ -10,7 +10,15 @@ from pathlib import Path
 
 from tools.weaknesses import images
 from tools.weaknesses.images import PATH, PROGRAMS, Contents, Image, LocalProgram, base_system, matching, tree
-from tools.weaknesses.installation import debian_versions, install_once, pip_install, pip_versions, run, which
+from tools.weaknesses.installation import (
+    debian_versions,
+    install_once,
+    npm_install,
+    pip_install,
+    pip_versions,
+    run,
+    which,
+)
 
 SOURCES = PROGRAMS / "frameworks"
 HAPROXY = Path("/usr/sbin/haproxy")
@@ -53,13 +61,7 @@ def _python_clients() -> Contents:
 
 
 def _install_express() -> Path:
-    manifests = SOURCES / "express/package.json", SOURCES / "express/package-lock.json"
-
-    def install(folder: Path) -> None:
-        _copy(manifests, folder)
-        run("npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", cwd=folder)
-
-    return install_once("express", manifests, install)
+    return npm_install("express", SOURCES / "express")
 
 
 def _express() -> Contents:

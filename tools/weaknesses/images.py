@@ -252,7 +252,7 @@ IMAGES = (
         "mariadb",
         _mariadb,
         partial(debian_versions, "mariadb-server-core"),
-        {"mariadb-server-core": (str(MARIADBD),)},  # this package has no system service
+        {"mariadb-server-core": (str(MARIADBD),), "mariadb-client-core": ("mariadb",)},  # these have no system service
         lambda: LocalProgram(("sh", str(PROGRAMS / "mariadb.sh"), "--user=root")),
     ),
     Image("postgres", _postgres, _postgres_version),

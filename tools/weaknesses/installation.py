@@ -56,6 +56,18 @@ def pip_versions(folder: Path, *packages: str) -> dict[str, str]:
     return {name: next(iter(distributions(name=name, path=[str(folder)]))).version for name in packages}
 
 
+def npm_install(name: str, sources: Path) -> Path:
+    """Return a folder with the manifests in ``sources``, and the ``node_modules`` that they lock."""
+    manifests = sources / "package.json", sources / "package-lock.json"
+
+    def install(folder: Path) -> None:
+        for file in manifests:
+            shutil.copy(file, folder)
+        run("npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", cwd=folder)
+
+    return install_once(name, manifests, install)
+
+
 def unpack_debian(folder: Path, packages: Iterable[str]) -> None:
     """Download Debian packages into a folder and unpack them there, so that no system service starts."""
     run("apt-get", "update", "-q")  # mirrors drop the versions in an old list

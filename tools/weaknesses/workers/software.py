@@ -3,13 +3,20 @@
 from __future__ import annotations
 
 import json
-import shutil
 from collections.abc import Callable, Mapping
 from functools import cache
 from pathlib import Path
 
 from tools.weaknesses.images import PROGRAMS, node_version
-from tools.weaknesses.installation import debian_versions, install_once, pip_install, pip_versions, run, unpack_debian
+from tools.weaknesses.installation import (
+    debian_versions,
+    install_once,
+    npm_install,
+    pip_install,
+    pip_versions,
+    run,
+    unpack_debian,
+)
 
 SOURCES = PROGRAMS / "workers"
 ERLANG_PACKAGES = (
@@ -27,14 +34,7 @@ def python_packages() -> Path:
 @cache
 def node_modules() -> Path:
     """Return the folder with BullMQ and ioredis."""
-    manifests = SOURCES / "package.json", SOURCES / "package-lock.json"
-
-    def install(folder: Path) -> None:
-        for file in manifests:
-            shutil.copy(file, folder)
-        run("npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", cwd=folder)
-
-    return install_once("bullmq", manifests, install) / "node_modules"
+    return npm_install("bullmq", SOURCES) / "node_modules"
 
 
 @cache

@@ -1,0 +1,1 @@
+"""Compare the demotion experiment of ``simian test`` with real promotions of PostgreSQL, MariaDB and Redis."""

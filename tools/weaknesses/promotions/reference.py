@@ -1,0 +1,152 @@
+"""Observe services during a real promotion. This shares no code with ``simian test``."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Mapping, Sequence
+from contextlib import closing
+from pathlib import Path
+
+from msgspec import Struct
+
+from tools.cluster.waiting import CLOCK, pause, until
+from tools.weaknesses.installation import run
+from tools.weaknesses.local import in_own_network
+from tools.weaknesses.promotions.catalogue import ROUTE, Service
+from tools.weaknesses.promotions.servers import open_server
+from tools.weaknesses.reference.client import Connection, Load, Request, Target
+from tools.weaknesses.workers.processes import Processes
+
+RECONNECT = 150
+"""The seconds that a service gets to recover, as in ``simian test``."""
+STALE_ADDRESS = 5
+"""For how many seconds the address still leads to the old primary, as a cached DNS record does."""
+PROMPTLY = 5
+"""A service whose writes stop failing within this many seconds of the move did not wait for a connection to expire."""
+
+_INTERVAL = 0.5
+_BURST = 10
+"""As many concurrent requests as the largest pool has connections."""
+_LATE_SECONDS = 10
+_TIMEOUT = 30
+_ADDRESS_PORT = 7000
+_FIRST_SERVICE_PORT = 8000
+
+
+class Outcome(Struct, frozen=True):
+    """How a service's writes fared. The late ones began after its time to recover, and include a burst.
+
+    ``last_failure`` is when the last write that failed began, in seconds after the address moved.
+    """
+
+    failures: int
+    last_failure: float | None
+    late_writes: int
+    late_failures: int
+
+    @property
+    def is_stuck(self) -> bool:
+        """True if writes still failed after the time to recover, even if only some did."""
+        return self.late_failures > 0
+
+    @property
+    def leaves_promptly(self) -> bool:
+        """True if the service gave up the old primary at its first error, or never used it."""
+        return self.last_failure is None or self.last_failure <= PROMPTLY
+
+    def __str__(self) -> str:
+        if self.is_stuck:
+            return f"stuck ({self.late_failures} of {self.late_writes} late writes failed)"
+        return f"recovers after {max(self.last_failure or 0, 0):.0f} s"
+
+
+def observe_promotion(services: Sequence[Service], folder: Path, reconnect: float = RECONNECT) -> dict[str, Outcome]:
+    """Promote a replica of the server that all these services write to, and return their outcomes by name."""
+    return in_own_network(lambda: _observe(services, folder, reconnect))
+
+
+def _observe(services: Sequence[Service], folder: Path, reconnect: float) -> dict[str, Outcome]:
+    (kind,) = {service.server for service in services}
+    with (
+        open_server(kind, folder / "primary") as primary,
+        open_server(kind, folder / "replica") as replica,
+        closing(Processes(folder)) as processes,
+    ):
+        replica.replicate(primary)
+        _point_address_at(primary.port)
+        targets = {
+            service.name: _start(service, port, processes) for port, service in enumerate(services, _FIRST_SERVICE_PORT)
+        }
+        loads = {name: Load() for name in targets}
+        try:
+            _send_bursts(targets, loads)  # a busy service has a full pool
+            for name, load in loads.items():
+                load.at_a_fixed_rate(targets[name], ROUTE, _INTERVAL, _TIMEOUT)
+            until("writes before the promotion", lambda: all(map(_is_healthy, loads.values())))
+
+            primary.hand_over(replica)
+            pause(STALE_ADDRESS)
+            _point_address_at(replica.port)
+            moved = CLOCK.monotonic()
+
+            pause(reconnect + _LATE_SECONDS)
+            _send_bursts(targets, loads)
+        finally:
+            for load in loads.values():
+                load.stop()
+        return {name: _summarise(_finish(load), moved, reconnect) for name, load in loads.items()}
+
+
+def _point_address_at(port: int) -> None:
+    """Send new connections to this port. Open ones stay where they are, as after a change in DNS."""
+    rule = f"-t nat -I OUTPUT -p tcp --dport {_ADDRESS_PORT} -j REDIRECT --to-ports {port}"
+    run("iptables", "--wait", *rule.split())
+
+
+def _start(service: Service, port: int, processes: Processes) -> Target:
+    environment = service.environment(port, _ADDRESS_PORT, processes.folder)
+    process = processes.start(service.name, service.install().command, environment, service.folder)
+    target = Target(socket.socket, "127.0.0.1", port)
+    until(
+        f"{service.name} to write", lambda: process.code is not None or _works(Connection(target).get(ROUTE, _TIMEOUT))
+    )
+    process.check()
+    return target
+
+
+def _send_bursts(targets: Mapping[str, Target], loads: Mapping[str, Load]) -> None:
+    for name, load in loads.items():
+        load.burst(targets[name], ROUTE, _BURST, _TIMEOUT)
+        pause(_INTERVAL)  # so that the services do not compete for the cores
+
+
+def _is_healthy(load: Load) -> bool:
+    """Return whether the burst and as many single writes have succeeded, and none has failed."""
+    finished = [request for request in load.requests() if request.end != "unanswered"]
+    return len(finished) >= 2 * _BURST and all(map(_works, finished))
+
+
+def _finish(load: Load) -> list[Request]:
+    """Return all requests once each has ended, so that none counts as a failure only because it was still running."""
+
+    def has_ended(request: Request) -> bool:
+        return request.end != "unanswered" or request.seconds >= _TIMEOUT
+
+    load.finish()
+    until("the last writes to end", lambda: all(map(has_ended, load.requests())))
+    return load.requests()
+
+
+def _summarise(requests: Sequence[Request], moved: float, reconnect: float) -> Outcome:
+    failures = [request for request in requests if not _works(request)]
+    late = [request for request in requests if request.began >= moved + reconnect]
+    return Outcome(
+        failures=len(failures),
+        last_failure=round(failures[-1].began - moved, 1) if failures else None,
+        late_writes=len(late),
+        late_failures=sum(not _works(request) for request in late),
+    )
+
+
+def _works(request: Request) -> bool:
+    return request.end == "answered" and request.status == 200
