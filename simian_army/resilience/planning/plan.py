@@ -311,6 +311,11 @@ class Plan(Value):
                 "To fill the connection pool before a failover and before requests pile up, they also send a burst of "
                 f"up to {counted(burst, 'request')}, {pace} (resilience.burst)."
             )
+        if self._may_demote and (not self.failures or "demotion" in self.failures):
+            yield (
+                f"If a route writes to a database, a demotion makes only the {self.nouns.replica}'s own connections "
+                "read-only."
+            )
         time_for_dependencies = int(self.time_limit - self._expected_for_lifecycle)
         covered = max(0, time_for_dependencies // self.expected_for(DEPENDENCY))
         if covered < len(self.testable):

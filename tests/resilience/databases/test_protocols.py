@@ -230,6 +230,10 @@ def test_no_mysql_session_is_changed_once_a_pooler_has_been_seen():
     assert not play([reply(greeting()), call(login()), reply(OK)], taps=taps).demoted
 
 
+def test_temporary_table_is_not_held_against_a_mysql_client():
+    assert play([*mysql_setup(), call(mysql(0, b"\3CREATE TEMPORARY TABLE t (id int)"))]).obstacle == UNSUPPORTED
+
+
 def test_redis_without_read_only_scripts_cannot_be_demoted():
     script = call(redis(b"EVAL", b"return 1", b"0"), redis(b"eval_ro", b"return 1", b"0"))
     assert play([script, reply(b"-ERR unknown command `eval_ro`, with args\r\n")]).obstacle == UNSUPPORTED

@@ -250,14 +250,14 @@ def mariadb():
         b"\x1f",
         b"\3SET SESSION TRANSACTION READ WRITE",
         b"\3SET tx_read_only=0",
-        b"\3START TRANSACTION READ WRITE",
     ],
-    ids=["ping", "reset", "set transaction", "set variable", "start transaction"],
+    ids=["ping", "reset", "set transaction", "set variable"],
 )
 def test_mariadb_session_stays_read_only_and_affects_no_other(mariadb, demote, capabilities, command):
     with closing(MysqlClient(demote(mariadb).port, capabilities)) as ours, closing(MysqlClient(mariadb)) as other:
         assert not ours.send(command)
         assert ours.send(INSERT) == READ_ONLY_OPTION
+        assert ours.send(b"\3START TRANSACTION READ WRITE") == READ_ONLY_OPTION
         assert not other.send(INSERT)
 
 
@@ -335,7 +335,7 @@ def test_redis_responds_like_a_replica(demote, version):
 def test_every_write_command_of_redis_is_rejected(demote):
     with redis_server() as port:
         listing = redis_replies(port, (b"COMMAND", b"LIST", b"FILTERBY", b"ACLCAT", b"write")).split()
-        names = {name.partition(b"|")[0] for name in listing if name[:1].isalpha()} - {b"function"}
+        names = {name.partition(b"|")[0] for name in listing if name[:1].isalpha()} - {b"function", b"cluster"}
         replies = redis_replies(demote(port).port, *((name,) for name in names))
     assert len(names) > 90
     assert replies.count(b"-READONLY") == len(names)

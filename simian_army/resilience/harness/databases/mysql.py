@@ -7,6 +7,7 @@ and version as the greeting, which a pooler writes itself.
 from __future__ import annotations
 
 import re
+from enum import Enum, auto
 
 from simian_army.resilience.harness.databases.session import HEAD, Evidence, NotUnderstood, Session
 from simian_army.resilience.harness.databases.sql import may_write
@@ -47,14 +48,31 @@ _ROLE_QUERY = re.compile(
 )
 """The server still answers these as a primary."""
 
+_TEMPORARY_TABLE = re.compile(rb"\s*create\s+temporary\b", re.IGNORECASE)
+"""A read-only server allows this, while a read-only session does not."""
+
+_INVALID_STATEMENT = b"simian_read_write"
+"""Replaces a statement that a read-only server refuses, so that the server returns an error in its place."""
+
 _REWRITES = (
-    (rb"(\s*(start|set|set\s+session)\s+transaction\b[\w\s,]*\bread\s+)write\b", b"ONLY"),
+    (rb"(\s*)start\s+transaction\b[\w\s,]*\bread\s+write\b", _INVALID_STATEMENT),
+    (rb"(\s*set\s+(session\s+)?transaction\b[\w\s,]*\bread\s+)write\b", b"ONLY"),
     (rb"(\s*set\s+(session\s+|@@|@@session\.)?(tx|transaction)_read_only\s*=\s*)\w+", b"1"),
     (rb"(\s*select\s+)@@(session\.)?(tx|transaction)_read_only\s*\Z", b"0"),
 )
 """Statements that would undo or reveal the session's setting, and what replaces the part after the first group."""
 
-_GREETED, _LOGIN, _IDENTIFYING, _RESETTING, _SETTING, _READY = range(6)
+
+class _State(Enum):
+    """What a session is waiting for."""
+
+    GREETING = auto()
+    CREDENTIALS = auto()
+    LOGIN_REPLY = auto()
+    IDENTITY = auto()
+    RESET_REPLY = auto()
+    SETTING_REPLY = auto()
+    COMMAND = auto()
 
 
 class MysqlSession(Session):
@@ -64,7 +82,7 @@ class MysqlSession(Session):
 
     def __init__(self, evidence: Evidence, *, is_demoted: bool) -> None:
         super().__init__(evidence, is_demoted=is_demoted)
-        self._state: int | None = None
+        self._state = _State.GREETING
         self._identity = b""
         self._capabilities = 0
         self._held_reply = b""
@@ -76,20 +94,22 @@ class MysqlSession(Session):
         return 4 + int.from_bytes(data[:3], "little") if len(data) >= 4 else None
 
     def _reply_size(self, data: bytes) -> int | None:
-        if self._state is None and not b"\0\0\x0a".startswith(data[2:5]):  # a greeting is short, and comes first
+        if self._state == _State.GREETING and not b"\0\0\x0a".startswith(
+            data[2:5]
+        ):  # a greeting is short, and comes first
             raise NotUnderstood
         return self._call_size(data)
 
     def _rewrite_call(self, message: bytes) -> bytes:
-        if self._state is None:
+        if self._state == _State.GREETING:
             raise NotUnderstood
-        if self._state == _GREETED:
+        if self._state == _State.CREDENTIALS:
             self._read_login(message[4:])
             return message
         is_command = message[3] == 0
         if not is_command:
             return message
-        if self._state in (_LOGIN, _IDENTIFYING):  # our statements can no longer come first
+        if self._state in (_State.LOGIN_REPLY, _State.IDENTITY):  # our statements can no longer come first
             self._note_obstacle(UNSUPPORTED)
         return self._rewrite_command(message)
 
@@ -101,9 +121,9 @@ class MysqlSession(Session):
         if self._capabilities & _COMPRESSION or not self._capabilities & _PROTOCOL_41:
             raise NotUnderstood
         if self.is_demoted:
-            self._state = _LOGIN
+            self._state = _State.LOGIN_REPLY
         else:
-            self._state = _READY
+            self._state = _State.COMMAND
             self.replies.pass_through()
 
     def _rewrite_command(self, message: bytes) -> bytes:
@@ -113,9 +133,9 @@ class MysqlSession(Session):
         if command in _EXECUTE and self._has_prepared_write:
             self._note_possible_write()
         elif command == _CHANGE_USER and self._is_direct:  # this and a reset both undo the setting
-            self._state = _LOGIN
-        elif command == _RESET and self._is_direct and self._state == _READY:
-            self._state = _RESETTING
+            self._state = _State.LOGIN_REPLY
+        elif command == _RESET and self._is_direct and self._state == _State.COMMAND:
+            self._state = _State.RESET_REPLY
             return message + self._query(_MAKE_READ_ONLY)
         return message
 
@@ -128,6 +148,8 @@ class MysqlSession(Session):
             return message
         if _ROLE_QUERY.search(sql):
             self._note_role_query()
+        if _TEMPORARY_TABLE.match(sql):
+            self._note_obstacle(UNSUPPORTED)
         for pattern, replacement in _REWRITES:
             if match := re.match(pattern, sql, re.IGNORECASE):
                 padded = (match[1] + replacement).ljust(match.end())
@@ -136,19 +158,19 @@ class MysqlSession(Session):
 
     def _rewrite_reply(self, message: bytes) -> bytes:
         payload = message[4:]
-        if self._state is None:
+        if self._state == _State.GREETING:
             self._read_greeting(payload)
-        elif self._state == _LOGIN and payload.startswith(_OK):
+        elif self._state == _State.LOGIN_REPLY and payload.startswith(_OK):
             return self._identify(message)
-        elif self._state == _IDENTIFYING:
+        elif self._state == _State.IDENTITY:
             return self._read_identity(payload)
-        elif self._state == _RESETTING:
+        elif self._state == _State.RESET_REPLY:
             self._held_reply = message
-            self._state = _SETTING
+            self._state = _State.SETTING_REPLY
             return b""
-        elif self._state == _SETTING:
+        elif self._state == _State.SETTING_REPLY:
             return self._finish_setup("" if payload.startswith(_OK) else UNSUPPORTED)
-        elif payload.startswith(_SESSION_ERROR) and self._is_direct and len(message) < HEAD:
+        elif self._is_direct and _is_rejection(payload) and len(message) < HEAD:
             self._note_rejection()
             server = b"MariaDB" if b"MariaDB" in self._identity else b"MySQL"
             return _packet(_SERVER_ERROR % server, number=message[3])
@@ -158,7 +180,7 @@ class MysqlSession(Session):
         if not (greeting := _GREETING.match(payload)):
             raise NotUnderstood
         self._note_recognised()
-        self._state = _GREETED
+        self._state = _State.CREDENTIALS
         self._capabilities = int.from_bytes(greeting["low"] + greeting["high"], "little")
         connection_id = int.from_bytes(greeting["id"], "little")
         self._identity = b"session %d of %b" % (connection_id, greeting["version"].removeprefix(_MARIADB_PREFIX))
@@ -169,7 +191,7 @@ class MysqlSession(Session):
         self._is_direct = False
         if self.evidence.obstacle:
             return self._finish_setup(self.evidence.obstacle)
-        self._state = _IDENTIFYING
+        self._state = _State.IDENTITY
         self._awaited_eofs = 1 if self._capabilities & _SINGLE_EOF else 2
         self.own_calls += self._query(_IDENTIFY)
         return b""
@@ -182,13 +204,13 @@ class MysqlSession(Session):
         # A pooler's ID can match by chance, so one mismatch counts for all connections.
         if self.evidence.obstacle or not self._is_direct:
             return self._finish_setup(POOLED)
-        self._state = _SETTING
+        self._state = _State.SETTING_REPLY
         self.own_calls += self._query(_MAKE_READ_ONLY)
         return b""
 
     def _finish_setup(self, obstacle: str) -> bytes:
         """Return the reply that the client is waiting for."""
-        self._state = _READY
+        self._state = _State.COMMAND
         if obstacle:
             self._is_direct = False
             self._note_obstacle(obstacle)
@@ -199,6 +221,10 @@ class MysqlSession(Session):
     def _query(self, sql: bytes) -> bytes:
         attributes = _NO_ATTRIBUTES if self._capabilities & _QUERY_ATTRIBUTES else b""
         return _packet(_QUERY + attributes + sql, number=0)
+
+
+def _is_rejection(payload: bytes) -> bool:
+    return payload.startswith(_SESSION_ERROR) or (payload.startswith(_ERROR) and _INVALID_STATEMENT in payload)
 
 
 def _packet(payload: bytes, number: int) -> bytes:
