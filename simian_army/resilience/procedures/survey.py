@@ -50,7 +50,7 @@ def survey(context: ExperimentContext, replica: Replica, dependency: Dependency)
         protocol=replica.tick.protocol,
         nouns=context.nouns,
         database=None if context.plan.has_manifest else replica.tick.database,
-        writing=frozenset(request.route for request in replica.requests() if request.database_writes),
+        writing=frozenset(route.index for route in context.routes if _writes(replica, route)),
     )
 
 
@@ -67,6 +67,12 @@ def _calls(replica: Replica, route: Route, rate: float, idle_calls: float) -> bo
     with_calls = sum(bool(each.calls) for each in requests)
     own_calls = sum(each.calls for each in requests) - background
     return min(with_calls, own_calls) >= max(1, len(requests) / 2)
+
+
+def _writes(replica: Replica, route: Route) -> bool:
+    """Return whether a route may write to its database. A first request may only be filling a cache."""
+    served = [request for request in route.own(replica.requests()) if route.works(request)]
+    return any(request.database_writes for request in served[1:])
 
 
 def _may_be(dependency: Dependency, address: str, port: int) -> bool:

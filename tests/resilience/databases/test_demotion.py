@@ -118,14 +118,14 @@ def test_retest_closes_the_weakness():
     assert not apply_report(unsettled, fixed.reports[-1])
 
 
-def writes_once():
-    commands = iter([WRITE])
+def writes_at_first(times):
+    commands = iter([WRITE] * times)
     return replace(STUCK, commands=lambda _path: next(commands, READ))
 
 
 INAPPLICABLE = {
     "only reads": (lambda: replace(STUCK, commands=lambda _path: READ), "--request"),
-    "has stopped writing": (writes_once, "--request"),
+    "has stopped writing": (lambda: writes_at_first(3), "--request"),
     "uses TLS": (lambda: replace(STUCK, commands=lambda _path: TLS_HELLO[:50]), "TLS"),
     "asks for the role": (lambda: replace(STUCK, commands=lambda _path: redis(b"ROLE") + WRITE), "real failover"),
 }
@@ -143,9 +143,9 @@ def test_inapplicable_demotion_is_not_covered_and_leaves_the_run_complete(name):
     assert row[dependency_table.heads([test.facts]).index("AFTER A DEMOTION")] == "n/a"
 
 
-def test_route_that_only_reads_spends_no_time_on_it():
+def test_route_that_only_fills_a_cache_once_spends_no_time_on_it():
     def seconds(*failures):
-        return Laptop(replace(STUCK, commands=lambda _path: READ)).fail(*failures).seconds
+        return Laptop(writes_at_first(1)).fail(*failures).seconds
 
     assert seconds("failover", "demotion") == pytest.approx(seconds("failover"), abs=1)
 

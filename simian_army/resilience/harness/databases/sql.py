@@ -17,7 +17,7 @@ _KEYWORD_OR_READING_FUNCTION = re.compile(
     rb"select|from|join|where|and|or|not|in|exists|any|all|as|on|using|by|having|when|then|else|over|filter|union"
     rb"|values|distinct|lateral|limit|offset|cast|numeric|decimal|varchar|char|count|sum|avg|min|max|coalesce|nullif"
     rb"|ifnull|if|lower|upper|concat|length|round|abs|now|date|date_trunc|extract|row_number|random|rand|sleep|version"
-    rb"|database|current_\w+|set_config|generate_series|unnest|(?:pg|to|json|jsonb|array|string)_\w+"
+    rb"|like|between|case|convert|convert_tz|database|current_\w+|set_config|generate_series|unnest|(?:pg|to|json|jsonb|array|string)_\w+"
 )
 
 
