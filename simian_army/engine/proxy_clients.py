@@ -143,7 +143,10 @@ def _with_clients(report: PodReport, clients: list[str], only_in: str) -> PodRep
     unlisted = list(report.unlisted_callers)
     for group in sorted(set(clients).difference(listed, unlisted)):
         may_be_named = only_in in ("", group.partition("/")[0])
-        (listed if may_be_named and len(listed) < MAX_NAMES else unlisted).append(group)
+        if may_be_named and len(listed) < MAX_NAMES:
+            listed.append(group)
+        else:
+            unlisted.append(group)
     return replace(report, callers=tuple(sorted(listed)), unlisted_callers=tuple(unlisted))
 
 
