@@ -1,4 +1,4 @@
-"""The measurements that the sidecar reports."""
+"""The measurements that the controller reports."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The requests that a sidecar sends to measure a Service or host, tested with servers on loopback."""
+"""The requests that a controller sends to measure a Service or host, tested with servers on loopback."""
 
 from __future__ import annotations
 

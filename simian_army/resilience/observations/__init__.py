@@ -1,1 +1,1 @@
-"""What happened: a replica's timeline, and what each kind of experiment reads from it. Nothing here judges."""
+"""Describe what happened: a replica's timeline, and the observations of each kind of experiment."""

@@ -1,1 +1,1 @@
-"""What to run: a test's options, the routes that it requests, and the plan for one service."""
+"""Decide what to run: a test's options, the routes that it requests, and the plan for one service."""

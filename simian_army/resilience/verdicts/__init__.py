@@ -1,1 +1,1 @@
-"""What it means: the verdicts and advice from which ``checks/`` are built, and the warnings that fail no test."""
+"""Explain what the observations mean: the verdicts and advice of ``checks/``, and warnings that fail no test."""
