@@ -209,13 +209,17 @@ def _ruled_out(verdicts: Verdicts) -> tuple[str, ...]:
 
 
 def _weakness(name: str, verdict: Verdict, plan: Plan, outcomes: Sequence[Outcome]) -> Weakness:
+    """Return the weakness to store, with its advice and the experiments that a retest must repeat."""
     experiments: list[Experiment] = []
-    for each in outcomes:
-        if own := failures_in(each.verdicts).get(name):
-            experiments += [*own.after, each.behind(own)]
+    for outcome in outcomes:
+        if failed_verdict := failures_in(outcome.verdicts).get(name):
+            experiments += failed_verdict.after
+            experiments.append(outcome.behind(failed_verdict))
+    distinct_experiments = tuple(dict.fromkeys(experiments))
+
     advice = verdict.advice or all_checks()[name].advice_for(plan.language, _server(plan, outcomes), plan.libraries)
     exempt = plan.exempt.get(name, "")
-    return Weakness(name, verdict.evidence, advice, exempt=exempt, experiments=tuple(dict.fromkeys(experiments)))
+    return Weakness(name, verdict.evidence, advice, exempt=exempt, experiments=distinct_experiments)
 
 
 def _server(plan: Plan, outcomes: Sequence[Outcome]) -> Software | None:

@@ -32,15 +32,18 @@ def select_experiments(plan: Plan, report: ResilienceReport, events: Sequence[st
     failures = [event for event in failure_seconds(plan) if event in events]
     if not failures:
         return plan, report
-    fills_pool = any(each.fills_pool for name, each in all_failures().items() if name in failures)
-    narrow = replace(plan, failures=failures, fills_pool=fills_pool)
-    others = [each for each in plan.dependencies if each.source.kind != "option"]
-    if named := [each for each in plan.dependencies if each not in others]:
-        narrow = replace(narrow, dependencies=named, delayable=others, watches_connections=False)
-    outdated = set(plan.notes())
-    notes = tuple(note for note in report.notes if note not in outdated)
-    report = replace(report, tests=narrow.tests, notes=notes, expected=expected_seconds(narrow), annotations={})
-    return narrow, report.with_notes(*narrow.notes())
+    fills_pool = any(failure.fills_pool for name, failure in all_failures().items() if name in failures)
+    narrowed = replace(plan, failures=failures, fills_pool=fills_pool)
+
+    named = [dependency for dependency in plan.dependencies if dependency.source.kind == "option"]
+    if named:
+        discovered = [dependency for dependency in plan.dependencies if dependency not in named]
+        narrowed = replace(narrowed, dependencies=named, delayable=discovered, watches_connections=False)
+
+    outdated_notes = set(plan.notes())
+    notes = tuple(note for note in report.notes if note not in outdated_notes)
+    report = replace(report, tests=narrowed.tests, notes=notes, expected=expected_seconds(narrowed), annotations={})
+    return narrowed, report.with_notes(*narrowed.notes())
 
 
 def omitted_failures(plan: Plan, usage: Usage | None, tried: Collection[str]) -> tuple[str, ...]:

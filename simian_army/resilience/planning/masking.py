@@ -35,7 +35,8 @@ def masked_errors(headers: Mapping[str, str], payloads: Mapping[str, str] | None
         message = str(error)
         for payload in (payloads or {}).values():
             message = _without_payload(message, payload)
-        for value in sorted(filter(lambda each: len(each) >= _SHORTEST, headers.values()), key=len, reverse=True):
+        maskable = [value for value in headers.values() if len(value) >= _SHORTEST]
+        for value in sorted(maskable, key=len, reverse=True):  # a longer value may contain a shorter one
             for spelling in (json.dumps(value)[1:-1].replace("$", "\\u0024"), value):
                 message = message.replace(json.dumps(spelling)[1:-1], MASK).replace(spelling, MASK)
         error.args = (message, *error.args[1:])

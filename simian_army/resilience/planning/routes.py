@@ -88,7 +88,7 @@ class HttpRequest(Value):
 
 def names_of(requests: Iterable[HttpRequest]) -> tuple[str, ...]:
     """Return the requests' route names."""
-    return tuple(each.name for each in requests)
+    return tuple(request.name for request in requests)
 
 
 def is_route_name(text: str) -> bool:
@@ -122,7 +122,12 @@ def mask_request(text: str) -> str:
 
 def pack_payloads(requests: Iterable[HttpRequest]) -> dict[str, str]:
     """Return the target and body of each request other than a GET, as text, keyed by route name."""
-    return {each.name: f"{each.target} {b64encode(each.body).decode()}" for each in requests if each.method != GET}
+    payloads = {}
+    for request in requests:
+        if request.method != GET:
+            body = b64encode(request.body).decode()
+            payloads[request.name] = f"{request.target} {body}"
+    return payloads
 
 
 def unpack_requests(names: Iterable[str], payloads: Mapping[str, str]) -> tuple[HttpRequest, ...]:

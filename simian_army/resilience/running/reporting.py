@@ -61,21 +61,25 @@ class ContextReporter(Struct):
         return report.with_notes(*notes)
 
     def _add_dependencies(self, report: ResilienceReport, discovery: Discovery) -> ResilienceReport:
+        """Identify the servers that the replicas have newly connected to, and plan a test for each dependency."""
         context = self.context
-        peers = context.peers - self._identified
-        self._identified |= peers
-        found = discovery.identify(sorted(peers))
-        context.plan = replace(context.plan, dependencies=(*context.plan.dependencies, *found.dependencies))
-        notes: list[str] = [
-            Detail(f"Found the dependency {dependency.label} through {dependency.source}.")
-            for dependency in found.dependencies
-        ]
-        if found.outside:
-            notes.append(describe_outside(found.outside))
+        new_peers = context.peers - self._identified
+        self._identified |= new_peers
+        findings = discovery.identify(sorted(new_peers))
+        context.plan = replace(context.plan, dependencies=(*context.plan.dependencies, *findings.dependencies))
+
+        notes: list[str] = []
+        new_tests = []
+        for dependency in findings.dependencies:
+            notes.append(Detail(f"Found the dependency {dependency.label} through {dependency.source}."))
+            new_tests.append(dependency.test)
+        if findings.outside:
+            notes.append(describe_outside(findings.outside))
+
         return replace(
             report.with_notes(*notes),
-            tests=(*report.tests, *(each.test for each in found.dependencies)),
-            outside_addresses=(*report.outside_addresses, *map(str, found.outside)),
+            tests=(*report.tests, *new_tests),
+            outside_addresses=(*report.outside_addresses, *map(str, findings.outside)),
             expected=context.plan.expected,
             time_limit=context.plan.time_limit,
         )

@@ -128,7 +128,8 @@ class Check(Value, Generic[Observed]):
 
     def split_advice(self, stored: str) -> Advice:
         """Separate the settings from stored advice, to show them as a list. Any other advice remains one paragraph."""
-        advice = Advice(self.advice, tuple(each for each in self.settings if str(each) in stored))
+        mentioned = tuple(setting for setting in self.settings if str(setting) in stored)
+        advice = Advice(self.advice, mentioned)
         if not stored.startswith(str(advice)):
             return Advice(stored)
         remark = stored.removeprefix(str(advice))  # such as a fix that did not work
