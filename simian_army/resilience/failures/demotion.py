@@ -31,7 +31,7 @@ _NEEDS_REAL_FAILOVER = "try a real failover"
 
 
 def observe(attempt: ExperimentAttempt) -> Outage:
-    """Make the next connections read-only for good, and wait until the replica has left them, or its time is up.
+    """Make the next connections permanently read-only, and wait until the replica has left them, or its time is up.
 
     Raises:
         NotApplicable: the proxy could not imitate a replica, or the routes did not write.

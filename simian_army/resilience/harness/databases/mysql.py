@@ -64,7 +64,7 @@ _REWRITES = (
 
 
 class _State(Enum):
-    """What a session is waiting for."""
+    """The message that a session is waiting for."""
 
     GREETING = auto()
     CREDENTIALS = auto()

@@ -1,4 +1,4 @@
-"""What the protocols share: splitting a stream into messages, and recording the evidence."""
+"""Split a connection's data into messages, and record the evidence, in the same way for each protocol."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class NotUnderstood(Exception):
 
 
 class Evidence:
-    """What all connections to one dependency have shown. ``Database`` explains the counts."""
+    """The observations from all connections to one dependency. ``Database`` explains the counts."""
 
     def __init__(self) -> None:
         self.protocol = ""
