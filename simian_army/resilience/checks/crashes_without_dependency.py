@@ -23,6 +23,8 @@ def verdict(outage: Outage) -> Verdict:
         return replace(failed(evidence), after=relapse.earlier)
     if reason := outage.not_exercised:
         return not_tested(reason)
+    if outage.demotion:
+        return passed("kept running through a demotion")
     return passed(f"kept running through an outage of {int(outage.period.seconds)} s", is_shown=True)
 
 
