@@ -312,7 +312,7 @@ class Plan(Value):
                 f"up to {counted(burst, 'request')}, {pace} (resilience.burst)."
             )
         if self._may_demote and (not self.failures or "demotion" in self.failures):
-            yield (
+            yield Detail(
                 f"If a route writes to a database, a demotion makes only the {self.nouns.replica}'s own connections "
                 "read-only."
             )
