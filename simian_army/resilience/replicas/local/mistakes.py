@@ -75,9 +75,10 @@ def why_not_listening(port: int, sockets: Sockets) -> str:
     if others := [each for each in sockets.ports if each != port]:
         return f"the process listens on {_describe_ports(others)}, but not on {port}; try --port {others[0]}"
     if sockets.unix_paths:
+        noun = "socket" if len(sockets.unix_paths) == 1 else "sockets"  # Gunicorn also has one for its control client
         return (
-            f"the process listens only on the Unix socket {printable(sockets.unix_paths[0])}, but the test needs a TCP "
-            "port; make it listen on localhost, as with Gunicorn's --bind '127.0.0.1:{port}'"
+            f"the process listens only on the Unix {noun} {printable(join_first(sockets.unix_paths, 3))}, but the test "
+            "needs a TCP port; make it listen on localhost, as with Gunicorn's --bind '127.0.0.1:{port}'"
         )
     return "the process has not opened a TCP port" if port == UNKNOWN_PORT else f"nothing listens on port {port}"
 
