@@ -2,11 +2,14 @@
 
 from dataclasses import replace
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 
 from simian_army.core import values
-from simian_army.resilience.harness.messages import FORWARD
+from simian_army.resilience.harness.messages import FAIL_OVER, FORWARD, REFUSE, Request
+from simian_army.resilience.observations.traffic import Route
+from simian_army.resilience.procedures.session import SessionUse
 from tests.resilience.scripted_app import NEVER, App
 from tests.resilience.simulation import World
 
@@ -68,6 +71,17 @@ def test_without_a_login_expiry_is_inconclusive(failure, lifetime):
     site = Site(lifetime, login="", rejects_with=302)
     assert not found(site.fail(failure))
     assert "expired" in site.reports[-1].inconclusive
+
+
+@pytest.mark.parametrize(
+    ("mode", "seconds", "may_have_expired"),
+    [(FORWARD, 11, True), (FAIL_OVER, 11, True), (FORWARD, 9, False), (REFUSE, 60, False)],
+)
+def test_rejections_must_last_10_s_while_the_dependency_is_reachable(mode, seconds, may_have_expired):
+    rejections = [Request(start, start + 1, status=401) for start in range(seconds)]
+    replica = SimpleNamespace(mode=mode, mode_began=0, requests=lambda _since: rejections)
+    route = Route(0, "/orders", statuses=frozenset({200}))
+    assert SessionUse(replica, [route], headers=()).is_rejected is may_have_expired
 
 
 def test_tokens_that_never_last_accuse_nobody():

@@ -72,7 +72,7 @@ def test_writable_mount_allows_only_one_container(shop):
     with pytest.raises(UsageError, match="`docker compose stop web`"):
         shop.plan()
     shop.stop("web")
-    assert "/uploads" in shop.plan().parallel_problem
+    assert "/uploads; omit --parallel" in shop.plan().parallel_problem
 
 
 def test_worker_must_be_stopped_and_needs_no_port(shop):

@@ -50,6 +50,7 @@ def test_a_unix_socket_is_named_and_later_ends_the_run():
     watcher = Watcher(hints.append, sockets=ON_UNIX_SOCKET)
     watcher.check_start(Prober(UNKNOWN_PORT, {}), started=0, now=12)
     assert "app.sock" in hints[0]
+    watcher.check_start(Prober(UNKNOWN_PORT, {}), started=0, now=44)
     with pytest.raises(NotTested, match=r"app\.sock"):
         watcher.check_start(Prober(UNKNOWN_PORT, {}), started=0, now=46)
 

@@ -179,6 +179,15 @@ def test_a_client_that_bypasses_the_proxy_is_not_tested(replicas, cache):
         start(address).wait_until(lambda: False, LIMIT)
 
 
+def test_a_launcher_that_overrides_the_proxys_address_is_named(replicas, cache, monkeypatch):
+    address = f"localhost:{cache}"
+    monkeypatch.setenv("CACHE_URL", f"redis://{address}")
+    server = python(f"client = socket.create_connection(('127.0.0.1', {cache}))", LISTEN)
+    launcher = ["sh", "-c", f'port={cache}; CACHE_URL=redis://localhost:$port "$@"; true', "sh", *server]
+    with replicas(launcher, dependency=[address]) as start, pytest.raises(NotTested, match="sh overrides CACHE_URL"):
+        start(address).wait_until(lambda: False, LIMIT)
+
+
 def test_a_stopped_dependency_is_named_before_the_start(replicas):
     address = f"localhost:{free_port()}"
     with replicas([*python(LISTEN), address], dependency=[address]) as start, pytest.raises(NotTested, match=address):
