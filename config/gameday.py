@@ -37,7 +37,10 @@ from simian_army.scheduler.windows import parse_duration
 HOW_TO_WRITE = f"for an example, see {manual_page('guides/game-days.md')}"
 KEY = "steady_state"
 ASK = "ask"
+
 MOST_STEPS = 100
+"""The most steps in a game-day file. A longer script is more than operators can follow in one session."""
+
 Text = Annotated[str, AfterValidator(str.strip), Field(min_length=1, max_length=200)]
 ONLY_FAULTS = ("use", "params")
 

@@ -22,8 +22,13 @@ from simian_army.gameday.steps import Step
 from simian_army.results.model import REFUSED
 
 MOST_STEPS = 20
+"""The most steps in a ``GameDay`` object. Tenants write these, so the limit is lower than for a file."""
+
 MOST_PROBES = 5
+"""The most probes in one list, which bounds the requests that a tenant can make the agent send."""
+
 SHORTEST_INTERVAL = timedelta(minutes=10)
+"""The shortest ``schedule.every``, so that a tenant's game day cannot keep the agent busy all the time."""
 
 Name = Annotated[str, Field(min_length=1, max_length=63)]
 

@@ -12,6 +12,7 @@ from simian_army.config.probes import MAX_HEADERS, Headers, Token, Url, keyed, l
 from simian_army.config.steady_state import SteadyStateSection
 
 LONGEST = timedelta(hours=2)
+"""The upper limit for the durations in this section. A later problem can hardly be blamed on the change."""
 
 
 class WorkloadSelect(Section):

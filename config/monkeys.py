@@ -43,6 +43,7 @@ class Approval(Section):
 
 
 SHORTEST_ANNOUNCEMENT = timedelta(minutes=1)
+"""The shortest notice of a fault. With less, an owner could not react to the announcement."""
 
 
 def hold_mistakes(faults: Iterable[str], hold: timedelta) -> Iterator[ParamProblem]:

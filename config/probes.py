@@ -35,8 +35,11 @@ NEEDS = {"cloudwatch": "aws", "cloudwatch_metric": "aws", "node_pressure": "kube
 """Maps each platform-specific probe kind to the platform that it requires."""
 
 MAX_HEADERS = 20
+"""The most headers in a request. A login needs only a few, so a long list is probably a mistake."""
+
 MAX_HEADER = 8000
-"""The maximum length of a header value."""
+"""The maximum length of a header value. Servers such as nginx reject a header line of more than 8 KiB by default."""
+
 _HEADER_NAME = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]{1,100}")
 _OWN_HEADERS = frozenset(
     {

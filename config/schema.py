@@ -53,6 +53,8 @@ from simian_army.scheduler.cron import Cron
 from simian_army.scheduler.fire_times import CronSchedule, IntervalSchedule, upcoming
 
 LONGEST_HOLD = timedelta(hours=12)
+"""The longest hold or pause, so that a mistyped unit cannot leave a fault in place for days."""
+
 LONGEST_LEASE = timedelta(minutes=1)
 """The maximum duration of the leader lease. This limits how long failover takes if the leader dies."""
 

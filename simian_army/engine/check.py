@@ -24,7 +24,10 @@ from simian_army.engine.outcome import CheckedFault, Neighbours, denial
 from simian_army.engine.screen import combined_denial, early_guards, inapplicable
 
 LOOK_BACK = timedelta(days=8)
-"""Guards receive at least this much fault history. A guard can define ``looks_back_to`` to request more."""
+"""Guards receive at least this much fault history, which covers a whole week in any time zone.
+
+A guard can define ``looks_back_to`` to request more.
+"""
 
 NAMESPACE = "namespace"
 """The name of the check that keeps a GameDay's faults in its namespace, as shown in guard verdicts."""

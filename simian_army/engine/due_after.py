@@ -23,7 +23,7 @@ NAMED = 20
 """The maximum number of names to include when a ledger event lists the workloads that are due for a fault."""
 
 BATCH = 500
-"""The maximum number of opt-in and opt-out events that are written to the ledger in one transaction."""
+"""The most opt-in and opt-out events in one transaction, so that other writers do not wait long for the ledger."""
 
 FIRST = 50
 """The maximum number of overdue faults that a run moves to the front of its queue.

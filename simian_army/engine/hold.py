@@ -56,7 +56,7 @@ SLOWER = 5
 """The check interval is multiplied by this factor for faults that take minutes, such as a database failover."""
 
 LAST_CHECK = 1.0
-"""How many seconds the agent waits at shutdown for a final health check after it has reverted its faults."""
+"""The seconds that a stopping agent waits for a final health check. Its own grace period is running out."""
 
 RESTART_AFTER = frozenset(
     {

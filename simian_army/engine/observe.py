@@ -21,12 +21,15 @@ from simian_army.engine.revert import OpenFault
 from simian_army.results.run_measurements import MeasureContext
 
 EFFECT_TIMEOUT = 15.0
-"""Seconds to wait for an injected fault to take effect."""
+"""Seconds to wait for an injected fault to take effect. Controllers usually react within a second or two."""
 
 LOOK_EVERY = 0.5  # seconds
 
 LONGEST_SHUTDOWN = 60.0
-"""The maximum extra time to wait for a fault's effect, in seconds, for example while the target shuts down."""
+"""The most extra seconds to wait for a fault's effect, for example while the target shuts down.
+
+This is twice Kubernetes' default grace period. A tenant's longer grace period must not hold up the run.
+"""
 
 
 MAX_EFFECT_CHECKS = 10.0

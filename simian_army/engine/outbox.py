@@ -15,7 +15,7 @@ from simian_army.core.payloads import EventData
 from simian_army.core.values import replace
 
 MAX_WAIT = 0.5
-"""Seconds to wait while another thread writes to the ledger. On timeout, new events stay buffered for later."""
+"""Seconds to wait while another thread writes to the ledger. Then new events stay buffered, so a revert never hangs."""
 
 RETRY_EVERY = 0.5
 """Seconds between attempts to write buffered events."""

@@ -34,7 +34,7 @@ from simian_army.results.pods import crash_reason
 from simian_army.results.run_measurements import MeasureContext
 
 MAX_WAIT = timedelta(seconds=60)
-"""How long to wait for an evicted pod to terminate before recording the fault's outcome."""
+"""How long an evicted pod may take to terminate before the outcome is recorded: twice the default grace period."""
 
 # Size limits for the report on what happened to pods during a fault, since the ledger stores the report.
 # It lists at most ``MAX_EVENTS`` pod events, ``MAX_NAMES`` client workloads and ``MAX_NAMES`` read errors.
@@ -42,7 +42,7 @@ MAX_EVENTS = 100
 MAX_NAMES = 20
 
 SAMPLE = 20
-"""The number of pods to sample from each workload when looking for the Services that select it."""
+"""How many of a workload's pods are matched against Services. They nearly all have the same labels."""
 
 INTERRUPTED = "pods: the process that was monitoring them exited before the run finished"
 
