@@ -58,6 +58,8 @@ class App:
     commands: object = lambda _path: b"ping"  # what it sends to a store that does not speak HTTP
     on_read_only: str = "closes"  # the connection; or "keeps", "ignores", "buries", "abandons" or "exits"
     lifetime: float = NEVER  # of a connection
+    idle_timeout: float = NEVER  # of a connection that was kept although it is read-only
+    slow_rejection: int = 0  # the number of the rejection with which replies are slow for half a second
 
 
 class Process:
@@ -73,6 +75,8 @@ class Process:
         self.server = None
         self.tasks = set()
         self.writers = set()
+        self.rejections = 0
+        self.slow_until = -NEVER
         self.pool = []
         self.began = self.last_call = self.loop.time()
         self.responses = self.busy = self.failures = self.refusals = 0
@@ -240,6 +244,7 @@ class Process:
             async with asyncio.timeout(limit):
                 reply = await reader.read(1000)
                 is_usable = self._accepts(reply)
+            await self._slow_down(reply)
         except TimeoutError:
             is_usable = not self.app.drops_timed_out
             raise
@@ -262,10 +267,25 @@ class Process:
                 writer.close()
             case "keeps" | "ignores":
                 self.pool.append(connection)
+                if self.app.idle_timeout != NEVER:
+                    self.loop.call_later(self.app.idle_timeout, self._close_if_idle, writer, self.rejections)
             case "buries":  # under a free slot, so that only concurrent requests reach it again
                 self.pool = [connection, *self.pool, None]
             case "exits":
                 self.end(1)
+
+    async def _slow_down(self, reply):
+        if b"-READONLY" in reply:
+            self.rejections += 1
+            if self.rejections == self.app.slow_rejection:
+                self.slow_until = self.loop.time() + 0.5
+        if self.loop.time() < self.slow_until:
+            await asyncio.sleep(0.5)
+
+    def _close_if_idle(self, writer, rejections_at_last_use):
+        if self.rejections == rejections_at_last_use:
+            self.pool = [connection for connection in self.pool if writer not in connection]
+            writer.close()
 
     def _accepts(self, reply):
         if not reply.startswith(b"HTTP/1.1 503"):

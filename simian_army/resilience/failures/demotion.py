@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from simian_army.core.resilience.model import Cell, Column
-from simian_army.resilience.failures.failover import PATIENCE
 from simian_army.resilience.harness.messages import DEMOTE, ENCRYPTED, FORWARD, POOLED, Database
 from simian_army.resilience.observations.outage import Demotion, Outage, Trait
 from simian_army.resilience.observations.timeline import Period
@@ -25,6 +24,13 @@ STALE_ADDRESS = 5.0
 
 FIRST_WRITE_LIMIT = 10.0
 """How long to wait for a write to be rejected. A route that writes at all usually does so in every request."""
+
+PATIENCE = 10.0
+"""How long a slow request holds back the next one.
+
+Two requests that overlap make a pool open another connection. If it prefers the newest, the read-only one then expires
+unused, and a stuck service would pass by luck.
+"""
 
 _NEEDS_WRITE = "add --request with a route that writes to it"
 _NEEDS_REAL_FAILOVER = "try a real failover"

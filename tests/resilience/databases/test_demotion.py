@@ -75,6 +75,12 @@ def test_partly_stuck_pool_is_found_although_steady_traffic_works():
     assert not any(request.has_failed for request in steady)
 
 
+def test_one_slow_response_does_not_let_a_stuck_pool_pass():
+    """Like node-postgres, this pool prefers its newest connection, and closes those that are idle."""
+    app = replace(STUCK, idle_timeout=10, slow_rejection=35)
+    assert check(Laptop(app).fail("demotion")).result == "failed"
+
+
 def test_swallowed_errors_still_lose_writes():
     assert check(Laptop(replace(WRITER, on_read_only="ignores")).fail("demotion")).result == "failed"
 
