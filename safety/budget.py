@@ -96,6 +96,7 @@ class BudgetGuard(Value):
             yield from BudgetCounter(own_limits, scene, own, self.week, f"{scene.entry}: ").counts()
 
     def _count_tests(self, scene: Scene) -> Count:
+        """Check the limit on how many resilience tests run at the same time."""
         key = "resilience.concurrent"
         running = sum(attempt.open and attempt.is_test for attempt in scene.recent)
         has_room = running < self.tests
@@ -424,12 +425,14 @@ class BudgetCounter(Value):
         """
         scene = self.scene
         health = (scene.group_health or {}).get(group)
-        size = None if health is None or health.whole is None else health.wanted  # None means unknown
+        # ``whole`` is None if the group's desired size is unknown.
+        size = None if health is None or health.whole is None else health.wanted
+        # Some faults stop only a limited number of members at a time.
         stopped = len(members) if scene.most_unavailable is None else min(scene.most_unavailable, len(members))
         already_faulted = {attempt.target for attempt in self._open if attempt.group == group}
         other_count = len(already_faulted - members.keys())
 
-        smallest_limit = min(percent, 1)
+        smallest_limit = min(percent, 1)  # one member, or none at 0%
         limit = max((size or 0) * percent // 100, smallest_limit)
         if size == 0 or not stopped or stopped + other_count <= limit:
             return
@@ -487,7 +490,8 @@ class BudgetCounter(Value):
         if end is None:  # no later working day was found
             until = "until the next working day"
         else:
-            # Whole days end at midnight, however late the last fault started, so they need no tolerance.
+            # The last fault may have started a little after its scheduled time, which must not block the next run.
+            # A cooldown in whole days needs no such tolerance, because it always ends at midnight.
             tolerance = timedelta(0) if isinstance(cooldown, WholeDays) else late_start(end - last_start)
             if now >= end - tolerance:
                 return self._result("cooldown", text, room=True)
@@ -576,13 +580,14 @@ def _why_no_share_on_aws(scene: Scene, percent: int) -> str:
     target = scene.fault.target
     if target.platform != "aws":
         return ""
-    if target.kind in FAIL_OVER and percent:  # like any group, it may always lose one member
+    if target.kind in FAIL_OVER and percent:  # any limit above 0% allows one member to be stopped
         return f"a {target.kind} failover affects only the primary"
 
-    # A scene includes health only for the groups in which the fault stops something.
-    targets_group = target.kind != "instance" and target.group.endswith(f"/{target.name}")
+    # The scene has health data only for groups in which the fault stops something: ``health`` for the target's own
+    # group, and ``group_health`` for the groups that it affects indirectly.
+    target_is_a_group = target.kind != "instance" and target.group.endswith(f"/{target.name}")
     stops_only_other_groups = scene.group_health is not None and not _stops_own_members(scene)
-    stops_nothing = targets_group and scene.health is None and scene.group_health is None
+    stops_nothing = target_is_a_group and scene.health is None and scene.group_health is None
     if stops_only_other_groups or stops_nothing:
         return f"the fault does not stop any resources {in_place(target)}"
     return ""

@@ -57,7 +57,12 @@ class IrreversibleGuard(Value):
             why_irreversible = reversibility.because(replace(scene.fault, others=scene.blast_radius or ()))
         if reversibility.reversible and not why_irreversible:
             return Verdict(self.name, allowed=True, reason=f"not applicable: {kind} is reversible")
-        is_replaced = reversibility.target_replaces or (reversibility.replaces and scene.fault.target.replaced)
+
+        # A fault that cannot be reverted is still allowed if whatever it destroys comes back automatically.
+        target_rebuilds_itself = reversibility.target_replaces  # as a restarted Deployment recreates its pods
+        destroys_target = reversibility.replaces  # as an eviction destroys a pod
+        target_has_controller = scene.fault.target.replaced  # such as a Deployment, which replaces a lost pod
+        is_replaced = target_rebuilds_itself or (destroys_target and target_has_controller)
         if is_replaced and not why_irreversible:
             reason = f"not applicable: anything that {kind} destroys is replaced automatically"
             return Verdict(self.name, allowed=True, reason=reason)
@@ -69,6 +74,7 @@ class IrreversibleGuard(Value):
         if why_irreversible:
             reason = f"{why_irreversible}, and {kind} is not listed in {KEY} ({allowed_kinds})"
         else:
-            effect = "permanently destroys the target" if reversibility.replaces else "cannot be undone"
+            # At this point, no controller would replace a destroyed target.
+            effect = "permanently destroys the target" if destroys_target else "cannot be undone"
             reason = f"{kind} {effect} and is not listed in {KEY} (current value: {allowed_kinds})"
         return Verdict(self.name, allowed=False, reason=reason, fix=Fix("setting", f"add {kind} to {KEY}", KEY, kind))

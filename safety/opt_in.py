@@ -146,12 +146,15 @@ def find_opt_out(target: Target) -> Verdict | None:
 
 
 def _consent_by_labels(keys: ConsentKeys, target: Target) -> Verdict:
-    """Return the verdict of the nearest level with a relevant label, unless any level opts out or is unreadable."""
+    """Decide from the labels on the target and on the levels above it, such as its workload and its namespace.
+
+    The nearest object with a relevant label decides. An opt-out or unreadable labels at any level deny the fault.
+    """
     if target.labels.get(OPT_OUT, "false") != "false":
         return _opted_out(target.labels[OPT_OUT], target.kind, "")
 
     decision = _decide(target.labels, keys, keys.anywhere)
-    place = (target.kind, "")
+    place = (target.kind, "")  # the kind and name of the object that decides
     for level in target.levels:  # continue after a decision, because a higher level may opt out
         labels = level.labels
         if labels is None:
@@ -159,13 +162,14 @@ def _consent_by_labels(keys: ConsentKeys, target: Target) -> Verdict:
         if labels.get(OPT_OUT, "false") != "false":
             return _opted_out(labels[OPT_OUT], level.kind, level.name)
         if decision is None:
+            # Some of the other chaos tools' labels count only on a workload.
             foreign_labels = keys.anywhere if level.kind in NO_WORKLOAD else keys.others
             decision = _decide(labels, keys, foreign_labels)
             place = (level.kind, level.name)
 
     if decision is None:
         return _verdict_without_label(keys, target)
-    if keys.own:
+    if keys.own:  # only a label that names this fault can allow it
         decision = _only_own(decision, keys.fault)
     return _decision_verdict(decision, place)
 
@@ -195,7 +199,7 @@ def _find_objection(use: str, fault: str, target: Target) -> Verdict | None:
                 continue  # not a Simian Army label
             meant = _label_meant(key, use, fault)
             if not meant or value == _HARMLESS_VALUES.get(meant, "enabled"):
-                continue
+                continue  # not a mistake, or the intended label would not have denied the fault
             if key == annotation_key(HALT) and level.kind.lower() == "namespace":
                 continue  # valid on a namespace, where the `halt` guard handles it
             return _mistaken_label(key, value, meant, level)
@@ -305,7 +309,11 @@ def _label_name(other: ForeignLabel) -> str:
 
 @lru_cache(maxsize=256)
 def _consent_keys(use: str, fault: str, platform: str, also: tuple[ForeignLabel, ...], *, own: bool) -> ConsentKeys:
-    """Return the labels that can opt a target in to this fault: ours, and those in ``also`` that apply to it."""
+    """Return the labels that can opt a target in to this fault, and their names for use in messages.
+
+    ``use`` is the kind of monkey, such as ``chaos``. ``also`` lists other chaos tools' opt-in labels. If ``own`` is
+    true, only the label that names this fault counts, such as ``simian-army/chaos.pod-evict``.
+    """
     others = {}
     for other in also:
         is_supported = platform == "kubernetes" or not other.annotation  # only Kubernetes has annotations

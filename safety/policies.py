@@ -71,6 +71,7 @@ def _about(harmed: Sequence[Target], violations: Sequence[PolicyViolation]) -> I
     objects: set[tuple[str, str, str]] = set()
     for target in harmed:
         objects.update((target.scope, kind, name) for kind, name in _with_owners(target))
+    # ``MADE`` lists the kinds that a controller creates, such as pods. Their names reveal the workload that owns them.
     workloads = {(scope, name) for scope, kind, name in objects if kind not in MADE}
     scopes = {target.scope for target in harmed}
 

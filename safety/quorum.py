@@ -165,6 +165,7 @@ class QuorumGuard(Value):
         The denial lists each violated rule, with the actual count and the limit.
         """
         kind = scene.fault.kind
+        # What a fault makes unavailable is fixed for most kinds. Others have a function that decides for each fault.
         stops_by = self.stops_by.get(kind)
         unavailable = stops_by(scene.fault) if stops_by else self.stops.get(kind)
         if unavailable == NOBODY:
@@ -362,15 +363,16 @@ def _worst_case(most: int, count: MemberCount) -> MemberCount:
 def _room_fix(group: _Group, floor: Floor, count: MemberCount) -> Fix:
     """Return advice for the user when a fault is denied by ``floor``, a limit such as a PodDisruptionBudget."""
     stopped = len(count.going)
+    # ``floor.room`` is how many more replicas the limit allows to be stopped, or None if that is unknown.
     fixes = [floor.fix] if floor.fix else []
-    if floor.room is not None and stopped > max(1, floor.room):  # a fault cannot stop fewer than one replica
+    if floor.room is not None and stopped > max(1, floor.room):  # stopping fewer helps only if it stops several
         fixes.append(group.fewer_at_once(stopped))
     if fix := join_fixes(fixes):
         return fix
 
     if floor.room is None:
         return WAIT
-    # If the limit has room, our other faults have taken it. Otherwise, replicas are missing.
+    # If the limit reports room, our other active faults have used it up. If not, replicas are missing.
     return OTHERS_OPEN if floor.room else MISSING
 
 

@@ -77,13 +77,15 @@ class IntervalSchedule(Value):
             raise ValueError("an `every` interval longer than a day must be a whole number of days")
 
     def fires(self, day: date, zone: ZoneInfo, rng: Random) -> Iterator[datetime]:
-        is_between_run_days = (day - FIRST_DAY) % max(self.period, DAY)  # only for periods of several days
-        if is_between_run_days:
+        # A period of several days runs only on its first day. With a shorter period, this is always zero.
+        time_into_period = (day - FIRST_DAY) % max(self.period, DAY)
+        if time_into_period:
             return
 
         moment = midnight(day, zone)
         end_of_day = midnight(day + DAY, zone)
         if self.between and self.period >= DAY and not _is_in_window(moment, zone, self.between):
+            # The day's only run would be at midnight, outside the window, so run when the window opens.
             window_start = to_utc(day, self.between.start, zone)
             yield add_jitter(window_start, end_of_day, self, zone, rng)
             return

@@ -183,6 +183,7 @@ class FiringDays(Value):
             chance: the probability of a fault on each day that the monkey runs, once the minimum gap has passed.
             least: the minimum number of days between two faults.
         """
+        # ``fires`` lists the days on which the monkey runs, within a sample of ``self.days`` days.
         # Run through the sample twice and count only the second pass, once the initial state no longer matters.
         second_pass = [day + self.days for day in self.fires]
         firing_days = (*self.fires, *second_pass)
@@ -218,23 +219,22 @@ class FiringDays(Value):
 
 
 @lru_cache(maxsize=65536)
-def _select_fires(seed: str, chance: float, count: int) -> frozenset[int]:
-    """Randomly choose the runs that will inject a fault into a workload on one day, and return their indexes.
+def _select_fires(seed: str, expected_faults: float, run_count: int) -> frozenset[int]:
+    """Randomly choose which of a day's runs will inject a fault into a workload, and return their indexes.
 
-    ``count`` is the number of runs that day, and ``chance`` is how many to choose on average. For example, 0.2 chooses
-    one run on about one day in five.
+    ``expected_faults`` is how many to choose on average. For example, 0.2 chooses one run on about one day in five.
     """
     rng = Random(seed)  # noqa: S311 - must be reproducible, not secret
-    # Round at random, so that the average is ``chance``: 1.2 gives two runs on one day in five, and otherwise one.
-    wanted = floor(chance)
-    fraction = chance - wanted
+    # Round at random to preserve the average: 1.2 gives two runs on one day in five, and otherwise one.
+    wanted = floor(expected_faults)
+    fraction = expected_faults - wanted
     if rng.random() < fraction:
         wanted += 1
-    wanted = min(wanted, count)
+    wanted = min(wanted, run_count)
 
     if wanted == 0:
         return frozenset()
     if wanted == 1:
-        return frozenset([int(rng.random() * count)])
-    shuffled = sorted((rng.random(), index) for index in range(count))
+        return frozenset([int(rng.random() * run_count)])
+    shuffled = sorted((rng.random(), index) for index in range(run_count))
     return frozenset(index for _, index in shuffled[:wanted])

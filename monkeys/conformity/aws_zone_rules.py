@@ -22,16 +22,17 @@ def check_spread(target: Target) -> Problem | None:
         return None
 
     fullest_zone, fullest_count = instances_by_zone.most_common(1)[0]
-    is_uneven = fullest_count > ceil(total / len(zones))
+    is_uneven = fullest_count > ceil(total / len(zones))  # more than an even spread would put there
     has_majority = 2 * fullest_count > total
     is_lopsided = is_uneven and has_majority
     minimum = target.facts.get("minimum")
     if not is_lopsided and isinstance(minimum, int) and minimum < total:
+        # The group is balanced now, but can scale in. Judge its smallest size, so the result does not vary with load.
         return _check_minimum(minimum, len(zones))
     if not has_majority:
         return None
 
-    if not is_uneven:
+    if not is_uneven:  # even the best spread has a majority, such as 2 of 3 instances in two zones
         advice = "run more instances, or add a zone"
     elif "AZRebalance" in _listed(target, "suspended"):
         advice = "resume the AZRebalance process"

@@ -114,7 +114,8 @@ def _evaluate(program: Any, manifest: Json) -> str | None:
 def _explain(key: str, expression: str, mistakes: Sequence[tuple[int, int, str]]) -> ParameterError:
     """Convert the CEL compiler's first error to a ``ParameterError``.
 
-    If an unsupported macro caused the error, the message names that macro.
+    ``mistakes`` holds the line, column and message of each error. If an unsupported macro caused the first one, the
+    message names that macro.
     """
     undeclared = []  # the line, column and name of each undeclared reference
     for line, column, message in mistakes:

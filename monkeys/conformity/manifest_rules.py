@@ -118,7 +118,8 @@ def check_requests(target: Target) -> Problem | None:
         "so that nodes reserve capacity for the workload's pods"
     )
     parts = _parts(target, [container for container in containers if _name(container) in missing], "resources")
-    if target.kind != "deployment":  # the old pod is deleted first, and its replacement may not fit on any node
+    if target.kind != "deployment":
+        # Suggest no patch: other kinds delete the old pod first, and its replacement may not fit on any node.
         return Problem(detail, parts=parts)
 
     patches = []

@@ -111,12 +111,13 @@ class ConformityMonkey:
         kinds: list[str] = []
         facts: list[str] = []
         for rule in self.rules:
-            is_optional = rule.for_kind and not self._are_named  # see `optional_kinds`
+            # A rule for one kind of target is optional, unless the user named it. ``optional_kinds`` covers those.
+            is_optional = rule.for_kind and not self._are_named
             if rule.platform != platform or is_optional:
                 continue
             kinds += rule.kinds
             facts += rule.facts
-            if rule.survives:  # the history shows whether the workload has survived that loss
+            if rule.survives:  # the rule guards against a failure, and the history shows if that was tested
                 facts.append(HISTORY)
         if not kinds:
             return Needs(kinds=(), facts=())

@@ -137,6 +137,7 @@ def _check_loss(target: Target, place: str) -> Problem | None:
 
     lost = frozenset(spread.pods[spread.fullest])
     ready_count = len(spread.ready)
+    # Count as the quorum guard would for a fault that stops the lost pods, with no other fault active.
     health = Health(whole=None, ready=ready_count, wanted=ready_count, detail="", up=spread.ready)
     count = MemberCount(health, ours=frozenset(), going=lost)
     reasons = []
@@ -154,8 +155,9 @@ def _check_loss(target: Target, place: str) -> Problem | None:
     if spread.is_uneven:
         return _spread_evenly(target, place, problem)
 
+    # The pods are already spread evenly, so only more replicas can help. Losing one of N places leaves (N - 1) / N of
+    # them, so the workload needs must_stay * N / (N - 1) replicas, rounded up.
     place_count = len(spread.pods) + spread.others
-    # Ceiling division: the fewest evenly spread replicas that can lose one node or zone.
     needed = -(-limits.must_stay * place_count // (place_count - 1))
     advice = more_pods(target, needed)
     return Problem(f"{problem}; {advice.detail}", advice.remedy)

@@ -34,8 +34,9 @@ def change_pods(target: Target, detail: str, change: Json, parts: tuple[str, ...
     pods simultaneously, because that causes downtime and may lose data.
     """
     replicas = replicas_of(target)
-    replaced_together = target.facts.get(AT_ONCE)
-    causes_downtime = target.kind != "daemonset" and replicas and replicas in (1, replaced_together)
+    replaced_together = target.facts.get(AT_ONCE)  # how many pods a rollout removes before new ones are ready
+    replaces_every_pod = replicas and replicas in (1, replaced_together)
+    causes_downtime = target.kind != "daemonset" and replaces_every_pod
     if causes_downtime:
         replaced = "the workload's only pod" if replicas == 1 else "all of the workload's pods at the same time"
         return Problem(f"{detail}; this change replaces {replaced}, so plan for downtime", parts=parts)

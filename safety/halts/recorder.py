@@ -68,6 +68,7 @@ class HaltRecorder(Struct):
                 continue  # the ledger records its own halts, and an unreadable source's state is unknown
             events += [self._halted_event(state, halt) for halt in state.found.values() if self._is_new(halt)]
 
+            # A recorded halt has been lifted if its scope has been read, and no halt was found there.
             scopes_without_halt = state.read.keys() - state.found.keys()
             lifted = [scope for scope in self.scopes(state.source.name) if scope in scopes_without_halt]
             events += [self._resumed_event(state, scope) for scope in lifted]

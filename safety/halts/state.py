@@ -82,11 +82,11 @@ class SourceState(Struct):
 
     def learn(self, reading: SourceReading, now: float) -> None:
         """Cache the result of polling the halt source: the halts found, or the error if the poll failed."""
-        if self.under_way is reading:
+        if self.under_way is reading:  # the periodic read has finished, so schedule the next one
             self.under_way = None
             self.next_look = now + self.source.every
         if reading.error:
-            if not self.error:
+            if not self.error:  # the source has just become unreadable
                 self.since = reading.begun
             self.error = reading.error
             return

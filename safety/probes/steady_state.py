@@ -84,6 +84,7 @@ class SteadyState(Value):
         for probe in self.probes:
             for target in targets or [self.default_target]:
                 check = probe.configured.probe.check_for(target)
+                # Targets with the same request share one check. A check that needs no request is kept per target.
                 key = check.key if isinstance(check, ProbeRequest) else (probe.configured.name, target.id)
                 distinct.setdefault((probe.name, key), (probe, check))
 

@@ -109,7 +109,7 @@ class CalendarEvents(Value):
         """
         for event in self._coming(moment, zone):
             past_the_hour = timedelta(minutes=event.end.minute, seconds=event.end.second)
-            until_next_quarter = -past_the_hour % QUARTER
+            until_next_quarter = -past_the_hour % QUARTER  # for example, 1 minute at 13:59
             ends_just_before_quarter = timedelta(0) < until_next_quarter <= MINUTE
             if event.end <= moment or not ends_just_before_quarter:
                 continue
@@ -264,7 +264,8 @@ def _check_rule(rule: Any, start: date) -> None:
     endless_rule = rule.copy()
     for end in ("COUNT", "UNTIL"):
         endless_rule.pop(end, None)
-    # The Gregorian calendar repeats every 400 years, so start in an equivalent year near 9999 to shorten the search.
+    # The search ends only in the year 9999, so shorten it by starting late. The Gregorian calendar repeats every 400
+    # years, so one of the years 9500 to 9899 has the same dates and weekdays as the real start.
     late_start = start.replace(year=9500 + (start.year - 9500) % 400)
     time_of_day = late_start.time() if isinstance(late_start, datetime) else time()
     occurrences = rrulestr(endless_rule.to_ical().decode(), dtstart=datetime.combine(late_start, time_of_day))
@@ -292,30 +293,43 @@ def _count_repetitions(event: Any, now: datetime) -> int:
 
 
 def _count_steps(rule: Any, start: date, now: datetime) -> int:
-    """Estimate how many candidate dates the iCalendar library generates to expand one recurrence rule."""
+    """Return a rough upper bound on the candidate times that the iCalendar library tries for one recurrence rule."""
     frequency = str(rule["FREQ"][0]).upper()
     has_filters = any(name.startswith("BY") for name in rule)
-    steps_per_day = {"SECONDLY": 86400, "MINUTELY": 1440, "HOURLY": 24}.get(frequency, 1)
+    periods_per_day = {"SECONDLY": 86400, "MINUTELY": 1440, "HOURLY": 24}.get(frequency, 1)
     # A filter can make a frequent rule try millions of times before it reaches its COUNT.
-    ignores_count = steps_per_day > 1 and has_filters
+    ignores_count = periods_per_day > 1 and has_filters
     count = 0 if ignores_count else min(rule.get("COUNT", [0]))  # 0 means unlimited
+
+    # These lists can add times to each period: a daily rule with BYHOUR=9,17 has two. Where a list only filters, as
+    # BYHOUR does in a SECONDLY rule, multiplying overestimates, which is safe for an upper bound.
+    times_per_period = 1
     for name in ("BYHOUR", "BYMINUTE", "BYSECOND"):
-        steps_per_day *= len(rule.get(name, [])) or 1
+        times_per_period *= len(rule.get(name, [])) or 1
 
-    days_per_year = 366
-    if frequency == "WEEKLY":
-        days_per_year = 53 * (len(rule.get("BYDAY", [])) or 1)
-    elif frequency == "YEARLY" and ("BYMONTH" in rule or not has_filters):
-        days_per_year = 31 * (len(rule.get("BYMONTH", [])) or 1)
-
-    years = max(1, now.year + 1 - start.year)
-    days = years * days_per_year
+    years = max(1, now.year + 1 - start.year)  # up to the end of this year
+    days = years * _days_per_year(rule, frequency, has_filters=has_filters)
     for until in _as_list(rule.get("UNTIL")):
+        # Add one day because UNTIL is inclusive, and another because it may be in a different time zone.
         days_until_end = max(1, until.toordinal() - start.toordinal() + 2)
         days = min(days, days_until_end)
 
-    steps = days * steps_per_day
+    steps = days * periods_per_day * times_per_period
     return min(steps, count) if count > 0 else steps
+
+
+def _days_per_year(rule: Any, frequency: str, *, has_filters: bool) -> int:
+    """Return an upper bound on the days of one year on which a recurrence rule can occur."""
+    if frequency == "WEEKLY":
+        days_per_week = len(rule.get("BYDAY", [])) or 1
+        return 53 * days_per_week  # a weekday occurs at most 53 times a year
+
+    # A yearly rule stays within its BYMONTH months, or within one month if it has no filters. Other filters, such as
+    # BYDAY, can match in any month.
+    if frequency == "YEARLY" and ("BYMONTH" in rule or not has_filters):
+        month_count = len(rule.get("BYMONTH", [])) or 1
+        return 31 * month_count
+    return 366
 
 
 def _separate_copied_events(events: Iterable[Any]) -> None:

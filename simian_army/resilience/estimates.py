@@ -54,7 +54,10 @@ def event_seconds(plan: Plan) -> Mapping[str, float]:
 
 
 def failures_for(plan: Plan, protocol: str, written_to: Software | None) -> list[str]:
-    """Return the events of a dependency's whole test, given its protocol, and its software if a route writes to it."""
+    """Return the names of the failures that a dependency's full test tries.
+
+    ``written_to`` is the dependency's software if a route writes to it, and otherwise None.
+    """
     left_out = set()
     for name, failure in all_failures().items():
         is_possible = failure.suits(protocol, written_to) and failure.can_run(plan)
@@ -86,10 +89,13 @@ def expected_events(plan: Plan, test: ResilienceTest) -> list[str]:
 
 
 def work_of(plan: Plan, test: ResilienceTest) -> list[Work]:
-    """Return the steps that a test is expected to have."""
+    """Return the steps that a test is expected to have: its experiments, preceded by a survey if it needs one.
+
+    The survey checks a worker's job command, or examines how a service uses the dependency.
+    """
     seconds = event_seconds(plan)
     experiments = [Work(test.title, event, seconds[event]) for event in expected_events(plan, test)]
-    if plan.jobs:
+    if plan.jobs:  # a worker
         is_first_test = test.title == plan.tests[0].title
         if is_first_test:  # the job command is checked only once
             return [Work(test.title, SURVEY, COMMAND_CHECK), *experiments]
@@ -99,12 +105,16 @@ def work_of(plan: Plan, test: ResilienceTest) -> list[Work]:
 
 
 def duration_of(work: Sequence[Work], replicas: int = 1) -> int:
-    """Return how long these steps take. Those that share a replica run one after another, however many there are."""
+    """Return how many seconds these steps take on ``replicas`` parallel replicas.
+
+    A test's steps form one sequence, which more replicas cannot speed up. Only a failure that needs its own replica
+    forms a separate sequence.
+    """
     needs_own_replica = {name for name, failure in all_failures().items() if not failure.shares_replica}
     seconds_by_sequence = defaultdict[tuple[str, str], float](float)
     for step in work:
-        own_event = step.event if step.event in needs_own_replica else ""
-        seconds_by_sequence[step.test, own_event] += step.seconds
+        sequence = (step.test, step.event) if step.event in needs_own_replica else (step.test, "")
+        seconds_by_sequence[sequence] += step.seconds
 
     evenly_spread = sum(seconds_by_sequence.values()) / replicas
     longest_sequence = max(seconds_by_sequence.values(), default=0.0)

@@ -75,14 +75,18 @@ class Outcome(Value):
         return replace(carried_out, routes=affected_paths or carried_out.routes)
 
     def results(self) -> Iterator[ExperimentResult]:
-        """Yield the result to store, and a further one for each pass that covers only some of the routes."""
-        on_all_routes = self.behind()
-        ruled_out_by: dict[Experiment, list[str]] = {on_all_routes: []}
-        for name in _ruled_out(self.verdicts):
-            experiment = self.behind(self.verdicts[name])
-            ruled_out_by.setdefault(experiment, []).append(name)
+        """Yield the results to store for this experiment.
 
-        for experiment, ruled_out in ruled_out_by.items():
+        The first covers all routes, and lists the weaknesses that were found. A weakness that was ruled out on only
+        some routes goes into a further result, for the same experiment narrowed to those routes.
+        """
+        on_all_routes = self.behind()
+        ruled_out_by_experiment: dict[Experiment, list[str]] = {on_all_routes: []}
+        for name in _ruled_out(self.verdicts):
+            on_judged_routes = self.behind(self.verdicts[name])
+            ruled_out_by_experiment.setdefault(on_judged_routes, []).append(name)
+
+        for experiment, ruled_out in ruled_out_by_experiment.items():
             weaknesses = failures_in(self.verdicts) if experiment == on_all_routes else {}
             yield ExperimentResult(experiment, tuple(weaknesses), tuple(ruled_out), self.problem)
 
@@ -102,7 +106,10 @@ def checks_for(event: str) -> list[Check[Any]]:
 
 
 def judge(event: str, observed: Observations, unobservable: Mapping[str, str] | None = None) -> Verdicts:
-    """Return the verdicts on one experiment, by weakness ID. ``unobservable`` is explained in ``Plan``."""
+    """Return the verdicts on one experiment, by weakness ID.
+
+    ``unobservable`` maps the ID of each weakness that this run cannot observe to the reason.
+    """
     verdicts = {}
     for check in checks_for(event):
         if unobservable and check.id in unobservable:
@@ -152,7 +159,7 @@ def result_of(planned: ResilienceTest, plan: Plan, outcomes: Sequence[Outcome], 
         omitted=omitted,
         uncovered=tuple(outcome.uncovered for outcome in outcomes if outcome.uncovered),
         warnings=find_warnings(outages),
-        # A weakness from an earlier version has no experiment of its own, so only a whole test can close it.
+        # This list closes stored weaknesses that name no experiment, so it is empty unless every failure was tried.
         ruled_out=() if omitted else _ruled_out(verdicts),
         is_complete=_is_complete(verdicts),
         checks=check_results,
@@ -193,7 +200,11 @@ def _interrupted(verdict: Verdict, problem: str) -> Verdict:
 
 
 def _worst(verdicts: Sequence[Verdict]) -> Verdict:
-    """Return a failure if there is one, then a missing result, and only then a verdict that rules the weakness out."""
+    """Return the worst of one check's verdicts.
+
+    From worst to best, these are: a failure, a missing result, any other verdict that leaves a doubt, a pass, and a
+    weakness that cannot occur. The highest ``weight`` breaks a tie.
+    """
 
     def rank(verdict: Verdict) -> tuple[object, ...]:
         is_failed = verdict.result == "failed"
@@ -213,8 +224,8 @@ def _weakness(name: str, verdict: Verdict, plan: Plan, outcomes: Sequence[Outcom
     experiments: list[Experiment] = []
     for outcome in outcomes:
         if failed_verdict := failures_in(outcome.verdicts).get(name):
-            experiments += failed_verdict.after
-            experiments.append(outcome.behind(failed_verdict))
+            experiments += failed_verdict.after  # earlier experiments that may have contributed
+            experiments.append(outcome.behind(failed_verdict))  # this experiment, on the routes that failed
     distinct_experiments = tuple(dict.fromkeys(experiments))
 
     advice = verdict.advice or all_checks()[name].advice_for(plan.language, _server(plan, outcomes), plan.libraries)
@@ -232,7 +243,10 @@ def _server(plan: Plan, outcomes: Sequence[Outcome]) -> Software | None:
 
 
 def _facts(plan: Plan, outcomes: Sequence[Outcome]) -> DependencyFacts | None:
-    """Return the dependency's rows of the table, with a column for each kind of failure that applies."""
+    """Return the dependency's part of the results table: a row for each route, and a column for each kind of failure.
+
+    Return None if no failure of the dependency was observed.
+    """
     outages = [outcome.observed for outcome in outcomes if isinstance(outcome.observed, Outage)]
     if not outages:
         return None
@@ -242,6 +256,7 @@ def _facts(plan: Plan, outcomes: Sequence[Outcome]) -> DependencyFacts | None:
     pool = next((outage.pool for outage in outages if outage.pool), None)
     facts = DependencyFacts(usage.name, label=usage.label, declared=usage.dependency.need, columns=columns, pool=pool)
 
+    # Mark the columns of experiments that did not apply. Other cells stay empty until an outage fills them in.
     inapplicable = [all_failures()[outcome.experiment.event].column for outcome in outcomes if outcome.uncovered]
     empty_row = {column.key: Cell.not_applicable() if column in inapplicable else None for column in columns}
     cells = {route.path: dict(empty_row) for route in usage.routes}

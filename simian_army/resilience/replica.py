@@ -205,7 +205,9 @@ class Replica(ABC):
             if waited >= seconds:
                 return False
 
+            # Poll less often as the wait grows, but at least every ``POLL_RARELY`` seconds.
             growing_interval = max(POLL_EVERY, waited * _POLL_SHARE) / self.poll_speed
+            # The sidecar reports once per ``TICK``, so its last report can come that long after the deadline.
             until_last_report = seconds - waited + TICK
             self.pause(min(every or growing_interval, POLL_RARELY, until_last_report))
 

@@ -117,8 +117,10 @@ class Runner(Struct):
         """
 
         def postpone(overlap: str) -> None:
+            """Report the test as not tested while it waits for an overlapping fault to end."""
             self._publish(result_of(planned, self.plan, (), overlap))
 
+        # ``needed`` lists the changes without which the service does not start. This test may add to it.
         needed_before = len(self.context.needed)
         try:
             active_test = self._between_faults(partial(self._active_test_for, planned), postpone)
@@ -145,35 +147,43 @@ class Runner(Struct):
             self._between_faults(partial(self._try_fixes, active_test))
 
     def _run_tests(self, reporter: ContextReporter) -> None:
+        """Run or skip each test in turn, including those for dependencies that are discovered along the way.
+
+        ``report.overlap`` names a fault, injected by something else, that has disturbed the tests.
+        """
         if self.plan.is_empty and self.plan.watches_connections:
             self._survey(reporter)
+
         while self.report.finished < len(self.report.tests):
             planned = self._current
+            # Backdate the start by the time that the test has already spent in a parallel run.
             self._began = self.clock.monotonic() - planned.seconds
-            has_waited_too_long = self.report.overlap and self._began > self._last_start
-            if has_waited_too_long:
+            fault_used_up_the_time = self.report.overlap and self._began > self._last_start
+            if fault_used_up_the_time:
                 self._has_given_up = True
+
             if problem := self._why_skipped(planned):
                 self._publish(result_of(planned, self.plan, (), problem))
             else:
                 self._announce(f"testing {planned.heading}")
                 with suppress(Overlapped):  # the result already names the fault
                     self.run_test(planned)
+
             self.report = replace(self.report, finished=self.report.finished + 1)
             self._add_findings(reporter)
             is_last_test = self.report.finished == len(self.report.tests)
-            if is_last_test and not self._has_given_up:  # whatever a fault overlapped has been repeated
+            if is_last_test and not self._has_given_up:  # every disturbed experiment has been repeated
                 self.report = replace(self.report, overlap="")
             self._update()
 
     def _order_tests(self) -> None:
-        """Give the dependencies for which an earlier run had no time their turn first."""
+        """If this run may not reach every dependency, test the least recently tested ones first."""
 
         def last_tested(test: ResilienceTest) -> float:
             return self.progress.last_tested(test.title) if test.dependency else 0.0  # startup and shutdown stay first
 
         may_run_out_of_time = self.plan.settings.timeout or self.plan.expected > self.plan.time_limit
-        if may_run_out_of_time or self.overlaps.cut_last_run:
+        if may_run_out_of_time or self.overlaps.cut_last_run:  # a fault that cut the last run short may recur
             tests = sorted(self.report.tests, key=last_tested)
             self.report = replace(self.report, tests=tuple(tests))
 
@@ -282,9 +292,9 @@ class Runner(Struct):
 
     def _why_skipped(self, planned: ResilienceTest) -> str:
         """Return why a test cannot begin; empty if it can."""
-        if planned.experiments:  # the results of the parallel run must not be replaced
+        if planned.experiments:  # it already has results from a parallel run, which skipping would discard
             return ""
-        if self._has_given_up:
+        if self._has_given_up:  # on waiting for an overlapping fault to end
             return self.report.overlap
         if self.context.breakdown:
             return "the service had stopped working"
@@ -302,11 +312,13 @@ class Runner(Struct):
         return f"too little time was left; raise {setting('resilience.timeout')}"
 
     def _announce(self, activity: str) -> None:
+        """Show the current activity, together with the latest write count and warnings."""
         self._count_writes()
-        self._note(*broker_warnings(self.context))  # before a dependency fails, which is when jobs are lost
+        # Warn about the message broker now, because its jobs can be lost as soon as a dependency fails.
+        self._note(*broker_warnings(self.context))
         if fixes := self.context.fixes_under_test:
             activity = f"trying {fixes[-1].summary}: {activity}"
-        self._activity = activity.removesuffix(": ")
+        self._activity = activity.removesuffix(": ")  # left over if the activity was empty
         self._update(self._activity)
 
     def _show_wait(self, subject: str, seconds: float) -> None:

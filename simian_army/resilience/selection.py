@@ -25,9 +25,9 @@ def check_events(events: Sequence[str], *, is_worker: bool = False) -> None:
 
 
 def select_experiments(plan: Plan, report: ResilienceReport, events: Sequence[str]) -> tuple[Plan, ResilienceReport]:
-    """Return the plan and its report with only the failures among ``events``, if there are any.
+    """Narrow a plan and its report to the dependency failures in ``events``. If there are none, change nothing.
 
-    If options name dependencies, only those fail: a retest must not spend its time on the ones that were discovered.
+    If the options name dependencies, only those are tested, so that a retest spends no time on discovered ones.
     """
     failures = [event for event in failure_seconds(plan) if event in events]
     if not failures:
@@ -38,6 +38,7 @@ def select_experiments(plan: Plan, report: ResilienceReport, events: Sequence[st
     named = [dependency for dependency in plan.dependencies if dependency.source.kind == "option"]
     if named:
         discovered = [dependency for dependency in plan.dependencies if dependency not in named]
+        # The shutdown test may still delay a discovered dependency's replies.
         narrowed = replace(narrowed, dependencies=named, delayable=discovered, watches_connections=False)
 
     outdated_notes = set(plan.notes())

@@ -108,6 +108,7 @@ class Shutdown(Value):
     def within_drain(self) -> list[Request]:
         """The requests on new connections that began early enough for a real client to send them."""
         drained = self.deleted + self.drain
+        # Only requests on a persistent connection have a ``position``.
         return [request for request in self.requests if not request.position and request.start < drained]
 
     @property
@@ -146,9 +147,11 @@ class Shutdown(Value):
         """The requests to slow routes that the server had to finish, and answered after it had begun to stop."""
         if self._has_missed_signal:
             return []
-        # Without a direct signal, the first dropped request is the best evidence of when the server began to stop.
+
+        # Unless the test sent the stop signal itself, the first dropped request best shows when the stop began.
         began_to_stop = self.dropped[0].start if self.dropped and not self.is_direct else self.signalled
         slow = [request for request in self._owed if request.seconds >= self._shortest]
+        # A request that ended within ``IN_FLIGHT`` seconds of the stop may just have won a race with it.
         ended_later = [request for request in slow if request.end > began_to_stop + IN_FLIGHT]
 
         completed = []
@@ -180,10 +183,13 @@ class Shutdown(Value):
 
     @property
     def dropped(self) -> list[Request]:
-        """The requests of the route that first began to fail within the drain and never recovered, unless in flight."""
+        """The failed requests of the first route that stopped working for good while clients were still connecting.
+
+        Requests that were cut off in flight are left out, because ``cut_in_flight`` reports them.
+        """
         cut = self.cut_in_flight
         drops = []
-        for route in (Route(), *self.routes):  # the first stands for plain connections
+        for route in (Route(), *self.routes):  # ``Route()`` stands for connections that send no request
             failures = self._final_failures(route, ignored=cut)
             if self._is_drop(failures):
                 drops.append(failures)
@@ -200,16 +206,22 @@ class Shutdown(Value):
         last_call = self.deleted + self.drain - LAST_CALL
         accepted = [*self._successful, *self.cut_in_flight]
         served_routes = {request.route for request in accepted if request.start >= last_call}
-        return CONNECT in served_routes and all(route.index in served_routes for route in self.routes)
+        accepted_plain_connections = CONNECT in served_routes
+        return accepted_plain_connections and all(route.index in served_routes for route in self.routes)
 
     @property
     def is_too_late(self) -> bool:
         """True if the kubelet began so late that the traffic ended before the application's own drain was tested."""
-        began = self.termination.began
-        if self.is_delayed or began < self.deleted + LAST_CALL:
+        kubelet_began = self.termination.began
+        # Our traffic ends with the drain, counted from the deletion. Its last requests start ``LAST_CALL`` earlier.
+        was_prompt = kubelet_began < self.deleted + LAST_CALL
+        if self.is_delayed or was_prompt:  # with a preStop sleep, the application needs no drain of its own
             return False
+
         last_success = max((request.start for request in self._successful), default=0.0)
-        return last_success < began + self.drain - LAST_CALL / 2
+        own_drain_end = kubelet_began + self.drain
+        tolerance = LAST_CALL / 2
+        return last_success < own_drain_end - tolerance
 
     @property
     def hook_at_fault(self) -> HookFailure | None:
@@ -239,7 +251,7 @@ class Shutdown(Value):
     def describe_drop(self) -> str:
         """Return how and when the replica began to lose requests. ``dropped`` must not be empty."""
         first_lost = self.dropped[:ENOUGH]
-        # The very first request may have been in the accept queue, which a closing listener resets.
+        # Look at several requests: a listener that closes resets any that it had queued, and refuses only later ones.
         is_refused = any(request.error == REFUSED for request in first_lost)
         symptom = "refuses connections" if is_refused else f"fails requests ({usual_error(first_lost)})"
         delay = max(0.0, first_lost[0].start - self.deleted)
@@ -296,15 +308,25 @@ class Shutdown(Value):
         return failures
 
     def _is_drop(self, failures: Sequence[Request]) -> bool:
-        """Return whether a route's final failures show that the server stopped serving within the drain."""
-        if not failures or failures[0].start >= self.deleted + self.drain:
+        """Return whether a route's final ``failures`` show that the server stopped serving too early.
+
+        Too early means within the drain: the time after the deletion in which clients still open new connections.
+        """
+        drain_end = self.deleted + self.drain
+        if not failures or failures[0].start >= drain_end:
             return False
-        # Behind a sleep that covers the drain, an unread request can only have queued behind our other requests.
-        was_unread = failures[0].error not in ("", REFUSED)
-        if self.is_delayed and was_unread:
+
+        # ``error`` is a connection error, such as a reset. It is empty if the response only had an error status.
+        first_error = failures[0].error
+        connected_but_unanswered = first_error not in ("", REFUSED)
+        if self.is_delayed and connected_but_unanswered:
+            # A preStop sleep delayed the stop signal for the whole drain, so the server was still serving. The request
+            # was lost only because it queued behind our other requests.
             return False
-        # A connection error is conclusive, but a few error statuses may be chance.
-        return len(failures) >= ENOUGH or any(request.error for request in failures)
+
+        # One connection error is conclusive, but a few error statuses may be chance.
+        has_connection_error = any(request.error for request in failures)
+        return len(failures) >= ENOUGH or has_connection_error
 
     def _was_accepted(self, request: Request) -> bool:
         """Return whether the server had accepted a connection. If unknown, assume so unless a request was ahead."""

@@ -109,7 +109,8 @@ class Period(Value):
     def silence(self, route: Route) -> float:
         """Return how long a route had been answering none of its waiting requests when the period ended.
 
-        Once any request has been answered with an error, there is a timeout, and the others may just be queueing.
+        Return 0 if any request got an error response. That shows that the application has a timeout, so the waiting
+        requests may just be queueing.
         """
         responded = _with_response(self.requests)
         if any(request.has_failed for request in responded):
@@ -217,15 +218,18 @@ class Timeline(Struct):
         return sorted(request for request in (*self._finished, *self.tick.waiting) if request.start >= since)
 
     def since(self, began: float) -> Period:
-        """Return the period from a time until now. An exit is part of every later period, so none can overlook it."""
+        """Return the period from ``began`` until now.
+
+        The period includes the latest restart even if that was earlier, so that no check can overlook it.
+        """
         all_requests = (*self._finished, *self.tick.waiting)
         recent = sorted(request for request in all_requests if request.end > began - _LEAD_IN)
 
-        totals = self._totals_since(began)
+        totals = self._totals_since(began)  # running totals, so a difference gives the count for a period
         first = totals[0]
         middle = totals[len(totals) // 2]
         last = totals[-1]
-        can_count_refusals = first.refusals >= 0
+        can_count_refusals = first.refusals >= 0  # -1 means that the sidecar cannot count them
         refusals_by_half = (middle.refusals - first.refusals, last.refusals - middle.refusals)
 
         turned_unready, container = self._first_unready(began)

@@ -116,12 +116,14 @@ class Usage(Value):
     def is_need_unknown(self) -> bool:
         """True if neither a declaration nor the routes show whether the service needs the dependency.
 
-        If a path that no user has chosen works without it, the service's other routes may still need it. A write that
-        reports success may have been lost.
+        Routes that work without the dependency prove nothing in two cases:
+
+        - The tests guessed a path, so the service's other routes may still need the dependency.
+        - A route writes, and a write that reports success may have been lost.
         """
-        if self.dependency.need:
+        if self.dependency.need:  # the need is declared
             return False
-        if self.no_route:
+        if self.no_route:  # no route was seen to use the dependency
             return True
         is_guessed = any(route.found_in for route in self.routes)
         has_writes = any(route.is_write for route in self.used_routes)

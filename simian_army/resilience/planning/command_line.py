@@ -75,13 +75,17 @@ def without_passwords(words: Sequence[str]) -> Iterator[str]:
 
 
 def _fleet_command(options: TestOptions) -> str:
-    """Return the command for the current fleet or cluster, which replaces the options that name a place."""
+    """Return the `simian test` command for the current fleet or cluster.
+
+    The user's ``--config``, context and namespace options are dropped, because ``simian()`` names the fleet or cluster
+    itself. It also quotes each value, and substitutes it for a ``{}`` in the template.
+    """
     without_place = replace(options, config=None, kube_context=None, namespace=None)
     template = "test {}"
     option_values = []
     for option, *values in _arguments(without_place):
         template += f" {option}"
-        if values:
+        if values:  # a flag has none
             template += " {}"
             option_values.append(values)
     return simian(template, options.workload, *option_values)

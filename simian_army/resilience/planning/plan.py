@@ -57,6 +57,12 @@ _LIFECYCLE_LIMIT = 600
 _LONGEST_LIMIT = 4 * 3600
 """A stuck run keeps its replica until the limit, and the worst cases of many dependencies add up to far longer."""
 
+_HANGS_PER_ROUTE = 2
+"""A route without timeouts hangs twice: when the dependency stops responding, and when it is unreachable."""
+
+_FAILED_RECOVERIES = 4
+"""The time limit allows for three failed recoveries of a running replica, and one of a newly started replica."""
+
 _LIFECYCLE_WRITES = 3000
 """For the startup or the shutdown test: 150 s of their traffic, which allows for late readiness and a fix's trial."""
 
@@ -239,10 +245,10 @@ class Plan(Value):
         if self.options.max_writes:
             return self.options.max_writes
 
-        # Without either test, a replica may still be started to look for dependencies.
+        # Count at least one: even without a startup or shutdown test, a replica may start to look for dependencies.
         lifecycle_tests = max(1, len({STARTUP, SHUTDOWN}.intersection(self.names)))
         dependency_tests = len(self.testable)
-        if self.watches_connections:  # which may reveal a first dependency
+        if self.watches_connections:  # the replica's connections may reveal a dependency to test
             dependency_tests = max(1, dependency_tests)
 
         usual_writes = self.settings.rate * self.expected_for(DEPENDENCY) + self.settings.burst
@@ -300,6 +306,7 @@ class Plan(Value):
             yield from self._notes_on_dependencies()
 
     def _notes_on_dependencies(self) -> Iterator[str]:
+        """Yield notes on what the dependency tests do, and a warning if the time limit cannot cover them all."""
         scope = f"try only {', '.join(self.failures)}" if self.failures else f"refuse connections for {self._outage} s"
         yield Detail(
             f"Dependency tests send at most {self.settings.rate:g} requests a second, "
@@ -325,19 +332,29 @@ class Plan(Value):
             )
 
     def _limit_for(self, dependencies: int) -> float:
+        """Return the time limit, in seconds, for a run that tests this many dependencies."""
         if self.settings.timeout:
             return self.settings.timeout.total_seconds()
-        hang = self.settings.hang.total_seconds()
-        reconnect = self.settings.reconnect.total_seconds()
-        routes = len(self.endpoint.paths or self.endpoint.candidates[:1])
-        # Each route may wait in two failures, three kinds of recovery may fail, and a new pod may wait out an outage.
-        # A demotion adds a recovery.
-        waits = 5 if self._may_demote else 4
-        longest = self.expected_for(DEPENDENCY) + 2 * routes * hang + waits * reconnect + self._outage
-        with_controls = 2 * longest  # a control may repeat any experiment
-        needed = _LIFECYCLE_LIMIT + with_controls * dependencies
+
+        # Any experiment may be repeated on a fresh replica, to confirm a finding.
+        per_dependency = 2 * self._slowest_dependency_test
+        needed = _LIFECYCLE_LIMIT + per_dependency * dependencies
         shortest_limit = SHORTEST_TIME_LIMIT.total_seconds()
         return min(max(shortest_limit, needed), _LONGEST_LIMIT)
+
+    @property
+    def _slowest_dependency_test(self) -> float:
+        """The seconds to allow for one dependency's test, if the service is so weak that the test's waits time out."""
+        route_count = len(self.endpoint.paths or self.endpoint.candidates[:1])
+        waiting_for_responses = _HANGS_PER_ROUTE * route_count * self.settings.hang.total_seconds()
+
+        recovery_count = _FAILED_RECOVERIES
+        if self._may_demote:  # the experiment that makes a database read-only also waits for a recovery
+            recovery_count += 1
+        waiting_for_recoveries = recovery_count * self.settings.reconnect.total_seconds()
+
+        waiting_for_start = self._outage  # a replica that starts during an outage may wait until it is over
+        return self.expected_for(DEPENDENCY) + waiting_for_responses + waiting_for_recoveries + waiting_for_start
 
     @property
     def _may_demote(self) -> bool:

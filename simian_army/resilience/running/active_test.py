@@ -77,6 +77,7 @@ class ActiveTest(Struct):
             self.record(experiment, Outcome.unobserved(experiment, not_tested(reason)))
 
     def repeat(self, experiments: Iterable[Experiment]) -> None:
-        """Make the experiments that have the same events as these pending again."""
+        """Queue every experiment that has the same event as one of these to run again, in the original order."""
         events = {experiment.event for experiment in experiments}
-        self.pending = [planned for planned in self._outcomes if planned in self.pending or planned.event in events]
+        all_experiments = self._outcomes.keys()
+        self.pending = [planned for planned in all_experiments if planned in self.pending or planned.event in events]

@@ -72,9 +72,10 @@ def procedure_of(test: ResilienceTest, context: ExperimentContext) -> TestProced
 def run_experiment(
     procedure: TestProcedure, experiment: Experiment, known: Collection[str] = (), *, confirms: bool = True
 ) -> Iterator[Outcome]:
-    """Yield the outcome whenever more is known. The last one is final.
+    """Run an experiment, and yield its outcome whenever more is known. The last outcome is final.
 
-    Without ``confirms``, a finding that needs a repetition is left to the caller.
+    Some findings count only if they recur in a control, which repeats the experiment on a fresh replica. If
+    ``confirms`` is false, the control is left to the caller. ``known`` has the IDs of the confirmed weaknesses.
     """
     context = procedure.context
     outcome = Outcome.unobserved(experiment, not_tested(UNFINISHED))
@@ -85,7 +86,7 @@ def run_experiment(
             verdicts = judge(experiment.event, observed, context.plan.unobservable)
             with_routes = replace(experiment, routes=experiment.routes or context.paths)
             outcome = Outcome(with_routes, verdicts, observed)
-            yield outcome.interrupted(UNFINISHED)
+            yield outcome.interrupted(UNFINISHED)  # the result to keep if the run stops here
         needs_control = any(verdict.needs_repeat for verdict in outcome.verdicts.values())
         if confirms and needs_control:
             control = _control(procedure, experiment, outcome, known)
@@ -114,15 +115,20 @@ def confirm_stuck(
 
 
 def _control(procedure: TestProcedure, experiment: Experiment, first: Outcome, known: Collection[str]) -> Verdicts:
-    """Repeat an experiment on a fresh replica, and return the verdicts on that."""
+    """Repeat an experiment on a fresh replica to confirm the ``first`` outcome, and return the new verdicts.
+
+    If the first replica was stuck (it failed to recover), try a shorter wait for the recovery first, to save time.
+    ``known`` has the IDs of the weaknesses that are already confirmed.
+    """
     known = {*known, *failures_in(first.verdicts)}
     recovery_seconds = experiment.conditions.reconnect or 0.0
     if first.is_stuck and recovery_seconds > SHORT_CONTROL:
         short_conditions = replace(experiment.conditions, reconnect=SHORT_CONTROL)
         verdicts = _repeat(procedure, replace(experiment, conditions=short_conditions), known)
-        recoveries = [verdicts[name] for name, verdict in first.verdicts.items() if verdict.is_stuck]
-        # A pool that is only partly stuck can need the full time to show that.
-        is_conclusive = all(verdict.is_stuck or not verdict.is_missing for verdict in recoveries)
+        stuck_checks = [name for name, verdict in first.verdicts.items() if verdict.is_stuck]
+        new_verdicts = [verdicts[name] for name in stuck_checks]
+        # The short wait may give no result, for example if only part of a connection pool is stuck.
+        is_conclusive = all(verdict.is_stuck or not verdict.is_missing for verdict in new_verdicts)
         if is_conclusive:
             return verdicts
     return _repeat(procedure, experiment, known)

@@ -43,7 +43,7 @@ def try_fixes(procedure: TestProcedure, outcomes: Sequence[Outcome], known: Coll
     before = combine(outcomes)
     weaknesses = failures_in(before)
     working_fixes: tuple[Fix, ...] = ()
-    fixed: tuple[str, ...] = ()
+    fixed: tuple[str, ...] = ()  # the weaknesses that ``working_fixes`` have removed
     for name in weaknesses:
         check = all_checks()[name]
         if not check.fix or name in fixed:
@@ -63,9 +63,11 @@ def try_fixes(procedure: TestProcedure, outcomes: Sequence[Outcome], known: Coll
             yield FixResult(name, fix, problem=problem)
             continue
 
+        # The fix works. It may also have removed other weaknesses, which then need no fix of their own.
         working_fixes = fixes
         fixed = tuple(weakness for weakness in weaknesses if _is_fixed(weakness, outcomes, retests))
-        remaining = tuple(weakness for weakness in weaknesses | failures_in(after) if weakness not in fixed)
+        old_and_new_weaknesses = weaknesses | failures_in(after)
+        remaining = tuple(weakness for weakness in old_and_new_weaknesses if weakness not in fixed)
         changes = " and ".join(change.summary for change in fixes)
         evidence = f"with {changes} it {after[name].evidence}"
         patch = replace(patch, verified=evidence, fixed=fixed, remaining=remaining, caveat=check.caveat)
@@ -75,7 +77,11 @@ def try_fixes(procedure: TestProcedure, outcomes: Sequence[Outcome], known: Coll
 def _retest(
     procedure: TestProcedure, fixes: tuple[Fix, ...], outcomes: Sequence[Outcome], names: set[str]
 ) -> tuple[list[Outcome], list[Outcome]]:
-    """Return the outcomes of the experiments that showed these weaknesses, and of a start if the fixes affect it."""
+    """Apply the fixes, and repeat the experiments that showed the weaknesses in ``names``.
+
+    Return the new outcomes of those experiments, and the outcomes of a new startup test. Startup is retested only if a
+    fix affects the readiness probe, and then any start without the dependency is repeated too.
+    """
     affects_start = any(isinstance(fix, TcpProbe) and fix.probe == "readiness" for fix in fixes)
     to_repeat = _showing(outcomes, names)
     if affects_start:
@@ -123,6 +129,7 @@ def _why_rejected(name: str, before: Verdicts, after: Verdicts, known: Collectio
     """Return why a fix must not be suggested: it did not remove its weakness, or it caused another one."""
     new_weaknesses = [other for other in failures_in(after) if other not in known]
     if not after[name].rules_out:
+        # If the retest found a new weakness, that is the more likely explanation.
         cause = new_weaknesses[0] if new_weaknesses else name
         return after[cause].evidence
 

@@ -89,7 +89,8 @@ class ParallelRun:
         tests = sorted(self.report.tests, key=lambda test: not test.dependency)
         with self._pool:
             for test in tests:
-                is_due = test.dependency in testable if test.dependency else test.name != STARTUP
+                # The startup test has already run, on the first replica.
+                is_due = (test.dependency in testable) if test.dependency else (test.name != STARTUP)
                 if is_due and first.has_served:
                     self._submit(partial(self._run_test, test))
             while self._jobs:  # a running job may submit further ones
@@ -139,10 +140,10 @@ class ParallelRun:
             self._carry_out(active_test, procedure, list(active_test.pending))
             return
 
-        refusals = []
+        refusals = []  # these refuse connections to the dependency, which shows the routes that need it
         on_this_replica = []
         independent = []
-        after_refusal = []  # these need to know what the refusal shows
+        after_refusal = []  # these need their own replica, and the result of the refusals
         for experiment in active_test.pending:
             failure = procedure.failures[experiment.event]
             if failure.is_refusal:
@@ -224,15 +225,18 @@ class ParallelRun:
 
 
 def could_be_load(outcome: Outcome) -> bool:
-    """Return whether other replicas could explain a finding, or why a check was not tested."""
-    load_sensitive = failures_in(outcome.verdicts).keys() - _NOT_FROM_LOAD
-    if load_sensitive or _unconfirmed(outcome):
+    """Return whether the load from parallel replicas could explain a finding or a missing verdict in this outcome."""
+    load_sensitive_weaknesses = failures_in(outcome.verdicts).keys() - _NOT_FROM_LOAD
+    if load_sensitive_weaknesses or _unconfirmed(outcome):
         return True
+
     observed = outcome.observed
     if isinstance(observed, Outage):
-        if observed.is_probe_removed:  # because of a restart that may not be confirmed
+        # The liveness probe was removed after it restarted the replica, and load may have caused that restart.
+        if observed.is_probe_removed:
             return True
-        if observed.usage.no_route and not outcome.problem:  # it would be the same alone
+        # If no route uses the dependency, the same verdicts would be missing without any load.
+        if observed.usage.no_route and not outcome.problem:
             return False
     return any(verdict.is_missing for verdict in outcome.verdicts.values())
 

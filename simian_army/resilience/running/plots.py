@@ -49,6 +49,7 @@ def _startup(startup: Startup) -> Iterator[Plot]:
 
 
 def _shutdown(shutdown: Shutdown) -> Plot:
+    """Plot the requests around a shutdown, marking the deletion, the end of the drain, and the exit or kill."""
     deleted = shutdown.deleted
     termination = shutdown.termination
     marks = {"deletion": deleted, "drained": deleted + shutdown.drain}
@@ -77,7 +78,7 @@ def _failure(stage: str, routes: Sequence[Route], period: Period, recovery: Peri
     """Plot the routes that were requested during a failure: before it, during it, and in the recovery."""
     requested = {request.route for request in period.requests}
 
-    # The lead-in shows these routes when healthy, so it starts after the last trace of the previous failure.
+    # The plot opens with healthy traffic, so skip everything up to the last request that an earlier failure affected.
     before = [request for request in period.before if request.route in requested]
     routes_by_index = _by_index(routes)
     affected = [request for request in before if period.affects(routes_by_index[request.route], request)]
@@ -110,7 +111,11 @@ def _effects(period: Period) -> dict[str, float]:
 
 
 def _plot(stage: str, routes: Sequence[Route], requests: Sequence[Request], marks: Mapping[str, float]) -> Plot:
-    """Count the requests in buckets. The first mark is the origin, and a time of 0 stands for no mark."""
+    """Return a plot of the requests, counted in time buckets of equal length.
+
+    ``marks`` maps events, such as ``outage``, to their Unix times; 0 means that the event did not happen. The plot's
+    times are relative to an origin, which is the first event in ``marks`` that happened, or else the first request.
+    """
     times = {kind: time for kind, time in marks.items() if time}
     first_request = min(requests).start if requests else 0.0
     origin = next(iter(times.values()), first_request)
@@ -123,7 +128,7 @@ def _plot(stage: str, routes: Sequence[Route], requests: Sequence[Request], mark
     earliest = min(moments) - origin
     latest = max(moments) - origin
     step = _bucket_length(latest - earliest)
-    begin = math.floor(earliest / step) * step
+    begin = math.floor(earliest / step) * step  # rounded down, so that a bucket starts exactly at the origin
     bucket_count = int((latest - begin) / step) + 1
     edges = [origin + begin + step * number for number in range(bucket_count)]
 
@@ -177,7 +182,11 @@ def _most_troubled(counts: Sequence[RouteCounts]) -> tuple[RouteCounts, ...]:
 
 
 def _count_route(route: Route, requests: Sequence[Request], edges: Sequence[float], step: float) -> RouteCounts:
-    """Count one route's requests in the buckets that begin at ``edges``."""
+    """Count one route's successful, failed and waiting requests in each time bucket.
+
+    The buckets begin at ``edges``, and last ``step`` seconds. A request succeeds or fails in the bucket in which it
+    ends. It also counts as waiting in the buckets in which it was overdue and got no response.
+    """
 
     def bucket(time: float) -> int:
         number = int((time - edges[0]) / step)
@@ -197,15 +206,15 @@ def _count_route(route: Route, requests: Sequence[Request], edges: Sequence[floa
             failed[last_bucket] += 1
             failures.append(request)
 
-        overdue = request.start + route.latency + SLOW
-        if overdue <= request.end:
+        overdue_at = request.start + route.latency + SLOW
+        if overdue_at <= request.end:
             waited_until = last_bucket + 1 if is_still_waiting else last_bucket
-            for number in range(bucket(overdue), waited_until):
+            for number in range(bucket(overdue_at), waited_until):
                 waiting[number] += 1
 
     longest = round(max(request.seconds for request in requests), 2)
     error = usual_error(failures) if failures else ""
-    is_persistent = bool(requests[0].position)
+    is_persistent = bool(requests[0].position)  # only requests on a persistent connection have a position
     return RouteCounts(route.path, tuple(ok), tuple(failed), tuple(waiting), longest, error, is_persistent)
 
 
