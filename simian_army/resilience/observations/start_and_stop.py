@@ -183,7 +183,7 @@ class Shutdown(Value):
 
     @property
     def dropped(self) -> list[Request]:
-        """The failed requests of the first route that stopped working for good while clients were still connecting.
+        """The lost requests of the first route that failed permanently while clients were still connecting.
 
         Requests that were cut off in flight are left out, because ``cut_in_flight`` reports them.
         """
