@@ -276,7 +276,8 @@ class Runner(Struct):
         except (Overlapped, *CANNOT_TEST) as error:
             self.cannot_start = str(error)
         self._add_findings(reporter)
-        if self.plan.is_empty:
+        is_explained = self.plan.dependencies and not self.cannot_start  # each untestable one has its own result
+        if self.plan.is_empty and not is_explained:
             self._note(f"No dependency was found to test: {self.cannot_start or 'add --dependency HOST:PORT'}.")
         self._update()
 
