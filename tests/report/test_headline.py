@@ -8,7 +8,8 @@ import pytest
 from simian_army.actions.report import Format, write
 from simian_army.cli.common.fail_on import FailTestOn, Strictness
 from simian_army.cli.common.result import print_result
-from simian_army.cli.resilience.printer import ProgressPrinter, as_document
+from simian_army.cli.resilience.document import as_document
+from simian_army.cli.resilience.printer import ProgressPrinter
 from simian_army.core.resilience.discovery import Source
 from simian_army.core.resilience.experiments import Conditions, Experiment, ExperimentResult
 from simian_army.core.resilience.model import (

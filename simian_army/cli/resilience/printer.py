@@ -1,28 +1,24 @@
-"""Print the results of resilience tests: as text while they run, or as one JSON document."""
+"""Print the results of resilience tests while they run: only the essentials, or with every detail."""
 
 from __future__ import annotations
 
 from datetime import date
 from typing import Any
 
-from msgspec import Struct, field, structs
+from msgspec import Struct, field
 
 from simian_army.actions.resilience.repeats import Repeater
-from simian_army.actions.resilience.workload import patch_yaml
 from simian_army.cli.common import output
 from simian_army.cli.common.events import print_summary
 from simian_army.cli.common.result import COLORS, print_result
-from simian_army.cli.resilience.fixes import manual_section, print_fixes, why_it_matters
+from simian_army.cli.resilience.fixes import print_fixes
 from simian_army.cli.resilience.progress import ProgressLine
 from simian_army.cli.resilience.table import print_table
 from simian_army.core.model import Verdict
-from simian_army.core.resilience.experiments import Experiment
 from simian_army.core.resilience.model import (
     LOST_JOBS,
-    DependencyFacts,
     ResilienceReport,
     ResilienceTest,
-    ResilienceWarning,
     Weakness,
 )
 from simian_army.core.resilience.nouns import CONTAINER
@@ -33,10 +29,8 @@ from simian_army.resilience.replicas.local.service import is_local
 from simian_army.results.denials import without_reasons
 from simian_army.results.model import Result, Word
 from simian_army.results.record import RunRecord
-from simian_army.results.resilience import dependency_table
-from simian_army.results.resilience.discovery import SCHEDULED, discovery_json
-from simian_army.results.resilience.exemptions import accept_command
-from simian_army.results.resilience.result import annotate_command, patch_command
+from simian_army.results.resilience.discovery import SCHEDULED
+from simian_army.results.resilience.result import annotate_command
 from simian_army.results.resilience.skipped_checks import skipped_checks
 from simian_army.results.resilience.untested import PROBE_CHECKS
 
@@ -179,26 +173,6 @@ def ineligible_json(denial: Verdict, remedy: str) -> dict[str, Any]:
     return {"guard": denial.guard, "reason": denial.reason, "remedy": remedy, "notes": notes}
 
 
-def as_document(name: str, record: RunRecord, found: Result, today: date) -> dict[str, Any]:
-    """Return the output of ``simian test --json``."""
-    report = next(iter(record.test_reports), ResilienceReport(""))
-    return {
-        "verdict": found.as_json(),
-        "complete": found.is_complete,
-        "run": record.run,
-        "workload": report.name or name,
-        "revision": report.revision,
-        "notes": report.notes,
-        "expected_seconds": report.expected,
-        "tests": list(map(_test_json, report.tests)),
-        "weaknesses": [_weakness_json(report, test, each, today) for test in report.tests for each in test.weaknesses],
-        "warnings": [_warning_json(test, warning) for test in report.tests for warning in test.warnings],
-        "dependencies": [_dependency_json(report, test) for test in report.tests if test.dependency],
-        "discovery": discovery_json(report),
-        "writes": structs.asdict(report.writes) if report.writes else None,
-    }
-
-
 def _has_confirmed_weaknesses(test: ResilienceTest) -> bool:
     # Until its one experiment has ended, a shutdown test may revise a weakness. A dependency test only adds more.
     return bool(test.weaknesses and (test.dependency or test.experiments))
@@ -261,54 +235,3 @@ def _summarise_inapplicable(report: ResilienceReport, options: TestOptions) -> N
     remedy = f" (some need {' or '.join(missing)})" if needs_probes else ""
     verb = "does" if len(ids) == 1 else "do"
     _print_labelled("n/a", f"{counted(len(ids), 'check')} {verb} not apply{remedy}; see --verbose")
-
-
-def _test_json(test: ResilienceTest) -> dict[str, Any]:
-    return {
-        **{key: getattr(test, key) for key in ("name", "dependency", "result", "evidence", "seconds")},
-        "checks": list(map(structs.asdict, test.checks)),
-        "omitted_experiments": test.omitted,
-        "experiments": [
-            _experiment_json(each.experiment)
-            | {"found": each.found, "ruled_out": each.ruled_out, "problem": each.problem}
-            for each in test.experiments
-        ],
-    }
-
-
-def _warning_json(test: ResilienceTest, warning: ResilienceWarning) -> dict[str, Any]:
-    return structs.asdict(warning) | {"dependency": test.dependency}
-
-
-def _dependency_json(report: ResilienceReport, test: ResilienceTest) -> dict[str, Any]:
-    unmeasured = DependencyFacts(test.dependency, label=test.label or test.dependency, is_worker=report.is_worker)
-    return dependency_table.facts_json(test.facts or unmeasured)
-
-
-def _experiment_json(experiment: Experiment) -> dict[str, Any]:
-    """Return an experiment with every key, whereas its stored form omits defaults."""
-    return structs.asdict(experiment) | {"conditions": structs.asdict(experiment.conditions)}
-
-
-def _weakness_json(report: ResilienceReport, test: ResilienceTest, weakness: Weakness, today: date) -> dict[str, Any]:
-    patch = weakness.patch
-    fix = {
-        "advice": weakness.advice,
-        "verified": patch.verified if patch else "",
-        "command": patch_command(patch) if patch else "",
-        "yaml": patch_yaml(patch) if patch else "",
-        "caveat": patch.caveat if patch else "",
-    }
-    return {
-        "id": weakness.id,
-        "test": test.name,
-        "dependency": test.dependency,
-        "exempt": weakness.exempt,
-        "evidence": weakness.evidence,
-        "experiments": list(map(_experiment_json, weakness.experiments)),
-        "why": why_it_matters(weakness),
-        "manual": manual_section(weakness),
-        "fix": fix,
-        "retest": {"fixed": patch.fixed, "remaining": patch.remaining} if patch else None,
-        "exempt_command": accept_command(report, weakness, today),
-    }

@@ -23,8 +23,9 @@ from simian_army.cli.common import output
 from simian_army.cli.common.options import DEFAULT_CONFIG
 from simian_army.cli.common.report_files import save_reports
 from simian_army.cli.common.result import print_result
+from simian_army.cli.resilience.document import as_document
 from simian_army.cli.resilience.personal import config_for_test
-from simian_army.cli.resilience.printer import ProgressPrinter, as_document, ineligible_json, print_ineligible
+from simian_army.cli.resilience.printer import ProgressPrinter, ineligible_json, print_ineligible
 from simian_army.cli.resilience.still_open import print_still_open
 from simian_army.core.clock import SystemClock
 from simian_army.core.errors import UsageError

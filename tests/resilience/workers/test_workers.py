@@ -5,7 +5,7 @@ from datetime import date
 import pytest
 
 from simian_army.actions.resilience.resolution import resolve
-from simian_army.cli.resilience.printer import as_document
+from simian_army.cli.resilience.document import as_document
 from simian_army.resilience.harness.messages import FAIL_OVER
 from simian_army.resilience.observations.lifecycle import Launcher
 from simian_army.resilience.planning.options import TestOptions
