@@ -44,7 +44,7 @@ def test_configuration_for_teams_works(tmp_path):
 @pytest.mark.parametrize("page", ["guides/test-dependencies.md", "guides/fix-a-weakness.md"])
 def test_commands_of_the_next_guides_plan_a_test(page, tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    commands = [each for each in guides.commands(page) if each[0] == "simian"]
+    commands = [command for command in guides.commands(page) if command[:3] == ["simian", "test", "shop/web"]]
     assert commands
     with open_shop(tmp_path) as shop:
         guides.name_contexts(tmp_path, {"my-context": shop})
