@@ -140,6 +140,7 @@ class BlackoutSection(Section):
 
     @model_validator(mode="after")
     def _check_keys(self) -> BlackoutSection:
+        """Require at least one condition, and check that ``refresh`` and ``stale`` suit the ``ical`` calendar."""
         if not any(getattr(self, word) for word in WORDS):
             raise ValueError(f"the blackout has no conditions: set {', '.join(WORDS[:-1])} or {WORDS[-1]}")
         if self.ical is None:
@@ -214,7 +215,8 @@ def _check_calendar(name: str, windows: Sequence[BlackoutSection]) -> Iterator[t
 
 
 def _check_ical_location(ical: str) -> None:
-    if ical and not any(split_url(ical)):
+    """Raise ``ValueError`` unless ``ical`` is a file path, or an http, https or file URL."""
+    if ical and not any(split_url(ical)):  # all parts are empty if the URL cannot be parsed
         raise ValueError("the URL has an invalid host or port: use https://HOST/PATH")
     scheme, separator, rest = ical.partition("://")
     if not separator:  # a file path

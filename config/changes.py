@@ -77,7 +77,7 @@ class ConfigWatcher:
         before = self._secrets.loaded
         active = self.loaded.settings
         changed = self._secrets.read()
-        if changed is before:
+        if changed is before:  # there is nothing new to load
             return
         try:
             _expect_same_key(changed, self.loaded)

@@ -156,11 +156,14 @@ def load_gameday(path: Path, known: KnownNames) -> GameDayPlan:
             [Mistake(str(file.path), line_of(lines, where), where, message, hint) for where, message, hint in problems]
         )
     steps = tuple(_step(step, known) for step in game_day.steps)
-    return GameDayPlan(game_day.name, str(file.path), hashlib.sha256(text.encode()).hexdigest(), steps, text=text)
+    digest = hashlib.sha256(text.encode()).hexdigest()
+    return GameDayPlan(game_day.name, str(file.path), digest, steps, text=text)
 
 
 def steady_states_of(plan: GameDayPlan) -> dict[int, dict[str, SteadyStateSection]]:
-    """Return a game day's probes by step number. Steps start at 1; key 0 holds the top-level probes.
+    """Parse a game day's text again, this time with its secrets, and return its probes by step number.
+
+    Steps start at 1, and key 0 holds the top-level probes. Steps without probes are left out.
 
     Raises:
         ConfigError: the file is invalid. The message lists every error.

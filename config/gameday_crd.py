@@ -114,13 +114,14 @@ def _class_schema(kind: Any) -> dict[str, Any]:
 
 
 def _section_schema(section: type[Section]) -> dict[str, Any]:
+    """Return a section's OpenAPI schema, without the keys that only monkeys support."""
     fields = [field for field in fields_of(section).values() if field.alias not in FOR_MONKEYS]
     properties = {}
     for field in fields:
         schema = _schema(field.annotation)
         is_free_text = schema["type"] == "string" and "enum" not in schema
         limit = {"maxLength": LONGEST_TEXT} if is_free_text else {}
-        properties[field.alias] = limit | schema | _notes(field, schema)
+        properties[field.alias] = limit | schema | _notes(field, schema)  # a field's own limit wins
     required = [field.alias for field in fields if field.default is REQUIRED]
     return _object(section, properties) | ({"required": required} if required else {})
 

@@ -86,6 +86,7 @@ def _leaves_namespace(monkey: Any) -> str:
         return "injects no faults"
     for fault in monkey.plugin.needs.faults:
         plugin = installed("fault").get(fault)
+        # A fault that needs permission to list pods in all namespaces is one that affects a whole node.
         lists_pods_everywhere = plugin and ("list", "", "pods", "") in plugin.options.granted_everywhere()
         if lists_pods_everywhere:
             return f"injects {fault}, which affects a whole node, including pods in other namespaces"

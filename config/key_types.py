@@ -102,10 +102,11 @@ def _check_kubernetes_names(patterns: tuple[str, ...]) -> tuple[str, ...]:
 
 def _suggest_pattern(pattern: str) -> str:
     """Suggest a list if an invalid pattern holds several names, and otherwise the closest valid pattern."""
-    names = re.split(r"(?<!!)[\s,;]+", pattern)
+    names = re.split(r"(?<!!)[\s,;]+", pattern)  # split at spaces, commas and semicolons, but not right after a "!"
     if len(names) > 1:
         return f"use [{', '.join(names)}]"
 
+    # Replace anything other than a name's characters and wildcards with a hyphen.
     corrected = re.sub(r"[^a-z0-9.*?\[\]]+", "-", typed(pattern).lower()).strip("-")
     if pattern.startswith("!"):
         corrected = f'"!{corrected}"'  # without quotes, YAML reads ! as a tag

@@ -171,33 +171,39 @@ class _Document(Value):
     sends_notices: bool = True
 
     def validate(self) -> LoadedConfig:
+        """Insert the secrets and validate the settings. Raise one ``ConfigError`` that lists every error."""
         path = self.path
         lines = self.lines
-        mistakes = list[Mistake]()
+        mistakes = list[Mistake]()  # the resolver adds an error for each reference that it cannot read
         resolved = _ReferenceResolver(path, lines, mistakes, self.sends_notices).insert(self.values)
         try:
             settings = read_section(Settings, resolved, self.vet)
         except LocatedError as error:
+            # A key with an unreadable secret already has an error, so do not report it twice.
             unreadable = [mistake.path for mistake in mistakes]
             located = locate(error, path, lines)
             mistakes += [mistake for mistake in located if not _is_about(mistake.path, unreadable)]
         if mistakes:
             raise ConfigError(sorted(mistakes, key=lambda mistake: mistake.line))
-        shown = json.dumps(settings.model_dump(), sort_keys=True)
-        secrets = tuple(path.parent / name for kind, name in _REFERENCE.findall(self.text) if kind == "file")
-        return LoadedConfig(settings, path, hashlib.sha256(shown.encode()).hexdigest(), lines, secrets, self)
+
+        without_secrets = json.dumps(settings.model_dump(), sort_keys=True)
+        digest = hashlib.sha256(without_secrets.encode()).hexdigest()
+        secret_files = tuple(path.parent / name for kind, name in _REFERENCE.findall(self.text) if kind == "file")
+        return LoadedConfig(settings, path, digest, lines, secret_files, self)
 
     def monkeys(self) -> tuple[MonkeyEntry, ...]:
-        unreadable = list[Mistake]()
+        """Validate the file and return its monkeys, skipping any monkey or section with an unreadable secret."""
+        unreadable = list[Mistake]()  # the resolver adds an error for each reference that it cannot read
         resolved = _ReferenceResolver(self.path, self.lines, unreadable).insert(self.values)
-        left_out = {_part_of(mistake.path) for mistake in unreadable}
+        left_out = {_part_of(mistake.path) for mistake in unreadable}  # such as "safety" or "monkeys[0]"
         try:
-            read_section(Settings, resolved, self.vet)
+            read_section(Settings, resolved, self.vet)  # only to find errors in the other parts
         except LocatedError as error:
             located = locate(error, self.path, self.lines)
             mistakes = [mistake for mistake in located if _part_of(mistake.path) not in left_out]
             if mistakes:
                 raise ConfigError(mistakes) from error
+
         entries = resolved.get("monkeys", ()) if "monkeys" not in left_out else ()
         readable = [entry for number, entry in enumerate(entries) if f"monkeys[{number}]" not in left_out]
         return tuple(read_section(MonkeyEntry, entry, self.vet) for entry in readable)

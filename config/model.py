@@ -175,9 +175,9 @@ class Section:
     plugin: Any
     """The monkey instance that was created during validation, or None if this section does not configure a monkey."""
 
-    def __init__(self, given: frozenset[str]) -> None:
-        """Create an empty section for ``config/reading.py`` to fill in. ``given`` names the keys that the file sets."""
-        object.__setattr__(self, "model_fields_set", given)
+    def __init__(self, keys_set: frozenset[str]) -> None:
+        """Create an empty section for ``config/reading.py`` to fill in. ``keys_set`` are the keys in the file."""
+        object.__setattr__(self, "model_fields_set", keys_set)
         object.__setattr__(self, "plugin", None)
 
     def __setattr__(self, name: str, value: Any) -> None:
@@ -219,11 +219,11 @@ class Section:
 def _shown(value: Any) -> Any:
     """Convert a value to a type that msgspec supports, leaving out any secrets."""
     if not isinstance(value, Section):
-        return str(value)
+        return str(value)  # a SecretStr becomes asterisks
     fields = fields_of(type(value))
     shown = dict(vars(value))
     for name, field in fields.items():
-        if field.shown and shown.get(name):
+        if field.shown and shown.get(name):  # `field.shown` is a function that redacts the value
             shown[name] = field.shown(shown[name])
     return shown
 
@@ -263,6 +263,7 @@ def fields_of(section: type[Section]) -> dict[str, FieldInfo]:
             continue
         field = _declaration(section, name)
         alias = field.alias or name
+        # A key is also accepted under its former names, and `on` as "true", which is how YAML 1.1 tools rewrite it.
         older = [key for key, today in KEYS.get(owner.__name__, {}).items() if today == alias]
         keys = (alias, *older, ON) if alias == "on" else (alias, *older)
         fields[name] = replace(field, alias=alias, keys=keys, section=owner, hint=hint)
@@ -278,10 +279,14 @@ def keys_of(fields: Iterable[FieldInfo]) -> set[str]:
 
 
 def _declaration(section: type[Section], name: str) -> FieldInfo:
-    """Return an attribute's closest ``Field``. A plain value, such as a subclass's override, sets only the default."""
-    values = [vars(owner)[name] for owner in section.__mro__ if name in vars(owner)]
+    """Return the ``Field`` that declares an attribute, in the section or in its closest base class.
+
+    A plain value, as in ``timeout = 5``, replaces only the field's default.
+    """
+    values = [vars(owner)[name] for owner in section.__mro__ if name in vars(owner)]  # subclass first
     field = next((value for value in values if isinstance(value, FieldInfo)), FieldInfo())
-    if values and values[0] is not field:
+    has_plain_value = values and values[0] is not field
+    if has_plain_value:
         return replace(field, default=values[0])
     return field
 

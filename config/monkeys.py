@@ -275,6 +275,7 @@ def _check_query(value: str) -> str:
 
 
 def _check_owners(value: Names) -> Names:
+    """Reject an owner kind that looks like a misspelling or an abbreviation of a well-known one."""
     known = {name.casefold(): name for name in OWNERS}
     for pattern in value:
         word = pattern.removeprefix("!")

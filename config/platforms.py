@@ -315,11 +315,12 @@ class Platforms(Section):
 
         for number, pattern in enumerate(patterns):
             name = pattern.removeprefix("!")
+            # Match in both directions, because a scope may have a wildcard too, as in */eu-west-1.
             if any(fnmatchcase(scope, name) or fnmatchcase(name, scope) for scope in scopes):
                 continue
             without_account = pattern.rpartition("/")[2]
             if pattern.startswith("!") and "*" in without_account:
-                continue  # excluding all of a kind is valid even if none exists yet
+                continue  # an exclusion such as !us-* is valid even if it matches nothing yet
 
             choices = dict.fromkeys(scope.rpartition("/")[2] for scope in scopes)
             problem = f"{name.removeprefix('*/')} is not listed in platforms.{platform}"

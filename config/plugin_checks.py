@@ -45,8 +45,10 @@ def check_use(kind: str, name: str, arguments: Mapping[str, Any], on: str = "") 
     # error: the agent starts without it, so that it can still revert held faults.
     if kind == "fault" or plugin.make is None:
         return None
+
     created, problems = try_to_create(plugin, arguments, on)
     if problems:
+        # For a key that belongs next to `with` rather than inside it, suggest moving the key.
         beside = _keys_beside(kind)
         raise _located([(key, text, BESIDE if key in beside else hint) for key, text, hint in problems])
     if kind != "monkey":
@@ -66,13 +68,17 @@ def _fault_problems(plugin: Plugin, monkey: Monkey, arguments: Mapping[str, Any]
         _check_implied_faults(plugin, arguments, monkey.needs.faults, on)
         return [(_key_of(arguments, fault), text, hint) for fault, text, hint in unusable]
     if default_fault_of(plugin.make, on):
+        # The monkey builds its fault's parameters from its own arguments, so check a fault that it proposes. If an
+        # error has no key, blame the argument that its message mentions.
         refused = _refused_by_fault(monkey)
         return [(key or _first_named(text, arguments), text, hint) for key, text, hint in refused]
     return list(_wrong_params(arguments))
 
 
 def _check_implied_faults(plugin: Plugin, arguments: Mapping[str, Any], faults: Sequence[str], on: str) -> None:
-    """Blame ``on`` if the monkey's own fault needs another platform, since the user did not name that fault.
+    """Report unusable ``faults`` as an error in the key ``on``, if the monkey chose them rather than the user.
+
+    Do nothing if the user named a fault, or if one is not installed. The caller reports those errors.
 
     Raises:
         LocatedError: the monkey cannot run on this platform as it is configured.
@@ -81,6 +87,7 @@ def _check_implied_faults(plugin: Plugin, arguments: Mapping[str, Any], faults: 
     if names_a_fault or any(fault not in installed("fault") for fault in faults):
         return
 
+    # Suggest the platforms for which the monkey has a default fault, or else those that its faults need.
     platforms: Collection[str] = plugin.make.default_faults if isinstance(plugin.make, HasDefaultFaults) else ()
     if not platforms:
         platforms = {installed("fault")[fault].options.platform for fault in faults} - {"", on}

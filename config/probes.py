@@ -221,6 +221,7 @@ class ProbeSection(Section):
 
     @model_validator(mode="after")
     def _check_keys(self) -> ProbeSection:
+        """Require exactly one kind of probe, with all the keys that this kind needs and none that it does not use."""
         kinds = [kind for kind in self.KEYS if getattr(self, kind)]
         if len(kinds) != 1:
             raise ValueError(f"specify exactly one of {', '.join(self.KEYS)} (found {' and '.join(kinds) or 'none'})")
@@ -247,7 +248,7 @@ class ProbeSection(Section):
 
     @property
     def seconds(self) -> float:
-        """Return the timeout for a single check, in seconds."""
+        """Return the timeout for a single check, in seconds. The default is longer for CloudWatch, a remote API."""
         if self.timeout:
             return self.timeout.total_seconds()
         return 5.0 if self.cloudwatch else 2.0

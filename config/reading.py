@@ -70,11 +70,11 @@ def read_section(kind: type[S], values: object, vet: Vet = allow_any_plugin) -> 
 def _read_keys(kind: type[Section], values: Mapping[str, Any], vet: Vet) -> dict[str, Any]:
     """Return each key's validated value, or its default, by attribute name."""
     unknown = _unknown_keys(values, fields_of(kind).values())
-    misspelled = {meant for meant, _ in unknown.values()}
+    intended_keys = {meant for meant, _ in unknown.values()}  # what the unknown keys probably stand for
     validated = dict[str, Any]()
     mistakes = list[Found]()
     for name, field in fields_of(kind).items():
-        spellings = [key for key in field.keys if key in values]
+        spellings = [key for key in field.keys if key in values]  # a renamed key has several spellings
         key = spellings[0] if spellings else field.alias
         is_optional_section = field.default == {}  # if omitted, it is read as an empty section
         try:
@@ -83,7 +83,7 @@ def _read_keys(kind: type[Section], values: Mapping[str, Any], vet: Vet) -> dict
                 validated[name] = _read_key(kind, name, values.get(key, {}), ValidationInfo(vet, validated))
             elif field.default is not REQUIRED:
                 validated[name] = field.default
-            elif key not in misspelled:  # otherwise it is reported once, as an unknown key
+            elif key not in intended_keys:  # otherwise it is reported once, as an unknown key
                 mistakes.append((key, "is missing", _example(field)))
         except ValueError as error:
             mistakes += [_explain(mistake, field) for mistake in _below(key, error)]
@@ -123,17 +123,20 @@ def _meant(key: str, fields: Collection[FieldInfo]) -> tuple[str, str]:
     guess.
     """
     names = [field.alias for field in fields]
+
+    # Does the key belong in a nested section?
     for field in fields:
         for section in _sections_in(field.annotation):
             if any(key in inner.keys for inner in fields_of(section).values()):
                 return f"{field.alias}.{key}", f"did you mean {field.alias}.{key}?"
+
     key = key.lower()
     has_plugin_parameters = "with" in names
     if has_plugin_parameters and not suggest(key, names):
         return "", f"plug-in parameters belong under `with`; {suggest_or_list(key, names)}"
 
     # If the key resembles an older name, suggest that field's current name.
-    renamed = [field.alias for field in fields if suggest(key, field.keys[1:])]
+    renamed = [field.alias for field in fields if suggest(key, field.keys[1:])]  # keys[0] is the current name
     name = renamed[0] if renamed else key
     return closest(name, names), suggest_or_list(name, names)
 
@@ -211,6 +214,7 @@ def _read_optional(parts: Sequence[Any], value: Any, vet: Vet) -> Any:
 
 
 def _read_list(parts: Sequence[Any], value: Any, vet: Vet) -> tuple[Any, ...]:
+    """Validate each item of a list. ``parts`` are the arguments of the type ``tuple[ITEM, ...]``."""
     if isinstance(value, Mapping):
         raise WrongValue("must be a list: begin each entry with a dash (-)")
     if not isinstance(value, list | tuple):

@@ -130,7 +130,7 @@ class Schedule(Section):
         if not isinstance(values, Mapping) or "every" in values:
             return values
         before, marker, interval = str(values.get("cron")).strip().partition("@every ")
-        if before or not marker:
+        if before or not marker:  # it does not start with "@every "
             return values
         others = {key: value for key, value in values.items() if key != "cron"}
         return {**others, "every": interval}
@@ -275,7 +275,9 @@ class MonkeyEntry(Section):
 
     @model_validator(mode="after")
     def _check_monkey(self, info: ValidationInfo) -> MonkeyEntry:
-        object.__setattr__(self, "plugin", info.check_plugin("monkey", self.use, self.with_, self.on))
+        """Create the monkey's plug-in, store it as ``self.plugin``, and check that the other keys suit it."""
+        plugin = info.check_plugin("monkey", self.use, self.with_, self.on)
+        object.__setattr__(self, "plugin", plugin)  # a section is otherwise immutable
         if mistakes := [*self._section_mistakes(), *self._fault_mistakes(), *self._unsupported_keys()]:
             raise LocatedError(mistakes)
         return self
@@ -459,6 +461,7 @@ class Settings(Section):
 
     @model_validator(mode="after")
     def _check_monkeys(self) -> Settings:
+        """Check the monkeys and probes against the rest of the configuration, and report all errors together."""
         names = [monkey.name for monkey in self.monkeys]
         mistakes = [
             (f"monkeys[{number}].name", f"two monkeys are named {name}", "names must be unique")
@@ -491,7 +494,10 @@ class Settings(Section):
                 yield f"monkeys[{number}].announce", "no notifier is configured to send announcements", hint
 
     def _unmatched_scopes(self, probes: Mapping[str, ProbeSection]) -> Iterator[tuple[str, str, str]]:
-        """Yield an error for each region or endpoint that a monkey or probe names, but ``platforms`` does not."""
+        """Yield an error for each pattern that matches nothing in ``platforms``.
+
+        The patterns are a monkey's AWS regions and toxiproxy endpoints, and a probe's AWS regions.
+        """
         for number, monkey in enumerate(self.monkeys):
             key = f"monkeys[{number}].select"
             yield from self.platforms.unmatched("aws", f"{key}.regions", monkey.select.regions)

@@ -31,12 +31,15 @@ NO_SCOPE = ""
 
 
 def _wrong_kinds(section: schema.MonkeyEntry, monkey: Monkey, kinds: FaultKinds) -> Iterator[tuple[str, str]]:
-    """Yield ``(message, suggestion)`` for each error in ``select.kinds``."""
+    """Yield ``(message, suggestion)`` for each error in ``select.kinds``.
+
+    The monkey must support every listed kind, and each of its faults must support at least one of them.
+    """
     needs = needs_of(monkey, section.on)
     selected = section.select.kinds
     kinds_by_fault = {fault: kinds.options[fault].target_kinds for fault in needs.faults}
     kinds_of_faults = list(chain.from_iterable(kinds_by_fault.values()))
-    supported = list(dict.fromkeys(kinds_of_faults or needs.kinds))
+    supported = list(dict.fromkeys(kinds_of_faults or needs.kinds))  # a monkey without faults declares its own
 
     unsupported = [kind for kind in selected if kind not in supported]
     for kind in unsupported:
@@ -73,7 +76,7 @@ def _check_monkey(
         for problem, hint in _wrong_kinds(section, entry.monkey, kinds):
             yield "select.kinds", problem, hint
 
-    placed_kinds = [selector.kind for selector in entry.selectors if selector.placement]
+    placed_kinds = [selector.kind for selector in entry.selectors if selector.placement]  # by node or zone
     not_on_nodes = [kind for kind in placed_kinds if kind not in KINDS_ON_NODES]
     if not_on_nodes and section.on == PLATFORM:
         key = "select.nodes" if section.select.nodes else "select.zones"
@@ -81,6 +84,7 @@ def _check_monkey(
         yield key, problem, "use `labels`, `names` or `namespaces` instead"
 
     target_kinds = [selector.kind for selector in entry.selectors]
+    # Nodes have no namespace (NO_SCOPE), so reject `namespaces` patterns that would require one.
     if NODE in target_kinds and NO_SCOPE not in Scopes((section.select.namespaces,)):
         problem = "nodes are not namespaced, so `namespaces` would not restrict which nodes are selected"
         hint = "use a separate monkey that selects nodes with `labels`, `names` or `zones`"

@@ -105,15 +105,15 @@ class SteadyStateSection(ProbeSection):
         If ``timeout`` is not set, the default timeout is extended for slow probes. A CloudWatch metric probe gets at
         least 5 s. An HTTP probe gets at least twice its allowed response time (``within``), up to a maximum of 10 s.
         """
-        default = super().seconds
+        seconds = super().seconds  # `timeout` if it is set, and otherwise the default
         if self.timeout:
-            return default
+            return seconds
         if self.cloudwatch_metric:
-            return max(default, 5.0)
+            return max(seconds, 5.0)
         if self.http and self.within:
             twice_allowed = 2 * self.within.total_seconds()
-            return max(default, min(twice_allowed, LONGEST_PAGE.total_seconds()))
-        return default
+            return max(seconds, min(twice_allowed, LONGEST_PAGE.total_seconds()))
+        return seconds
 
     @property
     def keys_for_target(self) -> list[str]:

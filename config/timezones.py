@@ -22,13 +22,15 @@ NOWHERE = {
 
 
 def _check_zone(value: str) -> str:
+    """Accept only a geographic IANA time zone, such as ``Europe/Berlin``."""
     first_part, _, rest = value.partition("/")
     if description := NOWHERE.get(first_part):
         raise _error(f"{value!r} is {description}, not a geographic time zone", _most_similar(rest))
     try:
         ZoneInfo(value)
     except (ZoneInfoNotFoundError, ValueError, OSError) as error:
-        if _OFFSET.fullmatch(value.strip()):  # the similar Etc/GMT+2 is two hours behind UTC, not ahead of it
+        if _OFFSET.fullmatch(value.strip()):
+            # Suggest nothing: the closest name to UTC+2 is Etc/GMT+2, which is two hours behind UTC, not ahead of it.
             raise _error(f"{value!r} is a fixed offset, which ignores daylight saving time", "") from error
         raise _error(f"{value!r} is not an IANA time zone", _most_similar(value)) from error
     return value
@@ -49,13 +51,14 @@ def _most_similar(value: str) -> str:
     wanted = value.strip().replace(" ", "_").casefold()
     known = sorted(name for name in available_timezones() if name.partition("/")[0] not in NOWHERE)
     by_name = {name.casefold(): name for name in known}
-    by_city = {name.rpartition("/")[2].casefold(): name for name in reversed(known)}
+    by_city = {name.rpartition("/")[2].casefold(): name for name in reversed(known)}  # the first zone wins a tie
     if exact := by_name.get(wanted) or by_city.get(wanted):
         return exact
     if not wanted:
         return ""
 
     for zones in (by_name, by_city):
+        # The cutoff is stricter than difflib's 0.6, so that a typo matches but an unrelated name does not.
         if matches := get_close_matches(wanted, zones, n=1, cutoff=0.75):
             return zones[matches[0]]
     return ""

@@ -193,12 +193,15 @@ def _unreadable(path: Path, text: str, error: yaml.YAMLError) -> ConfigError:
         line = text.count("\n", 0, error.position) + 1
         problem = f"invalid YAML: the file contains the control character {error.character:#x}"
         return _error(path, line, problem, "remove the character, or save the file as UTF-8")
+
     problem = str(getattr(error, "problem", None) or error)
     mark = getattr(error, "problem_mark", None)
-    opened = getattr(error, "context_mark", None)
+    opened = getattr(error, "context_mark", None)  # where the unfinished quote, bracket or block begins
     if "end of stream" in problem or "stream end" in problem:  # the opening line is more helpful than the last line
         mark = opened or mark
     line = mark.line + 1 if mark else 0
+
+    # Each of these suggestions is more specific than the one before, and replaces it.
     fix = next((fix for part, fix in _FIXES if part in problem), "")
     if opened and "expected ','" in problem:
         fix = f"add a comma, or close the bracket opened on line {opened.line + 1}"

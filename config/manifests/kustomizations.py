@@ -37,21 +37,26 @@ class Changes(Value):
 
 
 def find_changes(files: Sequence[str]) -> Changes:
-    """Find the kustomization files in ``files``, and return a summary of the patches and other changes in them."""
+    """Find the changes, such as patches, that the kustomizations among ``files`` would apply.
+
+    The result has the paths of the patch files and, if there are changes, a phrase that tells the user how to check
+    them.
+    """
     patches: set[str] = set()
-    changing: list[str] = []
+    folders_to_build: list[str] = []
     kustomizations = [Path(file) for file in files if Path(file).name in NAMES]
     for file in kustomizations:
         content = _read(file)
         changes = list(_changes(content))
         patches.update(normpath(file.parent / path) for path in changes if path)
         if changes and content.get("kind") != "Component":  # a Component cannot be built on its own
-            changing.append(str(file.parent))
-    if not changing:
+            folders_to_build.append(str(file.parent))
+    if not folders_to_build:
         return Changes(frozenset(patches))
-    folder = quote(changing[0]) if len(changing) == 1 else "FOLDER"
+
+    folder = quote(folders_to_build[0]) if len(folders_to_build) == 1 else "FOLDER"
     command = f"to check them, run `kubectl kustomize {folder} | simian conform -f -`"
-    sentence = f"the changes that kustomize would apply in {join_first(changing, NAMED)}; {command}"
+    sentence = f"the changes that kustomize would apply in {join_first(folders_to_build, NAMED)}; {command}"
     return Changes(frozenset(patches), sentence)
 
 
@@ -74,7 +79,7 @@ def _changes(content: dict[str, Any]) -> Iterator[str]:
             continue
         for entry in entries:
             path = entry.get("path") if isinstance(entry, dict) else entry
-            if isinstance(path, str) and "\n" not in path:
+            if isinstance(path, str) and "\n" not in path:  # a string with several lines is an inline patch
                 yield path
             else:
                 yield ""

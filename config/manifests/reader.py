@@ -80,14 +80,14 @@ def read_manifests(paths: Sequence[str]) -> Manifests:
     for path in paths:
         files = _files(path)
         count_before = len(objects) + len(mistakes)
-        changes = Changes() if path in files else find_changes(files)
+        changes = Changes() if path in files else find_changes(files)  # only a directory is searched for patches
         for file in files:
-            if normpath(file) not in changes.patches:
+            if normpath(file) not in changes.patches:  # a patch is not a complete manifest
                 _read_file(file, objects, mistakes)
         is_empty = len(objects) + len(mistakes) == count_before
         if is_empty:  # checking nothing must not look like a clean result
             mistakes.append(Mistake(path, 0, "", "no Kubernetes objects found", _hint_if_empty(path, changes)))
-        elif changes.sentence:
+        elif changes.sentence:  # report that kustomize's changes were not checked
             gaps.append(changes.sentence)
     return Manifests(objects, mistakes, gaps)
 

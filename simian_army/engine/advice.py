@@ -140,11 +140,12 @@ def _owner(target: Target) -> tuple[str, str]:
 
     The owner is preferred because a label on a single pod or instance is lost when that target is replaced.
     """
-    names = group_names(target)
+    names = group_names(target)  # the top-level owner comes first, as SCOPE/KIND/NAME
     owner = names[0].removeprefix(f"{target.scope}/") if names else ""
     kind, _, name = owner.partition("/")
 
-    if target.platform == "aws":  # a level's name is already in the form that the tag command needs
+    # `levels` are the resources whose tags apply to the target. Their names are in the form that a tag command needs.
+    if target.platform == "aws":
         for level in target.levels:
             if level.kind == kind:
                 return level.kind, level.name

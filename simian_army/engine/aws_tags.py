@@ -16,7 +16,7 @@ def tag_command(target: Target, place: tuple[str, str], key: str, value: str | N
     Scaling group, and an ARN for any other resource.
     """
     kind, name = place
-    region = target.scope.partition("/")[2]
+    region = target.scope.partition("/")[2]  # the scope is ACCOUNT/REGION
     tag = {"Key": key, "Value": value} if value else {"Key": key}
     if kind == "instance":
         verb = "create-tags" if value else "delete-tags"
@@ -24,6 +24,7 @@ def tag_command(target: Target, place: tuple[str, str], key: str, value: str | N
     if kind not in ("asg", "AutoScalingGroup"):
         arn = target.id if kind == target.kind else name
         return _in_ecs(region, arn, key, value) if ":ecs:" in arn else _by_arn(kind, region, arn, key, value)
+
     group_tag = {"ResourceId": name, "ResourceType": "auto-scaling-group", **tag}
     if value:
         command = "autoscaling create-or-update-tags --region {} --tags {}"
@@ -44,6 +45,7 @@ def _by_arn(kind: str, region: str, arn: str, key: str, value: str | None) -> st
 
 
 def _in_ecs(region: str, arn: str, key: str, value: str | None) -> str:
+    """Return the command that sets or removes a tag on an ECS resource, or advice if it cannot be tagged."""
     has_old_format = arn.count("/") < 2 and ":cluster/" not in arn  # the long format is TYPE/CLUSTER/NAME
     if has_old_format:
         resource = maybe_quoted(arn.rpartition(":")[2])

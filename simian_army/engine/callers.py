@@ -16,7 +16,11 @@ HIDDEN_GAP = "some workloads or Services could not be listed"
 
 
 def read_callers(context: CheckContext, entry: ConfiguredMonkey, fault: Fault, reach: Sequence[Target]) -> KnownCallers:
-    """Search every managed namespace for a fault's callers. ``reach`` is the fault's blast radius.
+    """Search every managed namespace for the workloads that call what a traffic fault affects.
+
+    ``reach`` is the fault's blast radius. If the monkey is restricted to one namespace (``only_in``), nothing about
+    other namespaces may be revealed: their callers are marked as hidden, and read errors are replaced by a general
+    message.
 
     Raises:
         PlatformError: the callers' labels could not be read.
@@ -25,7 +29,8 @@ def read_callers(context: CheckContext, entry: ConfiguredMonkey, fault: Fault, r
         return KnownCallers()
     target = fault.target
     search = context.find_callers([target] if target.kind == "service" else [target, *reach])
-    # An external host has no pods, so the workloads in its blast radius do not provide it.
+    # The workloads behind the target do not count as its callers. `dependency-latency` has no such workloads, because
+    # it delays an external host.
     providers = () if fault.kind == "dependency-latency" else [target.group, *(pod.group for pod in reach)]
     deadline = context.clock.now() + fault.hold
     members_by_group = _read_members(entry.platform, search.groups.difference(providers))

@@ -173,7 +173,7 @@ def find_reach(context: CheckContext, entry: ConfiguredMonkey, fault: Fault) -> 
         affected |= {other.id: other for other in entry.platform.find(selector)}
 
     others = [other for other in affected.values() if other.id != fault.target.id]
-    return context.kinds.options[fault.kind].mark_swept(fault, others)
+    return context.kinds.options[fault.kind].mark_swept(fault, others)  # flags the DaemonSet pods that it harms
 
 
 def scopes_of(fault: Fault, reach: Sequence[Target]) -> frozenset[str]:

@@ -47,8 +47,9 @@ def check_platforms(context: EngineContext, platforms: Mapping[str, Platform]) -
     findings: dict[tuple[str, str, str], Finding] = {}
     gaps: list[str] = []
     for entry in entries:
-        targets, unreadable = entry.search()
-        selected = screen_targets(context, entry, targets).eligible if read_only else targets
+        listed, unreadable = entry.search()
+        # The guards filter a configured monkey's targets, whereas a default monkey checks everything.
+        selected = screen_targets(context, entry, listed).eligible if read_only else listed
         targets = add_history(context, entry, selected)
         checked |= {target.id: target for target in targets}
         findings |= {_key(finding): finding for finding in _findings(entry.monkey, targets)}

@@ -60,12 +60,12 @@ class Due(Value):
         if not self.groups:
             return proposals
         proposed = list(proposals)
-        round_of = _rounds(proposed, self.groups)
+        round_of = _rounds(proposed, self.groups)  # by index: 0 for a group's first fault, 1 for its second, ...
         overdue = sorted(round_of, key=lambda index: round_of[index])  # stable, so each round keeps its order
         if not want:
             return [proposed[index] for index in overdue]
 
-        front = overdue[:FIRST]
+        front = overdue[:FIRST]  # limited, so that the other groups still get a turn
         rest = sorted(set(range(len(proposed))) - set(front))
         return [proposed[index] for index in (*front, *rest)]
 
@@ -112,13 +112,14 @@ class DueAfter(Value):
 
         due: dict[str, str] = {}
         for limit, monkey in configured:
-            by_monkey = [attempt for attempt in attempts if monkey in ("", attempt.entry)]
-            had_fault = {attempt.group for attempt in by_monkey if attempt.open or now - attempt.at < limit}
+            # Any monkey's fault counts for the fleet's limit, but only its own faults count for a monkey's limit.
+            relevant = [attempt for attempt in attempts if monkey in ("", attempt.entry)]
+            had_fault = {attempt.group for attempt in relevant if attempt.open or now - attempt.at < limit}
             for group in groups:
                 since = opted_in_since.get(group)
                 if since is None or group in had_fault:
                     continue
-                if now - since >= limit:
+                if now - since >= limit:  # a group that opted in only recently is not overdue yet
                     due[group] = _reason(since, limit, monkey)
         return Due(due)
 
@@ -209,12 +210,14 @@ class OptInHistory(Struct):
 
 
 def _event(rule: str, group: str, last: _LastEvent | None, event_factory: EventFactory, entry: str) -> AuditEvent:
+    """Build the event that records a group's opt-in or opt-out. ``last`` is its previous such event, if any."""
     if rule == OPTED_OUT:
         detail = f"{group} opted out"
     elif last:
         detail = f"{group} opted in again"
     else:
         detail = f"{group} opted in"
+    # The key includes the previous event, so that each change has a key of its own.
     key = f"{rule}/{group}/after-{last.seq}" if last else f"{rule}/{group}"
     run = replace(NO_RUN, entry=entry)
     data = FindingData(rule=rule, severity="info", group=group, detail=detail)

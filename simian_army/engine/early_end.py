@@ -115,11 +115,13 @@ def consent_objection(context: CheckContext, entry: ConfiguredMonkey, fault: Fau
         PlatformError: the platform could not be read.
     """
     ends_because = context.kinds.options[fault.kind].ends_because
-    if ends_because and (reason := ends_because(fault)):  # first: it may report an outage that fails the reads below
+    # Run the fault kind's own check first, because it may report an outage that would make the reads below fail.
+    if ends_because and (reason := ends_because(fault)):
         return Reason(Code.DENIED, reason)
     target = entry.platform.read(fault.target)
     if target is None:
         return Reason(Code.DENIED, "the target no longer exists")
+
     callers = reread_callers(entry, fault)
     fault = replace(fault, target=target)
     reach = find_reach(context, entry, fault)
@@ -142,7 +144,7 @@ def consent_objection(context: CheckContext, entry: ConfiguredMonkey, fault: Fau
         return NO_REASON
 
     text = "; ".join(f"{denial.guard}: {explain(denial)}" for denial in denied)
-    for denial in denied:
+    for denial in denied:  # a halt takes precedence over the other denials
         if denial.code in (Code.HALTED, Code.HALT_UNKNOWN):
             return Reason(Code.HALTED, text, scope=denial.scope)
     return Reason(Code.DENIED, text)

@@ -105,24 +105,26 @@ class Engine(Value):
 
     def fire_among(
         self,
-        found: FoundCandidates,
+        listing: FoundCandidates,
         entry: ConfiguredMonkey,
         run: Run,
         on_warnings: ShowWarnings = lambda _target, _warnings: None,
     ) -> Outcome:
         """Run a monkey once, like ``fire``, using targets that were just listed and checked for eligibility."""
         context = self.context
-        run = replace(run, digest=found.digest)
-        selection = select_targets(context, entry, run, found.candidates)
+        run = replace(run, digest=listing.digest)
+        selection = select_targets(context, entry, run, listing.candidates)
         if entry.announced:
             selection = only_announced(context, entry, selection, entry.announced)
         reports_only = not entry.monkey.needs.faults
-        if not record_run(context, run, selection, found.gaps, reports=reports_only):
+        is_new_run = record_run(context, run, selection, listing.gaps, reports=reports_only)
+        if not is_new_run:
             fired_before = f"{entry.name} has already started the run scheduled for {run.at.isoformat()}"
             return Outcome(run, selection.candidates, selection.want, error=fired_before)
+
         selected = SelectedFaults(selection)
         results = list[CheckedFault]()
-        check = partial(self.check, entry, found.neighbours)
+        check = partial(self.check, entry, listing.neighbours)
         for fault in selected:
             checked = check(fault)
             if checked.taken and checked.warnings:
@@ -132,7 +134,7 @@ class Engine(Value):
             results.append(replace(checked, scene=None))  # drop the scene: it holds the whole fault history
 
         if context.leads and not reports_only:
-            record_opt_ins(context, entry, found.candidates, is_complete=found.is_complete)
+            record_opt_ins(context, entry, listing.candidates, is_complete=listing.is_complete)
         record_findings(context, run, selected.findings)
         outcome = Outcome(
             run,
@@ -141,10 +143,10 @@ class Engine(Value):
             results,
             selected.findings,
             reports=reports_only,
-            gaps=found.gaps,
+            gaps=listing.gaps,
         )
         has_result = outcome.taken or outcome.waiting or reports_only
-        if outcome.denied or not has_result:
+        if outcome.denied or not has_result:  # record why faults were denied, or why nothing happened
             record_summary(context, outcome)
         if context.leads:
             context.publish(outcome)
@@ -183,13 +185,15 @@ class Engine(Value):
         if why := self._reason_to_stop(run):
             return checked.denied(fault.kind, why, final=True)
         try:
-            self.fault_holder.ready(fault.kind)  # may take seconds, which must not shorten the hold
+            # This may take seconds, so do it before the fault's duration starts to count.
+            self.fault_holder.ready(fault.kind)
         except Refused as refusal:
             return checked.denied(fault.kind, str(refusal))
 
         peers = checked.scene.peers if checked.scene else ()
         takes_baseline = self.fault_holder.measurements.takes_baseline(run)
         measured = self.fault_holder.measurements.begin(run, fault, peers)
+        # Entering `measured` takes the baseline, if any. `problem` is why the probes do not allow the fault.
         with self.in_flight.under_way(run.id, fault.target.id), measured as problem:
             if why := self._reason_to_stop(run):  # again, because a baseline takes seconds
                 return checked.denied(fault.kind, why, final=True)
@@ -201,6 +205,10 @@ class Engine(Value):
             return self._record_and_inject(run, checked) if checked.taken else checked
 
     def _record_and_inject(self, run: Run, checked: CheckedFault) -> CheckedFault:
+        """Record the intent in the ledger, inject the fault, and start whatever follows the injection.
+
+        Return ``checked``, turned into a denial if the fault was refused at either step.
+        """
         context = self.context
         fault = checked.fault
         held, denials = record_intent(context, run, checked)
@@ -211,14 +219,14 @@ class Engine(Value):
             self.fault_holder.release(held)
             record_withdrawal(context, held, injection.refused)
             return checked.denied(fault.kind, injection.refused)
-        if not injection.done:  # it may have been applied, so the holder already has it
+        if not injection.done:  # the result is unknown; `fault_holder` already tracks the fault in case it was applied
             return checked
 
         if fault.is_test:
             self.fault_holder.tests.start(held)
         elif checked.restarts:
             self._start_restarts(held, checked.restarts)
-        elif not is_followed(context, fault):
+        elif not is_followed(context, fault):  # a slow, irreversible fault is observed in the background instead
             self.fault_holder.expect_effect(held)
             if evidence := observe_effect(context, held, lambda: self.fault_holder.was_stopped(held)):
                 self.fault_holder.note_effect(held, evidence)

@@ -45,18 +45,18 @@ def find_targets(entry: ConfiguredMonkey) -> tuple[list[Target], list[str]]:
     return sorted_by_id(targets), gaps
 
 
-def find_selected(entry: ConfiguredMonkey, name: str, found: Sequence[Target]) -> Target:
-    """Resolve a name typed by a user to one of the targets that the monkey has ``found``.
+def find_selected(entry: ConfiguredMonkey, name: str, targets: Sequence[Target]) -> Target:
+    """Resolve a name typed by a user to one of ``targets``, which the monkey's selectors matched.
 
     Raises:
         UsageError: the name is unknown or ambiguous, or the monkey's selectors exclude the target.
     """
-    if not any(is_called(name, target) for target in found) and _is_excluded(entry, name):
+    if not any(is_called(name, target) for target in targets) and _is_excluded(entry, name):
         raise UsageError(
             f"target {name} exists, but the `select` section of monkey {entry.name} excludes it; "
             "use another monkey, or change that section"
         )
-    return find_by_name(name, found)
+    return find_by_name(name, targets)
 
 
 def sorted_by_id(targets: Iterable[Target]) -> list[Target]:
@@ -93,13 +93,14 @@ def find_candidates(context: CheckContext, entry: ConfiguredMonkey, only: str = 
         LedgerError: the ledger could not be read.
         UsageError: the name is unknown or ambiguous.
     """
-    targets, gaps = find_targets(entry)
+    targets, gaps = find_targets(entry)  # gaps: the namespaces, regions or servers that could not be read
     if targets and entry.monkey.needs.faults:
         context.guards.read_ahead()  # the guards will probably check one of these targets next
     if named:
         only = _find_named(entry, named, targets, gaps).id
-        if entry.use == RESILIENCE:  # a test concerns one workload, so other kinds and namespaces are irrelevant
+        if entry.use == RESILIENCE:  # the one workload to test was found, so the gaps do not matter
             gaps = []
+
     all_targets = add_history(context, entry, targets)
     matching = [target for target in all_targets if only in ("", target.id, target.group)]
     candidates = screen_targets(context, entry, matching)
@@ -110,6 +111,7 @@ def find_candidates(context: CheckContext, entry: ConfiguredMonkey, only: str = 
 
 
 def _find_named(entry: ConfiguredMonkey, name: str, targets: Sequence[Target], gaps: Sequence[str]) -> Target:
+    """Resolve a name typed by a user. If that fails, mention any places that could not be read (``gaps``)."""
     if not gaps:
         return find_selected(entry, name, targets)
     try:

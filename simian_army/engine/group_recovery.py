@@ -90,9 +90,9 @@ class PendingResult(Struct):
 
     @property
     def is_unobserved(self) -> bool:
-        """True if failed reads may have hidden a recovery within the limit.
+        """True if failed health reads may have hidden a recovery within the time limit.
 
-        A group that was still unhealthy at the last regular check before the limit is not excused by a later error.
+        It is False if the group was seen unhealthy within one check interval of the limit, whatever failed afterwards.
         """
         _, longest_interval = CHECK_EVERY
         last_regular_check = self.since + self.limit - longest_interval
@@ -177,9 +177,11 @@ class GroupRecoveryCheck(Struct):
         Raises:
             LedgerError: the ledger cannot be read.
         """
+        # Skip the faults that this process is still judging. Look them up both before and after reading the ledger,
+        # because in the meantime other threads may write outcomes and end more faults.
         ours = self._unwritten()
         unjudged = [(intent, end) for intent, end in self.context.ledger.without_outcome() if end]
-        ours |= self._unwritten()  # read again: results may have been written, and faults ended, since
+        ours |= self._unwritten()
         abandoned = [(intent, end) for intent, end in unjudged if (intent.run, intent.target) not in ours]
 
         # A workload of the same name in this cluster says nothing about a fault in another cluster.
@@ -290,7 +292,10 @@ class GroupRecoveryCheck(Struct):
         return now - self._waiting_since < MAX_REVERT_WAIT
 
     def _due_groups(self) -> list[list[PendingResult]]:
-        """Return the faults whose recovery is due to be checked, with one list per group of targets."""
+        """Return the faults whose recovery is due to be checked, with one list per group of targets.
+
+        At most ``MAX_GROUPS`` groups are returned, with the earliest recovery deadline first.
+        """
         now = self.context.clock.monotonic()
         groups = dict[Key, list[PendingResult]]()
         with self._lock:
@@ -328,7 +333,12 @@ class GroupRecoveryCheck(Struct):
             return dict.fromkeys(missing, UnreadHealth(whole=False, ready=0, wanted=0, detail=detail))
 
     def _judge(self, pending: PendingResult, health: Health, reach: Mapping[str, Health]) -> AuditEvent | None:
-        """Return the fault's JUDGED event if its outcome is known, or else schedule the next check."""
+        """Return the fault's JUDGED event if its outcome is known, or else schedule the next check.
+
+        ``health`` describes the target's own group, and ``reach`` the other affected groups by name. A group's
+        ``whole`` is True if it is healthy, False if it is not, and None if that is unknown. ``pending.missing`` names
+        the other groups that have not recovered yet.
+        """
         now = self.context.clock.monotonic()
         elapsed = now - pending.since
         is_overdue = elapsed > pending.limit
@@ -341,7 +351,7 @@ class GroupRecoveryCheck(Struct):
         if is_overdue and uncounted and none_is_unhealthy:
             unseen = Reason(Code.RECOVERY_UNSEEN, f"recovery could not be confirmed: {uncounted[0]}")
             pending.inconclusive = pending.inconclusive or unseen
-            return self._results.clean(pending, health, elapsed)
+            return self._results.clean(pending, health, elapsed)  # reports `pending.inconclusive`, not a pass
 
         expects_recovery = pending.missing or health.whole is not None
         if is_overdue and expects_recovery:
@@ -418,7 +428,9 @@ class ResultWriter(Value):
         detail = data.detail
         if phase is Phase.CLOSED and not data.is_forced:
             return self._of_recovery(pending, detail, data.recovered)
-        # The outcome is bad, so that the group gets no more faults, but no harm has been shown.
+
+        # The fault was force-closed, is stuck, or may never have been injected. No harm has been shown, but the outcome
+        # is BAD all the same, so that the group gets no more faults.
         is_unknown = phase is Phase.UNKNOWN
         result = OutcomeData(result="inconclusive" if is_unknown else "")
         code = Code.INJECTION_UNKNOWN if is_unknown else Code.NOT_REVERTED
@@ -428,9 +440,10 @@ class ResultWriter(Value):
         return self.note(pending, BAD, Reason(code, text), more=result)
 
     def clean(self, pending: PendingResult, health: Health, passed: float) -> AuditEvent:
-        """Build the JUDGED event for a fault whose affected groups recovered in time.
+        """Build the JUDGED event for a fault after which no group was found to recover too late.
 
-        ``passed`` is the recovery time in seconds. The outcome is a pass unless ``pending.inconclusive`` is set.
+        ``passed`` is the recovery time in seconds. The outcome is a pass unless ``pending.inconclusive`` holds a
+        reason. It is then a failure if that reason shows harm, such as a crashed pod, and otherwise inconclusive.
         """
         if pending.inconclusive:
             outcome = BAD if pending.inconclusive.code in HARM else INCONCLUSIVE
@@ -510,7 +523,10 @@ def _note_reads(reads: HealthReads, awaited: Sequence[Health | None], now: float
 
 
 def _check_interval(elapsed: float) -> float:
-    """Return the seconds until the next health check, which grow with the time since the fault ended."""
+    """Return the seconds until the next health check: a fifth of the time since the fault ended, within limits.
+
+    Checks thus become rarer, while the error in the measured recovery time stays small in proportion.
+    """
     shortest, longest = CHECK_EVERY
     return min(longest, max(shortest, elapsed / 5))
 
@@ -537,6 +553,7 @@ def _end_in_words(phase: Phase, data: EndData) -> str:
 def _unhealthy_groups(pending: PendingResult, health: Health, reach: Mapping[str, Health]) -> str:
     """Return a message that describes the health of each group that has not recovered."""
     details = list[str]()
+    # Describe the target's own group if it is unhealthy, or if no other group is to blame.
     if health.whole is False or not pending.missing:
         details.append(health.detail)
     for name in pending.missing[:MAX_NAMED]:

@@ -67,11 +67,12 @@ def add_history(context: CheckContext, entry: ConfiguredMonkey, targets: Sequenc
 
 
 def _with_last_tests(context: CheckContext, workloads: Sequence[Target]) -> list[Target]:
+    """Add the fact ``LAST_TEST`` to each workload: the time and revision of its last resilience test, or None."""
     tested = read_tests(context.ledger, context.cluster_uid, context.clock.now() - HISTORY_DAYS * DAY)
     last_tests = dict[str, tuple[float, str | None]]()
     for group, tests in tested.items():
         if tests.last_run:
-            revision = None if tests.is_due_again else tests.last_revision
+            revision = None if tests.is_due_again else tests.last_revision  # None makes the revision count as untested
             last_tests[group] = (tests.last_run.timestamp(), revision)
     return [
         replace(workload, facts={**workload.facts, LAST_TEST: last_tests.get(workload.group)}) for workload in workloads
@@ -100,7 +101,9 @@ def read_faults(
         steady_state = steady_states.get(event.run, "")
         has_requests_by_workload = any(totals.group for totals in requests.get(event.run, ()))
         if has_requests_by_workload and OutcomeData.of(event).outcome == CLEAN:
-            steady_state = "held"  # at most the Service of another fault's workload failed
+            # The requests were measured per workload, and this fault passed. If the run's steady state broke, then it
+            # did so for another fault's workload.
+            steady_state = "held"
         days_ago = max(0.0, (now - event.at) / DAY)
         for group, outcome, seconds in _outcomes(event, steady_state):
             key = group, event.run, event.target
@@ -127,7 +130,10 @@ def _read_conclusions(ledger: Ledger, since: datetime) -> tuple[Mapping[str, str
 def _by_group(
     faults: dict[tuple[str, str, str], PastFault], requests: Mapping[str, list[RequestTotals]]
 ) -> Mapping[str, Sequence[PastFault]]:
-    """List each group's faults, newest first, and add the requests that were sent to the group in each fault's run."""
+    """List each group's faults, newest first, and add the requests that were sent to the group in each fault's run.
+
+    ``faults`` is keyed by (group, run, target), oldest first. ``requests`` is keyed by run.
+    """
     affected = {(group, run) for group, run, _ in faults}
     groups_per_run = Counter(run for _, run in affected)
 
@@ -154,7 +160,10 @@ def _runs_elsewhere(context: CheckContext, entry: ConfiguredMonkey, now: datetim
 
 
 def _outcomes(event: AuditEvent, steady_state: str) -> Iterator[tuple[str, str, float | None]]:
-    """Yield each affected group with its outcome and its recovery time in seconds."""
+    """Yield each affected group with its outcome and its recovery time in seconds.
+
+    ``event`` is a fault's JUDGED event. ``steady_state`` is the result of its run's probes, such as "held" or "broken".
+    """
     data = OutcomeData.of(event)
     outcome = BAD if steady_state == "broken" else data.outcome
     if data.only_callers_failed:  # the fault was cut short, but its target did not fail
@@ -163,7 +172,8 @@ def _outcomes(event: AuditEvent, steady_state: str) -> Iterator[tuple[str, str, 
     unrecovered = data.unrecovered
     recovery_times = data.group_seconds
 
-    if group := data.group:
+    if group := data.group:  # the target's own group
+        # A pass needs evidence: a measured recovery, or probes that kept passing.
         proves_nothing = outcome == CLEAN and seconds is None and steady_state != "held"
         yield group, INCONCLUSIVE if proves_nothing else outcome, seconds
     for name in unrecovered:

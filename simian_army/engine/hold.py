@@ -345,7 +345,7 @@ class FaultHolder:
             ]
             for open_fault in chosen:
                 open_fault.end(reason)
-                open_fault.next_try = 0.0
+                open_fault.next_try = 0.0  # skip any backoff after a failed revert
             if not target:
                 stopped_runs = [run] if run else [open_fault.held.run.id for open_fault in chosen]
                 for run_id in stopped_runs:
@@ -475,6 +475,8 @@ class FaultHolder:
             watchdog_lost = Reason(Code.WATCHDOG_LOST, self._watchdog_problem)
             open_fault.end(watchdog_lost or halted or open_fault.unchecked_too_long(now))
 
+        # Proxy pods are kept after a fault only so that its callers can be restarted again. Stop keeping them if that
+        # restart is no longer allowed.
         if open_fault.end_reason and open_fault.keeps_proxies and not self._may_restart_again(open_fault, now):
             open_fault.cancel_restarts()
         return bool(open_fault.end_reason)
@@ -488,10 +490,11 @@ class FaultHolder:
         return not self._is_past_deadline(held, now)
 
     def _is_past_deadline(self, held: HeldFault, now: float) -> bool:
+        """Return True if the revert must start now to finish by the fault's deadline. ``now`` is monotonic."""
         revert_takes = self.context.kinds.options[held.fault.kind].revert_takes
         if now >= held.until - revert_takes:
             return True
-        # Both clocks count, so that a wall clock that is set back never extends a fault.
+        # `held.end` is the same deadline on the wall clock. Whichever clock reaches it first ends the fault.
         return self.context.clock.now() >= held.end - timedelta(seconds=revert_takes)
 
     def _is_reversible(self, held: HeldFault) -> bool:
@@ -581,11 +584,11 @@ class FaultHolder:
                     self._effects.check(open_fault, len(self._open))
             elif update := end_of_momentary(self.context, open_fault, self.health, self._outbox.write):
                 self._record([update])
-            else:
+            else:  # not recovered yet: record the outcome if the time limit has passed
                 self.write(*self.group_recovery.overdue(open_fault))
         finally:
             interval = CONSENT_EVERY if reversible else RECOVERY_EVERY
-            if is_followed(self.context, open_fault.held.fault):
+            if is_followed(self.context, open_fault.held.fault):  # it takes minutes, as a database failover does
                 interval *= SLOWER
             open_fault.next_check = self.context.clock.monotonic() + interval
             open_fault.checking = False
@@ -598,12 +601,16 @@ class FaultHolder:
                 for open_fault, phase, data in updates
                 if self._open.get(open_fault.held.key) is open_fault
             ]
+
         create = self.context.event_factory.create
         events = [
             create(phase, open_fault.held.run, open_fault.held.fault.target, data)
             for open_fault, phase, data in updates
         ]
-        self.write(*self.tests.results(updates), *events, *self.group_recovery.ended(updates))
+        test_results = self.tests.results(updates)
+        outcomes = self.group_recovery.ended(updates)
+        self.write(*test_results, *events, *outcomes)
+
         for open_fault, phase, _ in updates:
             if phase is Phase.REVERTED:
                 self.measurements.speed_up(open_fault.held.run.id)

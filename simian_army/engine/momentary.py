@@ -53,12 +53,14 @@ def _close(context: CheckContext, open_fault: OpenFault, group: Health, detail: 
     """
     held = open_fault.held
     data = EndData(detail=detail, fault=held.fault.kind)
-    # For a slow fault on a target without health, such as an experiment template, the platform reports the end.
+    # Unknown health (None) leaves the recovery unconfirmed. The exception is a slow ("followed") fault, whose end the
+    # platform reports even if the target has no health, as with an experiment template.
     is_unconfirmed = group.whole is None and not is_followed(context, held.fault)
     if group.is_gone or group.is_uncounted or is_unconfirmed:
         unseen = Reason(Code.RECOVERY_UNSEEN, f"recovery could not be confirmed: {group.detail}")
         open_fault.inconclusive = open_fault.inconclusive or unseen
         return open_fault, Phase.CLOSED, data | EndData(recovered=None, inconclusive=open_fault.inconclusive)
+
     recovered = round((context.clock.now() - held.end).total_seconds(), 1)
     return open_fault, Phase.CLOSED, data | EndData(recovered=recovered)
 
@@ -70,10 +72,12 @@ def _follow(
 
     This checks once, without waiting. If the injection's outcome was unknown, an observed effect confirms that it
     succeeded.
+
+    Return the update that closes the fault, or None if it must be checked again.
     """
     held = open_fault.held
     fault = open_fault.held.fault
-    takes = context.kinds.options[fault.kind].effect_takes
+    takes = context.kinds.options[fault.kind].effect_takes  # returns the seconds that the effect may need
     try:
         is_late = not takes or context.clock.monotonic() - held.until > takes(fault)
         evidence = context.kinds[fault.kind].observe(fault)
@@ -84,13 +88,16 @@ def _follow(
     except Exception as error:  # noqa: BLE001 - a fault kind may raise anything; the next check tries again
         open_fault.problem = open_fault.reads.error = f"the target could not be checked: {error}"
         return None
-    if group is None or group.whole is False:
+
+    if group is None or group.whole is False:  # still taking effect, or not recovered yet
         open_fault.reads.note_unhealthy(context.clock.monotonic())
         open_fault.problem = group.detail if group else evidence.detail
         return None
+
     data = EndData(detail=f"{evidence.detail}; {group.detail}", fault=fault.kind)
     if evidence.holds:
         return _close(context, open_fault, group, data.detail)
+    # The effect is missing, so a healthy group proves nothing.
     open_fault.inconclusive = _explain_missing_effect(context, open_fault, evidence, write)
     return open_fault, Phase.CLOSED, data | EndData(recovered=None, inconclusive=open_fault.inconclusive)
 
@@ -117,7 +124,7 @@ def _record_effect(
     If the result of the injection was unknown, also record that the injection succeeded.
     """
     details: dict[Phase, str] = {}
-    if open_fault.end_reason:
+    if open_fault.end_reason:  # for an irreversible fault, this means that the injection's result was unknown
         confirmed = "the injection succeeded: the fault's effect was observed"
         details[Phase.INJECTED] = f"{confirmed} (the earlier report was: {open_fault.end_reason})"
     details[Phase.OBSERVED] = evidence.detail

@@ -52,9 +52,12 @@ def observe_effect(context: EngineContext, held: HeldFault, was_stopped: Callabl
     deadline = clock.monotonic() + EFFECT_TIMEOUT
     effect_delay = context.kinds.options[held.fault.kind].effect_delay
     extra_time = min(effect_delay(held.fault), LONGEST_SHUTDOWN) if effect_delay else 0.0
+
     evidence = _observe(kind, held)
+    # `holds`: the effect is present. `ending`: the fault has ended on its own. `under_way`: the effect is still coming.
     if not (evidence.holds or evidence.ending) and _is_time_over(context, held):
         return None
+
     while evidence.under_way and not evidence.holds:
         if clock.monotonic() >= deadline + extra_time or was_stopped():
             break

@@ -161,7 +161,10 @@ class Neighbours(Value):
         return [member for member in members if member.id not in self.hidden] if self.hidden else members
 
     def scope_size(self, target: Target) -> int:
-        """Count the monkey's targets that have the same kind and scope as ``target``, such as pods in one namespace."""
+        """Count the monkey's targets that have the same kind and scope as ``target``, such as pods in one namespace.
+
+        Targets that a simulated fault has removed (``hidden``) are not counted.
+        """
         size = self.scope_sizes.get((target.kind, target.scope), 0)
         if not self.hidden:
             return size

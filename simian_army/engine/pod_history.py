@@ -79,7 +79,11 @@ class PodHistory(Struct):
         return self.created < since and was_ready and not had_restarted
 
     def crash(self, since: datetime) -> PodEvent | None:
-        """Return one event that summarises the pod's restarts at or after ``since``, or None if there were none."""
+        """Return one event that summarises the pod's restarts at or after ``since``, or None if there were none.
+
+        The event describes the first restart that was an error, or else the first restart. Its ``excuse``, if set, is
+        the reason why it should not fail the run.
+        """
         restarts = [restart for restart in self.restarts if restart.at >= since]
         if not restarts:
             return None
@@ -225,7 +229,8 @@ class WorkloadHistory(Struct):
         known_restarts = len(history.restarts) if history else 0
         if history is None:
             is_new = self.ready and not is_gone  # `ready` is empty until the first listing
-            history = self.pods[uid] = _new(pod, now) if is_new else _listed(pod, now)
+            history = _new(pod, now) if is_new else _listed(pod, now)
+            self.pods[uid] = history
 
         if pod.is_leaving or is_gone:
             history.leaving = history.leaving or now
@@ -273,14 +278,15 @@ def _listed(pod: PodState, now: datetime) -> PodHistory:
     restarts = [] if pod.is_leaving else _past_restarts(pod, now)
     created = pod.target.created or now
     last_restart = max((restart.at for restart in restarts), default=created)
-    changed = _in_the_past(pod.ready_changed or last_restart, now)
+    readiness_changed = _in_the_past(pod.ready_changed or last_restart, now)
 
-    if pod.is_ready:  # it may have crashed and recovered since the injection
+    # The status has only the last change in readiness, so guess whether the pod had been ready before that.
+    if pod.is_ready:  # yes, if it restarted recently: it may have crashed and recovered since the injection
         was_ready = any(now - restart.at < STABLE_AFTER for restart in restarts)
-    else:  # it may never have been ready, unless it has run for a long time or has crashed
-        was_ready = bool(restarts) or changed - created > STABLE_AFTER
+    else:  # yes, if it has crashed or ran for a long time; otherwise it may still be starting
+        was_ready = bool(restarts) or readiness_changed - created > STABLE_AFTER
     readiness = [(created, True)] if was_ready else []
-    readiness.append((changed, pod.is_ready))
+    readiness.append((readiness_changed, pod.is_ready))
     return PodHistory(first=pod, latest=pod, seen=now, created=created, readiness=readiness, restarts=restarts)
 
 
@@ -293,7 +299,10 @@ def _past_restarts(pod: PodState, now: datetime) -> list[Restart]:
             continue
         if pod.is_batch and not last.exit_code:  # a Job's container has completed
             continue
-        if container.ends > 1 and last.started:  # the previous run ended before this one started
+        if container.ends > 1 and last.started:
+            # The status has no time for the earlier exit, which came before the last run started. Timestamps are in
+            # whole seconds, so a run that crashed immediately may show the same start and finish. A margin of 2 s
+            # keeps the earlier exit clearly before the last one.
             previous_end = min(last.started, last.finished - timedelta(seconds=2))
             restarts.append(Restart(previous_end, name, None))
         restarts.append(Restart(_in_the_past(last.finished, now), name, last))
@@ -301,5 +310,9 @@ def _past_restarts(pod: PodState, now: datetime) -> list[Restart]:
 
 
 def _in_the_past(at: datetime, now: datetime) -> datetime:
-    """Return ``at``, or a time some minutes ago if ``at`` is in the future because our clock is behind."""
+    """Return ``at``, unless it is in the future because our clock is behind the cluster's.
+
+    In that case, return a time that is well before now, but still recent: halfway through ``STABLE_AFTER``, the period
+    in which a restart makes a pod count as unstable.
+    """
     return at if at <= now else now - STABLE_AFTER / 2

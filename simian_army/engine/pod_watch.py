@@ -96,7 +96,9 @@ class WatchedFault(Struct):
         lowest = history.lowest_ready(self.injected, is_late=self.is_taken_over)
         if lowest is None:
             return None
-        # Timestamps are in whole seconds, so they can miss a replacement that was ready before the first list.
+
+        # A pod may have been evicted and replaced before we first listed the pods, too quickly to show in timestamps,
+        # which are in whole seconds. In that case, one pod fewer was ready for a moment.
         listed_at, first_count = history.ready[0]
         removed = (pod for pod in self.removed_pods() if pod_group(pod.latest.target) == group)
         left_before_listing = any(pod.leaving and self.injected <= pod.leaving <= listed_at for pod in removed)
@@ -111,14 +113,22 @@ class WatchedFault(Struct):
         """
         for pod in self.removable:
             workload = self.histories.get(pod_group(pod))
-            if workload is None or not workload.ready:
+            if workload is None or not workload.ready:  # its pods were never listed
                 continue
 
             listed_at, _ = workload.ready[0]
             history = workload.pods.get(pod.id)
-            if history is None:  # it ended before the first list
+            if history is None:  # it was gone by the first listing, so assume that it left at the injection
                 gone = PodState(pod)
-                history = PodHistory(gone, gone, listed_at, listed_at, [], leaving=self.injected, ended=listed_at)
+                history = PodHistory(
+                    first=gone,
+                    latest=gone,
+                    seen=listed_at,
+                    created=listed_at,
+                    readiness=[],
+                    leaving=self.injected,
+                    ended=listed_at,
+                )
             if not history.leaving:
                 continue
             if history.ended == history.seen:  # it had already ended when it was first seen
@@ -160,8 +170,12 @@ class PodWatch(Struct):
             )
             # Do not take the lock: the injection must not wait for it.
             self._faults.setdefault(held.key, watched)
-        elif self.sources:  # it has no pods to read, but may be why a caller crashes
-            self._faults.setdefault(held.key, WatchedFault(held, injected, frozenset(), frozenset(), (), Callers()))
+        elif self.sources:
+            # A fault on another platform, such as AWS, has no pods to watch, but may explain why a caller crashes.
+            watched = WatchedFault(
+                held, injected, groups=frozenset(), stopped=frozenset(), removable=(), callers=Callers()
+            )
+            self._faults.setdefault(held.key, watched)
 
     def start(self, held: HeldFault) -> None:
         """Start watching the pods affected by a fault that this process or an earlier one injected."""
@@ -241,11 +255,11 @@ class PodWatch(Struct):
         data = OutcomeData.of(event)
         if event.phase is not Phase.JUDGED:
             return event
-        if data.target.platform not in self.sources:
+        if data.target.platform not in self.sources:  # the platform has no pods
             if watched:
                 self.forget(watched.held)
             return event
-        if watched is None:
+        if watched is None:  # this process was not watching the pods, so report only that gap
             return replace(event, data=(data | OutcomeData(pods=PodReport(gaps=(INTERRUPTED,)))).data)
         with self._lock:
             crashes = self._crashes(watched)
@@ -316,6 +330,7 @@ class PodWatch(Struct):
                 stop()
 
     def _find_callers(self, watched: WatchedFault) -> None:
+        """Find the workloads that call a sample of the affected pods, and start watching their pods too."""
         held = watched.held
         pods = list[Target]()
         with self._lock:
@@ -368,24 +383,24 @@ class PodWatch(Struct):
         callers = watched.callers or Callers()
         affected = {group: history for group, history in watched.histories.items() if group in watched.groups}
 
-        events = sorted(crashes, key=lambda crash: not crash.fails)
+        events = sorted(crashes, key=lambda crash: not crash.fails)  # those that fail the run come first
         for pod in watched.removed_pods():
             events += pod.departure(watched.since, now)
         for history in affected.values():
             for pod in history.pods.values():
                 events += pod.arrival(watched.since)
-        # The sort is stable, so crashes that fail the run stay first and survive the truncation.
+        # Keep the important events if there are too many. The sort is stable, so failing crashes stay first.
         kept = sorted(events, key=lambda event: event.change not in _IMPORTANT)[:MAX_EVENTS]
 
-        gaps = dict.fromkeys((*_gaps(watched), *callers.gaps))
+        gaps = dict.fromkeys((*_gaps(watched), *callers.gaps))  # without duplicates
         lowest = {group: watched.lowest_ready(group) for group in affected}
-        names = sorted(callers.groups)
+        caller_names = sorted(callers.groups)
         return PodReport(
             events=tuple(sorted(kept, key=lambda event: event.at)),
             omitted=len(events) - len(kept),
             lowest_ready={group: count for group, count in lowest.items() if count is not None},
-            callers=tuple(names[:MAX_NAMES]),
-            unlisted_callers=(*names[MAX_NAMES:], *sorted(callers.outside)),
+            callers=tuple(caller_names[:MAX_NAMES]),
+            unlisted_callers=(*caller_names[MAX_NAMES:], *sorted(callers.outside)),
             gaps=tuple(gaps)[:MAX_NAMES],
         )
 
@@ -424,9 +439,11 @@ def _with_crashes(data: OutcomeData, crashes: Sequence[PodEvent], watched: Watch
     has_other_failure = data.outcome == BAD and data.coded_detail.code is not Code.POD_CRASHED
     if has_other_failure:
         reason = replace(reason, text=f"{reason}; {data.detail}")
+
     crashed_groups = {crash.group for crash in crashes if crash.fails}
     callers = watched.callers.groups if watched.callers else ()
     data = with_crashed_callers(data, crashed_groups, callers)
+    # A workload in the blast radius whose pods crashed counts as not recovered.
     unrecovered = crashed_groups.intersection(watched.held.fault.groups).union(data.unrecovered)
     return data | OutcomeData(outcome=BAD, coded_detail=reason, unrecovered=sorted(unrecovered))
 
@@ -437,6 +454,7 @@ def _gaps(watched: WatchedFault) -> list[str]:
     for history in watched.histories.values():
         gaps += [gap for gap, at in history.gaps.items() if at >= watched.since]
     if watched.callers is None or not _is_read(watched, watched.histories):
+        # If the affected workloads were read, then only their callers are missing.
         unread = "callers" if _is_read(watched, watched.groups) else "pods"
         gaps.append(f"{unread}: the run finished before pod status could be read")
     if watched.is_taken_over:
@@ -445,12 +463,12 @@ def _gaps(watched: WatchedFault) -> list[str]:
 
 
 def _affected_groups(fault: Fault) -> frozenset[str]:
+    """Return the workloads whose pods a fault affects: ``fault.groups``, plus the target's own group if it has pods."""
     target = fault.target
     own_group = pod_group(target) if target.kind == "pod" else target.group
-    has_pods = target.kind not in ("node", "service", "configmap", "secret", "virtualservice", "backendtrafficpolicy")
-    # The fault's groups exclude the target's own, which may still have pods: a custom resource can own both a Service
-    # and the pods behind it.
-    has_pods = has_pods or any(other.group == own_group for other in fault.others)
+    kinds_without_pods = ("node", "service", "configmap", "secret", "virtualservice", "backendtrafficpolicy")
+    # Even such a target's group may have pods: a custom resource can own both a Service and the pods behind it.
+    has_pods = target.kind not in kinds_without_pods or any(other.group == own_group for other in fault.others)
     if own_group and has_pods:
         return frozenset({*fault.groups, own_group})
     return frozenset(fault.groups)

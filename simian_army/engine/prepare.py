@@ -69,8 +69,8 @@ def _expect_no_scheduled_writes(entry: ConfiguredMonkey, planned: ResilienceRepo
 def _recovering_groups(context: CheckContext, entry: ConfiguredMonkey, scene: Scene) -> Mapping[str, Health]:
     """Return the current health of the groups that must recover from the fault, excluding the target's own group.
 
-    For a node drain, for example, these are the workloads with pods on the node. Groups that are already unhealthy are
-    left out.
+    For a node drain, for example, these are the workloads with pods on the node. A group that is already unhealthy is
+    normally left out, because the fault could not be blamed for its state.
     """
     fault = scene.fault
     reach = scene.blast_radius or ()
@@ -78,16 +78,17 @@ def _recovering_groups(context: CheckContext, entry: ConfiguredMonkey, scene: Sc
     if not harmed or not context.kinds.options[fault.kind].disturbs_reach(fault):
         return {}
 
-    if scene.group_health is None:
+    if scene.group_health is None:  # not read for the guards, so read it now
         health_by_group = health_of_groups(entry, harmed, floors=False)
         checked_by_quorum = set[str]()
-    else:  # the quorum guard has checked that the groups which lose a member are healthy
+    else:  # the quorum guard has checked every group that loses a member
         health_by_group = scene.group_health
         checked_by_quorum = {other.group for other in reach if not other.facts.get(STAYS_UP)}
 
     recovering: dict[str, Health] = {}
     for group in sorted(harmed):
         health = health_by_group.get(group, UNKNOWN)
+        # Leave out an unhealthy group, unless the quorum guard has already accepted its state.
         if health.whole is not False or group in checked_by_quorum:
             recovering[group] = health
     return recovering
@@ -104,7 +105,7 @@ def _tested(scene: Scene, groups: Mapping[str, Health]) -> Sequence[Subject]:
     """
     own = Subject.of(scene.fault.target)
     health = scene.health
-    if health and health.revision and not health.moving:
+    if health and health.revision and not health.moving:  # no rollout is in progress
         own = replace(own, revision=health.revision)
     others = [Subject(group, other.images, other.revision) for group, other in groups.items()]
     if others and own.images == {}:

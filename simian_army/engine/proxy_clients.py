@@ -138,7 +138,11 @@ def _is_client(pod: Target) -> bool:
 
 
 def _with_clients(report: PodReport, clients: list[str], only_in: str) -> PodReport:
-    """Add the workloads that used the proxy to a report's callers. A GameDay object names only its own namespace's."""
+    """Add the workloads that used the proxy to a report's callers.
+
+    A workload goes into ``unlisted_callers`` instead if the list is full, or if it is outside ``only_in``, the
+    namespace to which a GameDay object is restricted.
+    """
     listed = list(report.callers)
     unlisted = list(report.unlisted_callers)
     for group in sorted(set(clients).difference(listed, unlisted)):

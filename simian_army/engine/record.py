@@ -109,9 +109,10 @@ def recheck_limits(
     identity = scene.identity
     if identity and identity.clock:  # our clock may have been adjusted since the check
         identity = replace(identity, clock=carried_forward(identity.clock, context.clock))
+    recent = seen_from(cluster_of(identity), recent)
+
     # Leave `scene.now` unchanged. The intent's timestamp is later, so the ledger never shows two faults closer together
     # than the budget allows, however long this transaction had to wait.
-    recent = seen_from(cluster_of(identity), recent)
     scene = replace(scene, recent=recent, halt=halt or halts.halt, scope_halts=halts.scope_halts, identity=identity)
     return ask_guards(context.guards.when_recorded, scene)
 

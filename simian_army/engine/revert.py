@@ -223,7 +223,10 @@ def batches(faults: Iterable[F], kinds: FaultKinds) -> list[list[F]]:
 
 
 def revert_batch(kinds: FaultKinds, batch: Sequence[RevertibleFault], *, by_address: bool = False) -> list[Evidence]:
-    """Try once to revert these faults. Return one result per fault, or an empty list if the whole batch failed.
+    """Try once to revert these faults, and return one result per fault.
+
+    If an exception occurs, a single fault gets a failed result. A batch of several gets an empty list instead, because
+    it is not known which of them failed.
 
     A revert counts as successful only if it was sent to the cluster where the fault was injected. With ``by_address``,
     that cluster may be identified by its server address and CA instead of its UID.
@@ -275,19 +278,22 @@ def verify_revert(kind: FaultKind, fault: Fault, result: Evidence) -> Evidence:
 def update_of(open_fault: OpenFault, evidence: Evidence, now: float) -> FaultUpdate | None:
     """Process the result of a revert attempt, and schedule a retry if it failed.
 
-    Return the update to write to the ledger, or None if there is nothing to record.
+    ``evidence.holds`` is True if the revert succeeded. Return the update to write to the ledger, or None if there is
+    nothing to record.
     """
     open_fault.elsewhere = evidence.detail if evidence.code == Code.WRONG_PLACE else ""
     if evidence.code == Code.LOST_MARK and open_fault.end_reason.code is Code.BY_WATCHDOG:
-        # The watchdog removed the mark when it reverted the fault, so the same change made since then is deliberate.
+        # The target looks faulted, but lacks our mark (annotation or tag). The watchdog has already reverted the fault
+        # and removed the mark, so the change is not ours, and the revert counts as successful.
         evidence = Evidence(
             holds=True,
             detail="another user or controller has changed the target since the revert; that change was kept",
         )
-    if evidence.holds and evidence.ending:
+    if evidence.holds and evidence.ending:  # the fault had already ended on its own
         open_fault.note_ending(evidence)
     if evidence.holds and not open_fault.inconclusive:
         open_fault.inconclusive = _why_inconclusive(open_fault, evidence)
+
     data = EndData(
         why=open_fault.end_reason,
         detail=evidence.detail,
@@ -300,9 +306,11 @@ def update_of(open_fault: OpenFault, evidence: Evidence, now: float) -> FaultUpd
         if STEPS in (evidence.facts or ()):
             data |= EndData(steps=evidence.facts[STEPS])
         return open_fault, Phase.REVERTED, data | EndData(took=round(now - open_fault.revert_started, 3))
+
     if evidence.under_way and now - open_fault.revert_started < UNDER_WAY_LIMIT:
         open_fault.next_try = now + UNDER_WAY_EVERY
         return None
+
     open_fault.tries += 1
     open_fault.next_try = now + _backoff(open_fault.tries)
     # Exactly equal, so that STUCK is recorded only once while the retries continue.

@@ -32,14 +32,17 @@ It is used when a fault does not apply to a target, and when denials from differ
 """
 
 
-def screen_targets(context: CheckContext, entry: ConfiguredMonkey, found: Sequence[Target]) -> Candidates:
-    """Return the targets in ``found`` that are eligible for a fault, and the reasons for excluding the rest."""
+def screen_targets(context: CheckContext, entry: ConfiguredMonkey, targets: Sequence[Target]) -> Candidates:
+    """Split ``targets`` into those that are eligible for a fault, and a count of the rest by guard and reason.
+
+    The result also names the ``unwilling`` groups, in which no target has opted in.
+    """
     spared: Counter[tuple[str, str]] = Counter()
     eligible: list[Target] = []
     consenting = set[str]()
     refusing = set[str]()
-    screen = target_screener(context, entry, found)
-    for target in found:
+    screen = target_screener(context, entry, targets)
+    for target in targets:
         denial = screen(target)
         if denial and _is_refused_by_owner(denial, target):
             refusing.add(target.group)
@@ -49,7 +52,9 @@ def screen_targets(context: CheckContext, entry: ConfiguredMonkey, found: Sequen
             eligible.append(target)
         else:
             spared[denial.guard, explain(denial)] += 1
-    return Candidates(found, eligible, spared, unwilling=frozenset(refusing - consenting - {""}))
+
+    unwilling = refusing - consenting - {""}  # "" is the group of the targets that have none
+    return Candidates(targets, eligible, spared, unwilling=frozenset(unwilling))
 
 
 def target_screener(

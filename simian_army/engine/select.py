@@ -213,31 +213,25 @@ def _select_by_group(entry: ConfiguredMonkey, run: Run, candidates: Candidates, 
     The selected groups are shuffled.
     """
     due, exposure, pacing = rules
-    turn = pacing.turn(run)
+    turn = pacing.turn(run)  # this run's place in the schedule; None for a manual run
     rng = random_of(run, "how many")
-    spared = Counter(candidates.spared)
-    rates = dict[str, float]()
+    spared = Counter(candidates.spared)  # the number of skipped targets, by guard and reason
+    rates = dict[str, float]()  # the expected number of faults per group, for forecasts
     selected = dict[str, list[Target]]()
     for group, members in _by_group(candidates.eligible).items():
         pace = pace_of(entry, members)
-        if not isinstance(pace, Pace):
+        if not isinstance(pace, Pace):  # it is then the reason why the group is never targeted, or None
             spared[GUARD, pace or "no fault frequency is set"] += len(members)
             continue
         rates[group] = pacing.rate(turn, pace) * entry.monkey.want(members, rng)
+        # An overdue group (see `due_after`) is never skipped.
         reason = "" if group in due.groups else pacing.reason_to_skip(turn, group, pace)
         if reason:
             spared[GUARD, reason] += len(members)
         else:
             selected[group] = members
 
-    groups = list[SelectionGroup]()
-    for group in sorted(selected, key=lambda group: random_of(run, f"order of {group}").random()):
-        # Each group has its own generator, so that its selection does not depend on the other groups.
-        rng = random_of(run, group)
-        members = selected[group]
-        minimum = 1 if group in due.groups else 0
-        wanted = max(_wanted(entry, candidates, members, rng), minimum)
-        groups.append(SelectionGroup(wanted, entry.monkey.propose(members, rng)))
+    groups = _propose_by_group(entry, run, candidates, selected, due)
 
     # A manual run has no turn, so every group was selected. Inject only as many faults as one group would get.
     sizes = [group.want for group in groups]
@@ -247,13 +241,28 @@ def _select_by_group(entry: ConfiguredMonkey, run: Run, candidates: Candidates, 
     return Selection(candidates, groups, exposure.cap(want), due, exposure, rates)
 
 
+def _propose_by_group(
+    entry: ConfiguredMonkey, run: Run, candidates: Candidates, selected: dict[str, list[Target]], due: Due
+) -> list[SelectionGroup]:
+    """Return the monkey's proposals and the number of faults wanted for each selected group, in random order."""
+    groups = list[SelectionGroup]()
+    for group in sorted(selected, key=lambda group: random_of(run, f"order of {group}").random()):
+        # Each group has its own generator, so that its selection does not depend on the other groups.
+        rng = random_of(run, group)
+        members = selected[group]
+        minimum = 1 if group in due.groups else 0
+        wanted = max(_wanted(entry, candidates, members, rng), minimum)
+        groups.append(SelectionGroup(wanted, entry.monkey.propose(members, rng)))
+    return groups
+
+
 def _wanted(entry: ConfiguredMonkey, candidates: Candidates, members: Sequence[Target], rng: Random) -> int:
     """Return how many targets to select.
 
     If the user named a target, the result is at least 1, even if the configured percentage rounds to 0.
     """
     wanted = entry.monkey.want(members, rng)
-    is_named_by_user = candidates.around and members
+    is_named_by_user = candidates.around and members  # `around` is set only if the run is limited to a target or group
     if is_named_by_user and entry.monkey.needs.faults:
         return max(wanted, 1)
     return wanted

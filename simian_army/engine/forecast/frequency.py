@@ -87,8 +87,11 @@ class FrequencyEstimate(Struct):
         return self._tried | self._planned.keys()
 
     def over(self, days: timedelta) -> Mapping[str, Frequency]:
-        """Return the fault frequency of each group that could be targeted, highest expected frequency first."""
-        excluded = self._refused - self._planned.keys()
+        """Return the fault frequency of each group that could be targeted, highest expected frequency first.
+
+        ``days`` is the length of the forecast, from which the expected number of faults is scaled to one week.
+        """
+        excluded = self._refused - self._planned.keys()  # permanently denied, and without a planned fault
         expected = Counter[str]()
         for fault_count, weights in self._weighted_faults():
             possible = {group: weight for group, weight in weights.items() if group not in excluded}
@@ -100,9 +103,10 @@ class FrequencyEstimate(Struct):
 
     def _weighted_faults(self) -> list[tuple[float, Mapping[str, float]]]:
         """Return pairs of a number of faults and the weights by which the groups share those faults."""
-        weighted = list(self._paced)
+        weighted = list(self._paced)  # runs with a rate for each group already have their weights
         for (candidates_id, is_per_group), fault_count in self._shares.items():
             group_sizes = Counter(group_label(target) for target in self._candidates[candidates_id].eligible)
+            # A monkey picks either among groups, which are then equally likely, or among targets.
             weights = dict.fromkeys(group_sizes, 1) if is_per_group else group_sizes
             weighted.append((fault_count, weights))
         return weighted

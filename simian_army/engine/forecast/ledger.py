@@ -59,6 +59,7 @@ class SimulatedLedger(Struct):
     _seq: int = field(default=0)
 
     def __post_init__(self) -> None:
+        """Load the real faults: those whose end can be predicted into ``_open``, and the rest into ``_past``."""
         self._seq = self.real.last_seq()
         deadlines = {(event.run, event.target): _deadline(event, self.now) for event, _ in self.real.open_faults()}
         attempts = self.real.attempts(self.since, with_tests=True)
@@ -73,7 +74,7 @@ class SimulatedLedger(Struct):
                 ends = min(ends, self._expected_end(attempt))
                 self._open.append(SimulatedFault(attempt, ends, judged=ends))
             else:
-                self._open.append(SimulatedFault(attempt, ends, judged=ends + WHOLE))
+                self._open.append(SimulatedFault(attempt, ends, judged=ends + WHOLE))  # WHOLE: the time to recover
 
     @property
     def active(self) -> list[SimulatedFault]:
@@ -125,10 +126,10 @@ class SimulatedLedger(Struct):
         ``hides`` is True if the target would be missing from the platform's listings while the fault is active.
         ``expected`` is the duration of a resilience test, if the workload has no earlier tests.
         """
-        at = run.at + BEGUN
+        at = run.at + BEGUN  # a fault starts a moment after its run
         target = fault.target
         duration = self._durations.get(target.id, expected) if fault.is_test else fault.hold
-        ends = at + (duration or WHOLE)
+        ends = at + (duration or WHOLE)  # WHOLE is the assumed recovery time
         attempt = Attempt(
             run=run.id,
             entry=run.entry,
@@ -184,7 +185,10 @@ class SimulatedLedger(Struct):
         return self._seq
 
     def outcomes(self, entry: str, *, after: int, to: int | None = None) -> Sequence[AuditEvent]:
-        """Return a monkey's real and simulated JUDGED events, like ``Ledger.outcomes``."""
+        """Return a monkey's real and simulated JUDGED events, like ``Ledger.outcomes``.
+
+        If a run has an outcome with a sequence number above ``after`` and up to ``to``, all its outcomes are returned.
+        """
         simulated = [event for event in self._appended if event.phase is Phase.JUDGED and event.entry == entry]
         simulated_runs = {event.run for event in simulated if event.seq > after and (to is None or event.seq <= to)}
 
@@ -205,7 +209,7 @@ class SimulatedLedger(Struct):
         return [*self.real.with_key(beginning, after=after), *appended]
 
     def _expected_end(self, test: Attempt) -> datetime:
-        """Return when a running resilience test should end. An overdue test is assumed to end soon."""
+        """Return when a running resilience test should end. An overdue test is given one more minute (``WHOLE``)."""
         duration = self._durations.get(test.target) or announced_duration(self.real, test)
         expected = test.at + duration
         return expected if expected > self.now else self.now + WHOLE

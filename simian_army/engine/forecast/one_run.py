@@ -88,14 +88,14 @@ class FrozenClock(Value):
         return event.is_set()
 
 
-def forecast(context: EngineContext, entry: ConfiguredMonkey, at: datetime, found: Sequence[Target]) -> Forecast:
+def forecast(context: EngineContext, entry: ConfiguredMonkey, at: datetime, targets: Sequence[Target]) -> Forecast:
     """Simulate the run scheduled for ``at``, stopping before the injection. Nothing is written.
 
     Raises:
         PlatformError, LedgerError: a step could not read the platform or the ledger.
     """
     context = replace(context, clock=FrozenClock(at))  # a current blackout may be over by then
-    candidates = screen_targets(context, entry, sorted_by_id(found))
+    candidates = screen_targets(context, entry, sorted_by_id(targets))
     return forecast_screened(context, entry, ScreenedCandidates(candidates, Neighbours.of(candidates)))
 
 
@@ -175,7 +175,10 @@ class Screening:
         return ScreenedCandidates(candidates, replace(self._neighbours, hidden=gone))
 
     def _screen(self, context: EngineContext) -> None:
+        """Update ``_candidates`` for the simulated time, by screening the targets that have no final verdict yet."""
         now = context.clock.now()
+        # Screening runs only the `early` guards. Unless a guard's verdict is constant (`same_later`), its `changes`
+        # returns when the verdict on a target may next change, or None for never.
         change_tests = [
             options.changes for options in context.guards.options if options.early and not options.same_later
         ]

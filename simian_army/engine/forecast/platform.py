@@ -75,12 +75,14 @@ class CachedPlatform(Struct):
         return self.once(("health", target.id, floors), lambda: self._health_after_faults(target, floors=floors))
 
     def _health_after_faults(self, target: Target, *, floors: bool) -> Health:
+        """Return the health that the target's group will have once the members with an active fault are ready again."""
         health = self.platform.health(target, floors=floors)
         recovering = self.affected.get(target.group, frozenset()) - health.up
-        if not recovering or health.whole is None:
+        if not recovering or health.whole is None:  # None: the health is unknown
             return health
 
         up = health.up | recovering
+        # Each recovered member adds room above a lower limit, such as a PodDisruptionBudget.
         floors_after = tuple(
             floor if floor.room is None else replace(floor, room=floor.room + len(recovering))
             for floor in health.floors
@@ -116,6 +118,7 @@ class PreparedFault(Value):
     is_held_now: Callable[[Target], bool]
 
     def __getattr__(self, name: str) -> Any:
+        """Delegate to the real fault kind, but wrap its optional ``plan_tests`` and ``warnings`` methods."""
         attribute = getattr(self.kind, name)
         if name == "plan_tests" and attribute:
             return partial(self._plan_tests, attribute)

@@ -45,7 +45,7 @@ class PaceCheck(Value):
         never skip a group at random.
         """
         pace = pace_of(self.entry, self.members)
-        if not isinstance(pace, Pace):
+        if not isinstance(pace, Pace):  # it is then the reason why the group is never targeted, or None
             return Verdict(GUARD, allowed=False, reason=pace or "no fault frequency is set", fix=CORRECT_LABELS)
         turn = self.pacing.turn(replace(self.run, at=scene.now))
         if reason := self.pacing.reason_to_skip(turn, selection_group_of(scene.fault.target), pace):

@@ -147,9 +147,9 @@ class Simulation(Struct):
         context: EngineContext,
         entries: Mapping[str, ConfiguredMonkey],
         now: datetime,
-        found: Mapping[str, Sequence[Target]] | None = None,
+        listed: Mapping[str, Sequence[Target]] | None = None,
     ) -> Simulation:
-        """Start a simulation from the state at ``now``. ``found`` has each monkey's targets, if already listed.
+        """Start a simulation from the state at ``now``. ``listed`` has each monkey's targets, if already known.
 
         Raises:
             PlatformError: the targets could not be listed.
@@ -157,7 +157,7 @@ class Simulation(Struct):
         """
         ledger = SimulatedLedger(context.ledger, now, history_start(context, now))
         platforms = {entry.platform.name: CachedPlatform(entry.platform, ledger.affected) for entry in entries.values()}
-        targets = found or {name: _find_targets(context, entry) for name, entry in entries.items()}
+        targets = listed or {name: _find_targets(context, entry) for name, entry in entries.items()}
         return cls(
             _simulated_context(context, ledger, platforms),
             ledger,
@@ -285,17 +285,19 @@ def _simulated_context(
     held = frozenset(fault.attempt.target for fault in simulated_ledger.active)
 
     def is_held_now(target: Target) -> bool:
+        """Return True if the target has an active fault in the real ledger."""
         faults = simulated_ledger.real.open_faults()
         return any(intent.target == target.id and phase is not Phase.STUCK for intent, phase in faults)
 
     def prepared_fault(name: str) -> FaultKind | None:
+        """Wrap a fault kind for the forecast. Return None if no simulated monkey uses its platform."""
         kind = context.kinds[name]
         cached = cached_platforms.get(kind.platform)
         return cast(FaultKind, PreparedFault(kind, cached, held, is_held_now)) if cached else None
 
     def find_callers(targets: Sequence[Target]) -> Callers:
         cached = cached_platforms[targets[0].platform]
-        if not cached.knows(targets[0]):
+        if not cached.knows(targets[0]):  # the forecast has reached its limit on reads
             return Callers()
         key = "callers", *(target.id for target in targets)
         return cached.once(key, lambda: context.find_callers(targets))
@@ -314,9 +316,15 @@ def _simulated_context(
 
 
 def _simulated_guards(guards: Guards, cached_platforms: Mapping[str, CachedPlatform]) -> list[Guard]:
-    """Return the guards, with a ``CachedGuard`` around each one that needs the target's full state."""
+    """Return the guards for a forecast, wrapping in a ``CachedGuard`` those that need the target's full state.
+
+    A forecast reads the full state of only a limited number of targets, and the wrapper skips its guard for the rest.
+    Two kinds of guard work from the listing alone, and so are not wrapped: those that run before targets are selected
+    (``early``), and those whose verdict depends on the time, such as a blackout.
+    """
     simulated = list[Guard]()
     for guard, options in zip(guards, guards.options, strict=True):
+        # `temporary`: a denial expires on its own. `same_later`: the verdict never changes, so it can be cached.
         depends_on_time = options.temporary and not options.same_later
         if options.early or depends_on_time:
             simulated.append(guard)

@@ -142,6 +142,10 @@ class WhyReport:
     _planned: dict[str, Sequence[SimulatedFault]] = field(default_factory=dict, init=False)
 
     def __post_init__(self) -> None:
+        """List each monkey's targets (``found``), and all objects of the same kinds (``all_targets``).
+
+        ``all_targets`` also has the objects that no monkey selects, so that a user can ask about those too.
+        """
         entries = self.entries.values()
         self.found = {entry.name: add_history(self.context, entry, find_and_warn(entry)) for entry in entries}
         platforms: dict[tuple[str, str], Platform] = {}  # by platform name and kind, so that each kind is listed once
@@ -201,16 +205,16 @@ class WhyReport:
         """Return a result for each of the monkey's faults that applies to the target, or one with its findings."""
         kinds = entry.monkey.needs.faults
         representative = _find_representative(target, self.found[entry.name])
-        if representative is None:
+        if representative is None:  # the monkey selects neither the target nor a member of its group
             return [MonkeyAnswer(entry.name, entry.use, "", None, (), entry.selectors)]
 
         proposals = list(entry.monkey.propose([representative], Random(0)))  # noqa: S311 - not used for security
-        if not kinds:
+        if not kinds:  # the monkey only reports findings
             findings = [finding for finding in proposals if isinstance(finding, Finding)]
             return [MonkeyAnswer(entry.name, entry.use, "", representative, (), entry.selectors, findings)]
 
         faults = _faults_of_every_kind(proposals, kinds, representative)
-        if len(kinds) > 1:
+        if len(kinds) > 1:  # keep a monkey's only fault even if it does not apply, so that there is a result
             options = self.context.kinds.options
             faults = [fault for fault in faults if affects(options[fault.kind], representative)]
         faults.sort(key=lambda fault: kinds.index(fault.kind))
@@ -226,28 +230,23 @@ class WhyReport:
             scene = scene_of(context, entry, fault, neighbours)
         except (Refused, PlatformError) as error:
             return self._unchecked_result(entry, fault, error)
+
         simulated_ledger = SimulatedLedger(context.ledger, scene.now, history_start(context, scene.now))
-        run = new_run(context, entry, scene.now)
-        members = [target, *(peer for peer in neighbours.peers(target) if peer.id != target.id)]
-        guards = Guards(
-            [
-                *context.guards,
-                HeldTargetGuard(simulated_ledger),
-                *pace_checks(entry, run, context.pacing, members),
-                *self._mode_checks(entry, target, scene.now),
-            ]
-        )
+        guards = self._all_guards(entry, target, neighbours, simulated_ledger, scene.now)
         verdicts = ask_guards(guards, scene)
-        # List the fault's own refusals first: a label that a guard asks for would not help with those.
+
+        # The fault kind may refuse the target too. Its refusals are listed first, because satisfying a guard would not
+        # help with them.
         refusals = list[Verdict]()
         warnings: Sequence[str] = ()
-        if not simulated_ledger.holder(target.id):
+        if not simulated_ledger.holder(target.id):  # the target has no active fault
             refusals, warnings = _prepare(context, replace(fault, others=scene.blast_radius or ()))
         warnings = (*warnings, *scene.callers.warnings)
         if restarts := plan_restarts(context, entry, scene):
             warnings = (*warnings, *restarts.warnings)
         dry_run = self._dry_run_denials(entry, scene)
 
+        # Refusals and dry-run mode do not expire, so they also apply to every later run.
         later = list[LaterAnswer]()
         for prediction in self._later(CurrentAnswer(entry, scene, guards, verdicts), simulated_ledger):
             allowed = prediction.allowed and not refusals and not dry_run
@@ -265,9 +264,30 @@ class WhyReport:
             warnings=warnings,
         )
 
+    def _all_guards(
+        self,
+        entry: ConfiguredMonkey,
+        target: Target,
+        neighbours: Neighbours,
+        simulated_ledger: SimulatedLedger,
+        now: datetime,
+    ) -> Guards:
+        """Return the real guards, plus checks for the other reasons why a run would skip the target."""
+        context = self.context
+        run = new_run(context, entry, now)
+        members = [target, *(peer for peer in neighbours.peers(target) if peer.id != target.id)]
+        return Guards(
+            [
+                *context.guards,
+                HeldTargetGuard(simulated_ledger),
+                *pace_checks(entry, run, context.pacing, members),
+                *self._mode_checks(entry, target, now),
+            ]
+        )
+
     def _dry_run_denials(self, entry: ConfiguredMonkey, scene: Scene) -> Sequence[Verdict]:
         """Return a denial if the fleet or the monkey is in dry-run mode."""
-        monkey = "" if self.context.dry_run else entry.name
+        monkey = "" if self.context.dry_run else entry.name  # empty if the whole fleet is in dry-run mode
         check = DryRunCheck(monkey, also=self._needed_when_live(scene))
         return denials([check(scene)])
 
@@ -311,13 +331,16 @@ class WhyReport:
         """
         name = current.entry.name
         schedule_fix = self.ahead.schedule_fixes.get(name, "") if self.ahead else ""
-        if name not in self._planned:
+        if name not in self._planned:  # a cache of the other monkeys' predicted faults
             self._planned[name] = self._faults_of_others(current.entry)
+
         for at in self._next_runs(current.entry):
             simulated_ledger.advance(at)
             for fault in self._planned[name]:
                 if fault.attempt.at <= at <= fault.ends:
                     simulated_ledger.include(fault)
+
+            # Run the guards again, with the time and the fault history of that run.
             recent = simulated_ledger.attempts(history_start(self.context, at), with_tests=current.scene.fault.is_test)
             scene = replace(current.scene, now=at, recent=seen_from(cluster_of(current.scene.identity), recent))
             verdicts = _recheck(current, scene)
@@ -342,6 +365,7 @@ class WhyReport:
         if not overlapping_runs:
             return ()
 
+        # Simulate all monkeys up to the last overlap. Copy each fault, because the simulation goes on to change it.
         simulation = Simulation.of(self.context, injecting, now, self.found)
         forecasts = simulation.fires(FireList(self.ahead.upcoming, now, max(overlapping_runs)))
         faults = list[SimulatedFault]()
@@ -363,15 +387,15 @@ class Advice(Value):
     changes: Sequence[Change]
 
 
-def advice(answer: MonkeyAnswer, commands: CommandBuilder) -> Advice:
+def advice(result: MonkeyAnswer, commands: CommandBuilder) -> Advice:
     """Return the time of the next run that could inject the fault. If no run could, suggest what to change."""
-    if answer.target is None:
+    if result.target is None:
         return Advice(None, ())
-    possible = next((later for later in answer.later if later.allowed), None)
+    possible = next((later for later in result.later if later.allowed), None)
     if possible:
         return Advice(possible.at, ())
-    denied = answer.later[0].denied if answer.later else denials(answer.verdicts)
-    return Advice(None, changes(answer.target, denied, commands))
+    denied = result.later[0].denied if result.later else denials(result.verdicts)
+    return Advice(None, changes(result.target, denied, commands))
 
 
 def why_report(context: EngineContext, monkeys: Monkeys, schedule_fixes: Mapping[str, str]) -> WhyReport:

@@ -34,6 +34,7 @@ class FaultFeed(Struct):
         newest = ledger.last_seq()  # first, so that a fault that begins meanwhile is reported twice rather than never
         active = [intent for intent, _ in (*ledger.open_faults(), *ledger.without_outcome())]
         begun = () if self._read_to is None else ledger.query(phase=Phase.INTENDED, after=self._read_to)
+        # Merge the faults that were active at the previous call, have begun since, or are active now.
         intents = {intent.seq: intent for intent in (*self._active, *begun, *active)}
         self._read_to = newest
         self._active = active

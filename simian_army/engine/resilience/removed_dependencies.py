@@ -58,7 +58,11 @@ class RemovedDependencies(Value):
 
     @classmethod
     def read(cls, cluster: Kubernetes, tested: Sequence[tuple[Target, WorkloadTests]]) -> RemovedDependencies:
-        """Read what the dependency tests of these workloads refer to."""
+        """Read what is needed to decide whether these workloads still have the dependencies that were tested.
+
+        That is the Services in the dependencies' namespaces, and the pod template and ConfigMaps of each workload that
+        has had a rollout since its test.
+        """
         namespaces = set[str]()
         changed = list[Target]()
         groups_to_search = set[str]()
@@ -69,7 +73,8 @@ class RemovedDependencies(Value):
                 if not _may_have_dropped(workload, past):
                     continue
                 changed.append(workload)
-                # Without `search_configmaps`, each ConfigMap takes a request, which only a weakness is worth.
+                # Unless `search_configmaps` is set, each ConfigMap costs a request, so read them only if the test
+                # found a weakness.
                 if past.test.weaknesses or cluster.settings.search_configmaps:
                     groups_to_search.add(workload.group)
 
@@ -87,10 +92,12 @@ class RemovedDependencies(Value):
         source = past.test.source
         if service and service.namespace in self.services and service.name not in self.services[service.namespace]:
             return True  # the Service is gone
+
+        # Otherwise, it counts as removed only if a rollout has dropped every mention of it from the manifest.
         mentions = self.mentions.get(workload.group)
         if not (mentions and source and _may_have_dropped(workload, past)):
             return False
-        if source.kind == "configmap" and not mentions.is_complete:
+        if source.kind == "configmap" and not mentions.is_complete:  # an unread ConfigMap may still mention it
             return False
         name, _, namespace = past.test.dependency.partition(".")
         is_mentioned = ServiceName(namespace or workload.scope, name) in mentions.services
@@ -101,6 +108,8 @@ def _service_of(workload: Target, past: PastTest) -> ServiceName | None:
     """Return the Service of a tested dependency, or None if there is none or the name may be an external host."""
     name, _, namespace = past.test.dependency.partition(".")
     source = past.test.source
+    # NAME.NAMESPACE looks like a domain. Assume a Service only if that is known, or if we discovered the dependency
+    # ourselves, rather than a user naming it.
     was_discovered = source is not None and not source.is_named
     is_service = past.test.is_service or not namespace or was_discovered
     is_valid_name = name.replace("-", "").isalnum()
@@ -149,7 +158,7 @@ def _read_services(lists: ObjectLists, namespaces: Collection[str]) -> Mapping[s
 
     def names_in(namespace: str) -> Mapping[str, Collection[str]]:
         """List one namespace or, if ``namespace`` is empty, the whole cluster."""
-        unreadable_before = lists.unreadable
+        unreadable_before = lists.unreadable  # if this changes, the listing was incomplete
         try:
             services = lists.all(Call("list", SERVICE, namespace, partial=True))
         except PlatformError:
@@ -162,6 +171,7 @@ def _read_services(lists: ObjectLists, namespaces: Collection[str]) -> Mapping[s
                 names[service.metadata.namespace].add(service.metadata.name)
         return names if lists.unreadable == unreadable_before else {}
 
+    # For many namespaces, try a single cluster-wide request first.
     if len(namespaces) > FEW and (everywhere := names_in("")):
         return everywhere
 

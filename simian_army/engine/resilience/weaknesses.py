@@ -73,7 +73,9 @@ def find_weaknesses(context: CheckContext, platforms: Mapping[str, Platform], wo
 
 
 def find_tested(cluster: Platform, groups: Collection[str]) -> list[Target]:
-    """Return the workloads with these names that still exist, with ``FACTS``.
+    """Return the workloads in ``groups`` that still exist, with the facts that ``reassess`` needs.
+
+    A group is a name such as ``shop/Deployment/web``.
 
     Raises:
         PlatformError: the workloads cannot be read.

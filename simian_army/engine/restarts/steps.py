@@ -133,12 +133,16 @@ class CallerRestarts(Struct):
             self.holder.note_effect(held, evidence)
 
     def _measure_baseline(self) -> str:
-        """Let the callers' requests run without a delay. Return the last failure if every try had one."""
+        """Measure the callers' requests before the delay is added, and measure again if any request fails.
+
+        Return a description of a failure if all ``BASELINE_TRIES`` measurements had one, or else an empty string.
+        """
         measurements = self.holder.measurements
         clock = self.context.clock
         for _ in range(BASELINE_TRIES):
-            if not measurements.begin_baseline(self._held):
+            if not measurements.begin_baseline(self._held):  # the run measures no requests
                 return ""
+            # Measure for BASELINE seconds, and then until every route has had a response.
             wait_until(clock, self._is_ending, BASELINE)
             wait_until(clock, lambda: self._is_ending() or self._has_baseline(), LONGEST_BASELINE)
             routes = measurements.baseline(self._held)
