@@ -175,7 +175,7 @@ class _Document(Value):
         path = self.path
         lines = self.lines
         mistakes = list[Mistake]()  # the resolver adds an error for each reference that it cannot read
-        resolved = _ReferenceResolver(path, lines, mistakes, self.sends_notices).insert(self.values)
+        resolved = _ReferenceResolver(path, lines, mistakes, self.sends_notices).resolve(self.values)
         try:
             settings = read_section(Settings, resolved, self.vet)
         except LocatedError as error:
@@ -194,7 +194,7 @@ class _Document(Value):
     def monkeys(self) -> tuple[MonkeyEntry, ...]:
         """Validate the file and return its monkeys, skipping any monkey or section with an unreadable secret."""
         unreadable = list[Mistake]()  # the resolver adds an error for each reference that it cannot read
-        resolved = _ReferenceResolver(self.path, self.lines, unreadable).insert(self.values)
+        resolved = _ReferenceResolver(self.path, self.lines, unreadable).resolve(self.values)
         left_out = {_part_of(mistake.path) for mistake in unreadable}  # such as "safety" or "monkeys[0]"
         try:
             read_section(Settings, resolved, self.vet)  # only to find errors in the other parts
@@ -204,7 +204,9 @@ class _Document(Value):
             if mistakes:
                 raise ConfigError(mistakes) from error
 
-        entries = resolved.get("monkeys", ()) if "monkeys" not in left_out else ()
+        if "monkeys" in left_out:  # the whole list is an unreadable reference
+            return ()
+        entries = resolved.get("monkeys", ())
         readable = [entry for number, entry in enumerate(entries) if f"monkeys[{number}]" not in left_out]
         return tuple(read_section(MonkeyEntry, entry, self.vet) for entry in readable)
 
@@ -283,7 +285,7 @@ def insert_secrets(path: Path, lines: Lines, value: Any, where: str) -> Any:
         ConfigError: a secret cannot be read.
     """
     mistakes = list[Mistake]()
-    inserted = _ReferenceResolver(path, lines, mistakes).insert(value, where)
+    inserted = _ReferenceResolver(path, lines, mistakes).resolve(value, where)
     if mistakes:
         raise ConfigError(mistakes)
     return inserted
@@ -297,11 +299,11 @@ class _ReferenceResolver(Value):
     mistakes: list[Mistake]
     sends_notices: bool = True
 
-    def insert(self, value: Any, where: str = "") -> Any:
+    def resolve(self, value: Any, where: str = "") -> Any:
         if isinstance(value, dict):
-            return {key: self.insert(item, f"{where}.{key}" if where else str(key)) for key, item in value.items()}
+            return {key: self.resolve(item, f"{where}.{key}" if where else str(key)) for key, item in value.items()}
         if isinstance(value, list):
-            return [self.insert(item, f"{where}[{number}]") for number, item in enumerate(value)]
+            return [self.resolve(item, f"{where}[{number}]") for number, item in enumerate(value)]
         if not isinstance(value, str):
             return value
         if where in _SECRET_KEYS and (bare := _SHELL_VARIABLE.search(value)):

@@ -353,7 +353,7 @@ def _worst_case(most: int, count: MemberCount) -> MemberCount:
     We cannot know which ones the fault will stop, so we assume the worst case: it stops those that are ready and not
     already affected by another fault.
     """
-    already_faulted = count.still_ready
+    already_faulted = count.still_ready  # an earlier fault is stopping them, but they still report as ready
     ready = count.health.up
     # False sorts first: replicas without a fault come before the others, and ready ones before unready ones.
     worst_first = sorted(count.going, key=lambda uid: (uid in already_faulted, uid not in ready, uid))

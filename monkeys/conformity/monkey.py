@@ -89,7 +89,7 @@ class ConformityMonkey:
             raise ValueError(f"rules: {unknown[0]!r} is not one of {', '.join(known)}")
         own = rules_of_configuration(validations, known)
         self.rules = (*(rule for rule in available if rule.name in selected), *own)
-        self._are_named = rules is not None
+        self._user_chose_rules = rules is not None
         self.known = frozenset((*known, *(rule.name for rule in own)))
         self.exemptions = exemptions_of_configuration(exemptions, self.known)
 
@@ -112,7 +112,7 @@ class ConformityMonkey:
         facts: list[str] = []
         for rule in self.rules:
             # A rule for one kind of target is optional, unless the user named it. ``optional_kinds`` covers those.
-            is_optional = rule.for_kind and not self._are_named
+            is_optional = rule.for_kind and not self._user_chose_rules
             if rule.platform != platform or is_optional:
                 continue
             kinds += rule.kinds
@@ -130,13 +130,13 @@ class ConformityMonkey:
         """Return the kinds of object that must be fetched from ``platform`` to check the enabled optional rules.
 
         ``affected`` lists the kinds of target that the fleet injects faults into. Each optional rule is tied to one
-        kind of target (``Rule.for_kind``). The rule is enabled if ``affected`` includes that kind, or if the user
-        selected the rule by name.
+        kind of target (``Rule.for_kind``). The rule is enabled if ``affected`` includes that kind. If the user
+        listed the rules by name, ``self.rules`` has only those, and all of them are enabled.
         """
         optional_rules = [rule for rule in self.rules if rule.platform == platform and rule.for_kind]
         kinds: list[str] = []
         for rule in optional_rules:
-            if self._are_named or rule.for_kind in affected:
+            if self._user_chose_rules or rule.for_kind in affected:
                 kinds += rule.kinds
         return tuple(dict.fromkeys(kinds))
 

@@ -137,12 +137,12 @@ class Period(Value):
 
     def recovered_after(self, route: Route) -> float | None:
         """Return how long it took until a route worked reliably again, or None if it did not."""
-        begun = [request for request in self.requests if request.start >= self.began]
-        if not route.is_served(begun):
+        new_requests = [request for request in self.requests if request.start >= self.began]
+        if not route.is_served(new_requests):  # too few of the latest requests have worked
             return None
-        streak = route.streak(begun)
-        is_stuck_again = any(request.start > streak[-1].start for request in self._stalled(route))
-        return None if is_stuck_again else streak[0].start - self.began
+        final_successes = route.streak(new_requests)  # all requests since the last failure
+        is_stuck_again = any(request.start > final_successes[-1].start for request in self._stalled(route))
+        return None if is_stuck_again else final_successes[0].start - self.began
 
     def serves(self, routes: Sequence[Route]) -> bool:
         """Return whether the replica was ready at the end, and all these routes worked reliably."""
