@@ -38,6 +38,7 @@ class App:
     limits_connecting: bool = True
     pool_size: int = 1000
     opens_at_start: int = 0  # connections
+    fills_pool_for: float = 0  # seconds after it listens, in the background
     leaks_timed_out: bool = False
     exits_after_timeout: float = NEVER  # seconds after the first one
     validates_after: float = NEVER  # of idleness; the validation has a timeout of 1 s
@@ -142,7 +143,18 @@ class Process:
         await asyncio.gather(*(self._call_store() for _ in range(self.app.opens_at_start)))
         await asyncio.sleep(self.app.listens_after)
         self.server = await asyncio.start_server(lambda *ends: self._spawn(self._serve(*ends)), HOST, self.port)
-        return None
+        return await self._fill_pool()
+
+    async def _fill_pool(self):
+        end = self.loop.time() + self.app.fills_pool_for
+        while self.loop.time() < end and (connection := await self._connect(None)):
+            reader, writer = connection
+            self.writers.add(writer)
+            for _ in range(10):  # the messages of a login
+                writer.write(b"*1\r\n$4\r\nPING\r\n")
+                await reader.read(1000)
+                await asyncio.sleep(0.02)
+            self.pool.append(connection)
 
     async def _shut_down(self):
         await asyncio.sleep(self.app.listens_after_sigterm)

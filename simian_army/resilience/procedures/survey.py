@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from simian_army.core.values import Value
 from simian_army.resilience.harness.messages import Request, Step
 from simian_army.resilience.observations.timeline import SLOW, Period
 from simian_army.resilience.observations.traffic import BASELINE, Route, finished
@@ -30,21 +31,17 @@ def survey(context: ExperimentContext, replica: Replica, dependency: Dependency)
         raise NotTested(
             f"the {context.nouns.proxy} cannot reach {dependency.label}; {context.plan.remedies.unreachable}"
         )
-    slowest = max(route.latency for route in context.routes)
-    hold(replica, Step(), slowest + SETTLE, lambda _: not replica.tick.waiting)
-    before = replica.tick
-    replica.wait_until(lambda: False, min(max(BASELINE, 2 * slowest + 1), _LONGEST_IDLE))
-    after = replica.tick
-    seconds = max(after.time - before.time, 1)
-    idle_calls = (after.calls - before.calls) / seconds
-    rate = context.plan.settings.rate
-    calling = frozenset(each.index for each in context.routes if each.path and _calls(replica, each, rate, idle_calls))
+    idle = _watch_idle(context, replica)
+    calling = _calling_routes(context, replica, idle)
+    if idle.opened and not calling:  # the logins of a pool that was still filling may have hidden the routes' calls
+        idle = _watch_idle(context, replica)
+        calling = _calling_routes(context, replica, idle)
     return Usage(
         dependency,
         context.routes,
         calling=calling,
         is_bypassed=any(_may_be(dependency, *peer) for peer in replica.tick.network.peers),
-        idle_refusals=max(0, after.network.refusals - before.network.refusals) / seconds,
+        idle_refusals=idle.refusals,
         startup=startup,
         lacks_path=context.lacks_path,
         protocol=replica.tick.protocol,
@@ -52,6 +49,33 @@ def survey(context: ExperimentContext, replica: Replica, dependency: Dependency)
         database=None if context.plan.has_manifest else replica.tick.database,
         writing=frozenset(route.index for route in context.routes if _writes(replica, route)),
     )
+
+
+class _Idle(Value):
+    """The ``calls`` and ``refusals`` per second without requests, and the connections ``opened`` meanwhile."""
+
+    calls: float
+    refusals: float
+    opened: int
+
+
+def _watch_idle(context: ExperimentContext, replica: Replica) -> _Idle:
+    slowest = max(route.latency for route in context.routes)
+    hold(replica, Step(), slowest + SETTLE, lambda _: not replica.tick.waiting)
+    before = replica.tick
+    replica.wait_until(lambda: False, min(max(BASELINE, 2 * slowest + 1), _LONGEST_IDLE))
+    after = replica.tick
+    seconds = max(after.time - before.time, 1)
+    return _Idle(
+        calls=(after.calls - before.calls) / seconds,
+        refusals=max(0, after.network.refusals - before.network.refusals) / seconds,
+        opened=after.opened - before.opened,
+    )
+
+
+def _calling_routes(context: ExperimentContext, replica: Replica, idle: _Idle) -> frozenset[int]:
+    rate = context.plan.settings.rate
+    return frozenset(route.index for route in context.routes if route.path and _calls(replica, route, rate, idle.calls))
 
 
 def _calls(replica: Replica, route: Route, rate: float, idle_calls: float) -> bool:

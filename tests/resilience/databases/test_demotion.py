@@ -81,6 +81,10 @@ def test_one_slow_response_does_not_let_a_stuck_pool_pass():
     assert check(Laptop(app).fail("demotion")).result == "failed"
 
 
+def test_pool_that_fills_slowly_does_not_hide_the_routes_writes():
+    assert check(Laptop(replace(STUCK, fills_pool_for=6.5)).fail("demotion")).result == "failed"
+
+
 def test_swallowed_errors_still_lose_writes():
     assert check(Laptop(replace(WRITER, on_read_only="ignores")).fail("demotion")).result == "failed"
 
