@@ -12,6 +12,7 @@ import pytest
 
 from simian_army.core import reasons
 from simian_army.judge.metrics.exports import EXPORTS
+from simian_army.resilience.harness.databases import mysql
 from tests.parsers.patterns import Use, find_uses, slow_texts
 
 LENGTH = 20_000
@@ -29,6 +30,7 @@ PUT_TOGETHER = {
     "simian_army.resilience.planning.masking",  # the escaped values of a write
     "simian_army.core.reasons",  # a table, see patterns_in_tables
     "simian_army.judge.metrics.exports",  # the same
+    "simian_army.resilience.harness.databases.mysql",  # the same
 }
 """The modules with patterns that are only known while the program runs."""
 
@@ -56,7 +58,7 @@ def is_fast(use: Use, text: str) -> bool:
 
 def is_done_in_time(use: Use, text: str) -> bool:
     content = text if isinstance(use.pattern.pattern, str) else text.encode()
-    replacement = ("",) if use.function in ("sub", "subn") else ()
+    replacement = (content[:0],) if use.function in ("sub", "subn") else ()
     try:
         with limited_cpu_time(CPU_SECONDS):
             found = getattr(use.pattern, use.function)(*replacement, content)
@@ -70,7 +72,9 @@ def is_done_in_time(use: Use, text: str) -> bool:
 def patterns_in_tables() -> list[Use]:
     sentences = {pattern for rows in reasons._RELEASED_SENTENCES.values() for _, pattern in rows}
     patterns = sorted(sentences | {export.pattern for export in EXPORTS})
-    return [Use("a table", re.compile(pattern, re.DOTALL), "match") for pattern in patterns]
+    compiled = [re.compile(pattern, re.DOTALL) for pattern in patterns]
+    compiled += [re.compile(pattern, re.IGNORECASE) for pattern, _ in mysql._REWRITES]
+    return [Use("a table", pattern, "match") for pattern in compiled]
 
 
 @pytest.mark.slow

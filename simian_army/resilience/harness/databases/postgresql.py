@@ -23,8 +23,8 @@ _ROLE_QUERY = re.compile(rb"pg_is_in_recovery|in_hot_standby|pg_stat_wal_receive
 """The server still answers these as a primary."""
 
 _WRITABLE_DEFAULT = re.compile(
-    rb"\s*set\s+(session\s+characteristics\s+as\s+transaction\s+read\s+write"
-    rb"|(session\s+)?default_transaction_read_only[\s=][\s\w=']*)[\s;]*",
+    rb"\s*set\s+(session\s+characteristics\s+as\s+transaction\s+read\s+write\s*"
+    rb"|(session\s+)?default_transaction_read_only[\s=][\s\w=']*)(;[\s;]*)?",
     re.IGNORECASE,
 )
 _WRITABLE_TRANSACTION = re.compile(

@@ -7,7 +7,7 @@ import re
 # MySQL executes a comment that begins with an exclamation mark.
 _LITERAL_OR_COMMENT = re.compile(rb"'[^']*'|--[^\n]*|/\*(?!!).*?(?:\*/|\Z)", re.DOTALL)
 _READING_COMMAND = re.compile(
-    rb"[\s(]*(?:\Z|(?:select|with|show|values|table|begin|start|commit|end|rollback|savepoint|release|set|reset"
+    rb"\A[\s(]*(?:\Z|(?:select|with|show|values|table|begin|start|commit|end|rollback|savepoint|release|set|reset"
     rb"|discard|deallocate|close|use|listen|unlisten)\b)"
 )
 _WRITING_CLAUSE = re.compile(rb"\b(?:insert|update|delete|merge|into|share)\b")
