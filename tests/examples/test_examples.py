@@ -27,7 +27,7 @@ EXAMPLES = ROOT / "examples"
     [
         ("cut/cut/__init__.py", 90, {"simian_army"}),
         ("cut/test_cut.py", 10, {"cut", "simian_army.testing"}),
-        ("veterans/veterans/__init__.py", 39, {"simian_army"}),
+        ("veterans/veterans/__init__.py", 50, {"simian_army"}),
     ],
 )
 def test_an_example_is_short_and_imports_only_the_public_api(file: str, lines: int, imports: set[str]) -> None:

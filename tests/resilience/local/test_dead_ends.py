@@ -16,7 +16,7 @@ from simian_army.resilience.replica import NotTested
 from simian_army.resilience.replicas.local.sockets import Socket, Sockets
 from simian_army.resilience.replicas.local.watcher import Watcher
 
-ON_UNIX_SOCKET = Sockets(unix_paths=["/home/ann/.gunicorn/gunicorn.ctl", "app.sock"])
+ON_UNIX_SOCKET = Sockets(unix_paths=["/run/gunicorn.ctl", "app.sock"])
 REDIS = Peer("127.0.0.1", 6379)
 
 
