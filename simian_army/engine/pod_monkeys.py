@@ -101,7 +101,7 @@ class ReplicaBudget(Struct):
         if key in self._allowed:
             return None
 
-        # The guard needs pod counts, but no pods were listed. Stand in one copy of the pod per replica, and a namespace
+        # The guard needs pod counts, but no pods were listed. Assume one copy of the pod per replica, and a namespace
         # so large (MANY) that only the workload's size can cause a denial.
         scene = replace(scene, peers=(pod,) * min(replicas, MANY), scope_size=MANY)
         for guard in self.context.guards:

@@ -365,7 +365,7 @@ class WhyReport:
         if not overlapping_runs:
             return ()
 
-        # Simulate all monkeys up to the last overlap. Copy each fault, because the simulation goes on to change it.
+        # Simulate all monkeys up to the last overlap. Copy each fault, because the simulation changes it later.
         simulation = Simulation.of(self.context, injecting, now, self.found)
         forecasts = simulation.fires(FireList(self.ahead.upcoming, now, max(overlapping_runs)))
         faults = list[SimulatedFault]()

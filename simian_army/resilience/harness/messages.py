@@ -243,13 +243,13 @@ class Writes(NamedTuple):
 
 
 class Database(NamedTuple):
-    """What the proxy has seen of a database. The counts are about the connections that a demotion made read-only.
+    """The proxy's observations of a database. The counts are about the connections that a demotion made read-only.
 
     - ``protocol``, ``obstacle``: the database's protocol, and why it cannot be demoted; empty if unknown.
     - ``demoted``, ``open``: how many such connections there have been, and how many are left.
     - ``rejecting``: how many of the open ones have rejected a write.
     - ``attempted``, ``rejected``: how many possible writes they have carried, and how many the server has rejected.
-    - ``asks_role``: the application has used one to ask for the server's role, and was told that it is the primary.
+    - ``asks_role``: the application has used one to query the server's role, and the response was "primary".
     """
 
     protocol: str = ""

@@ -99,7 +99,7 @@ class Failure(Value):
 
     @property
     def requirement(self) -> str:
-        """What a dependency must speak to fail in this way."""
+        """The protocols that a dependency must speak to fail in this way."""
         names = ", ".join(server.name for server in self.servers)
         return f"a database's protocol ({names})" if names else f"plain {self.protocol}"
 
