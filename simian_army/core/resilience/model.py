@@ -196,6 +196,7 @@ class Column(Value, array_like=True):
 
 
 SILENT_FAILOVER = Column("failover", "AFTER A SILENT FAILOVER", is_recovery=True)
+AFTER_DEMOTION = Column("demotion", "AFTER A DEMOTION", is_recovery=True)
 
 ORIGINAL_COLUMNS = (Column("refused", "IF IT REFUSES"), Column("hang", "IF IT HANGS"), SILENT_FAILOVER)
 """The columns of a stored table that lists none. Their cells are stored as fields of ``RouteFacts``."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.resilience.model import Cell, Column
+from simian_army.core.resilience.model import AFTER_DEMOTION, Cell
 from simian_army.resilience.harness.messages import DEMOTE, ENCRYPTED, FORWARD, POOLED, Database
 from simian_army.resilience.observations.outage import Demotion, Outage, Trait
 from simian_army.resilience.observations.timeline import Period
@@ -187,5 +187,5 @@ FAILURE = Failure(
     caption="After a demotion of {}",
     explanation="The primary turns read-only. The next connections stay with it, and later ones work.",
     observe=observe,
-    column=Column("demotion", "AFTER A DEMOTION", is_recovery=True),
+    column=AFTER_DEMOTION,
 )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from simian_army.core.resilience.model import (
+    AFTER_DEMOTION,
     DEPENDENCY,
     SHUTDOWN,
     STARTUP,
@@ -90,7 +91,7 @@ def _has_sent_errors(facts: DependencyFacts | None) -> bool:
     """Return whether a dependency has responded with HTTP 503, or as a read-only database."""
     if facts is None:
         return False
-    demotions = {route.cells.get("demotion") for route in facts.routes}
+    demotions = {route.cells.get(AFTER_DEMOTION.key) for route in facts.routes}
     return bool(facts.protocol or demotions - {None, Cell.not_applicable()})
 
 
