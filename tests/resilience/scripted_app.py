@@ -30,6 +30,7 @@ class App:
     draining_status: int = 200
     finishes_requests: bool = True
     closes_pool_first: bool = False
+    stalls_after_sigterm: float = 0  # seconds for each reply, as on a busy machine
     announces_close: bool = True
     exits_after: float = 0  # once it has stopped listening, and finished its requests
 
@@ -255,6 +256,8 @@ class Process:
         try:
             async with asyncio.timeout(limit):
                 reply = await reader.read(1000)
+                if self.is_terminating and self.app.stalls_after_sigterm:
+                    await asyncio.sleep(self.app.stalls_after_sigterm)
                 is_usable = self._accepts(reply)
             await self._slow_down(reply)
         except TimeoutError:

@@ -1,5 +1,6 @@
 """Experiments are as harsh as production, can run alone, and report a weakness only after a control."""
 
+import dataclasses
 from datetime import timedelta
 
 import pytest
@@ -275,6 +276,15 @@ def test_cut_must_repeat_on_a_second_replica():
     world.apps = {0: App(listens_after_sigterm=0, finishes_requests=False)}
     (test,) = world.run(SHUTDOWN)
     assert check(test, IN_FLIGHT).result == "not tested"
+
+
+@pytest.mark.parametrize(("stalling_replicas", "result"), [(3, "passed"), (20, "failed")])
+def test_timeouts_during_the_shutdown_count_only_if_they_always_happen(stalling_replicas, result):
+    sound = App(listens_after_sigterm=0, timeout=2)
+    world = World(sound)
+    world.signal_takes = 0
+    world.apps = dict.fromkeys(range(stalling_replicas), dataclasses.replace(sound, stalls_after_sigterm=1))
+    assert check(world.run(SHUTDOWN)[0], IN_FLIGHT).result == result
 
 
 def test_service_that_exits_after_a_timeout_is_tested_on_a_fresh_replica():

@@ -14,20 +14,27 @@ from simian_army.resilience.observations.traffic import Route, finished
 from simian_army.resilience.planning.plan import Dependency
 from simian_army.resilience.procedures.context import RATE, ExperimentContext, traffic
 from simian_army.resilience.procedures.periods import SETTLE, hold
-from simian_army.resilience.procedures.slow_replies import calling_routes, overlapped, slow_down, survives
+from simian_army.resilience.procedures.slow_replies import (
+    calling_routes,
+    may_have_timed_out,
+    overlapped,
+    slow_down,
+    survives,
+)
 from simian_army.resilience.replica import NotTested, Replica
 
 LONGEST_EXIT = 60
 """How long to wait for a replica to exit after the drain or its preStop sleep, if its grace period is longer."""
 
 REPEATS = 2
-"""How often a shutdown is repeated if its traffic missed the stop signal."""
+"""How often a shutdown is repeated if its traffic missed the stop signal, or may have timed out."""
 
 MORE_GRACE = 30
 LEADS = (2.0, 5.0, 12.0, 24.0)
 """How long the traffic runs before the deletion. The next value is tried if the sidecar's log is later than that."""
 
-_REPEATING = "repeating the shutdown, because its requests missed the stop signal"
+_MISSED_SIGNAL = "repeating the shutdown, because its requests missed the stop signal"
+_TIMED_OUT = "repeating the shutdown, because its delayed requests may have reached the service's timeout"
 
 
 def shut_down(context: ExperimentContext, drain: float) -> Iterator[Shutdown]:
@@ -40,7 +47,7 @@ def shut_down(context: ExperimentContext, drain: float) -> Iterator[Shutdown]:
     for _ in range(REPEATS):
         if _has_missed_signal(first):
             yield first
-            context.announce(_REPEATING)
+            context.announce(_MISSED_SIGNAL)
             first = _observe_all_routes(context, context.serve(), drain)
     yield first
     if first.termination.killed and not first.is_capped:
@@ -98,15 +105,20 @@ def _observe_slowed(
     """Stop a replica under one of these routes, with delayed replies. Return None if none can be slowed down."""
     serve = partial(_serve_proxied, context, dependency)
     shutdown = None
-    for attempt in range(1 + REPEATS):
-        if attempt:
-            context.announce(_REPEATING)
+    reason_to_repeat = ""
+    for _ in range(1 + REPEATS):
+        if reason_to_repeat:
+            context.announce(reason_to_repeat)
             replica = serve()
         if not (slowed := slow_down(replica, serve, routes, drain)):
-            break
+            return None
         shutdown = _observe(context, slowed.replica, slowed.step, drain)
         shutdown = replace(shutdown, routes=[slowed.route], slowed_by=dependency.label)
-        if not _has_missed_signal(shutdown):
+        if _has_missed_signal(shutdown):
+            reason_to_repeat = _MISSED_SIGNAL
+        elif may_have_timed_out(shutdown, slowed.route):
+            reason_to_repeat = _TIMED_OUT
+        else:
             break
     return shutdown
 

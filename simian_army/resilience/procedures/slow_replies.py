@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 
 from simian_army.core.values import Value, replace
 from simian_army.resilience.harness.messages import Request, Step
-from simian_army.resilience.observations.start_and_stop import SHORTEST_SLOWED, SLOWED
+from simian_army.resilience.observations.start_and_stop import SHORTEST_SLOWED, SLOWED, Shutdown
 from simian_army.resilience.observations.timeline import Period
 from simian_army.resilience.observations.traffic import BASELINE, Route, finished
 from simian_army.resilience.procedures.context import RATE, traffic
@@ -33,6 +33,9 @@ _MOST_STEPS = 6
 
 _SAMPLE = 0.6
 """How long a step starts requests. That is several with a short delay, and only one with the longest."""
+
+_OVERDUE = 1.2
+"""A request that takes this many times as long as planned is close to the timeout, which is at least ``1 / SHARE``."""
 
 _RETRIES = (1.0, 1.0, 0.5, 0.25)
 """The shares of the planned time to try. The second attempt is for a replica that the search for its timeout broke."""
@@ -110,6 +113,13 @@ def survives(replica: Replica, routes: Sequence[Route], step: Step) -> bool:
     if replica.timeline.exits or not requests:
         return False
     return all(route.works(request) for route in routes for request in route.own(requests))
+
+
+def may_have_timed_out(shutdown: Shutdown, slowed: Route) -> bool:
+    """Return whether the service's own timeout could explain every lost request, as it can on a busy machine."""
+    lost = shutdown.cut_in_flight
+    overdue = _OVERDUE * slowed.usual_latency
+    return bool(lost) and all(not request.error and request.seconds >= overdue for request in lost)
 
 
 def _measure(replica: Replica, route: Route) -> _Timing:
