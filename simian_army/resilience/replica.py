@@ -9,7 +9,7 @@ import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
-from typing import Protocol
+from typing import Protocol, TypeAlias
 
 import msgspec
 
@@ -22,6 +22,9 @@ from simian_army.resilience.fixes import Fix
 from simian_army.resilience.harness.messages import FORWARD, TICK, Headers, Request, Step, Tick
 from simian_army.resilience.observations.lifecycle import Lifecycle, Termination
 from simian_army.resilience.observations.timeline import Period, Restart, Timeline
+
+Waiting: TypeAlias = Callable[[str, float], AbstractContextManager[None]]
+"""Shows the user what a block waits for, and for how many seconds at most."""
 
 # A long wait polls less and less often. Measurements are timed by the sidecar, so they lose no precision.
 POLL_EVERY = 0.5
@@ -76,6 +79,11 @@ class Setup(Value):
     is_disposable: bool = False
 
 
+def wait_silently(_subject: str, _seconds: float) -> AbstractContextManager[None]:
+    """Implement ``Waiting`` without showing anything."""
+    return nullcontext()
+
+
 class Replica(ABC):
     """A running replica, and its state when it was last polled.
 
@@ -84,7 +92,7 @@ class Replica(ABC):
     - ``unready``: the containers whose readiness probe is failing now.
     - ``mode``, ``mode_began``: the proxy's current mode, and when it last changed.
     - ``after_poll``: a callback that may end any wait by raising an error.
-    - ``waiting``: shows the user what a block waits for, and for how many seconds at most.
+    - ``waiting``: shows its waits to the user.
     - ``writes``, ``is_out_of_writes``: how many writes it has been sent, and whether an experiment needed more.
     - ``warnings``: notes for the report, about behaviour that is not a weakness.
     - ``nouns``: the terms for this kind of replica.
@@ -107,7 +115,7 @@ class Replica(ABC):
         self.mode = FORWARD
         self.mode_began = 0.0
         self.after_poll: Callable[[], None] = lambda: None
-        self.waiting: Callable[[str, float], AbstractContextManager[None]] = lambda _subject, _seconds: nullcontext()
+        self.waiting: Waiting = wait_silently
         self.writes = 0
         self.is_out_of_writes = False
         self.warnings: list[str] = []
@@ -290,8 +298,10 @@ class Replica(ABC):
 class Replicas(Protocol):
     """Starts the replicas of one service, one at a time."""
 
-    def start(self, setup: Setup) -> Replica:
+    def start(self, setup: Setup, waiting: Waiting = wait_silently) -> Replica:
         """Remove the previous replica, and return a new one without waiting for it to start.
+
+        ``waiting`` shows the waits of this call, and those of the new replica.
 
         Raises:
             NotTested: the replica cannot be started, or cannot be tested with this setup.

@@ -325,7 +325,7 @@ class Runner(Struct):
     def _show_wait(self, subject: str, seconds: float) -> None:
         if self.plan.has_manifest and not self.plan.options.attended:
             return  # no user watches a scheduled test, and each update is a row in the ledger
-        self.tracker.set_wait(self._experiment, subject, seconds)
+        self.tracker.set_wait(self._experiment, subject, seconds, self.plan)
         self._update(self._activity)
 
     def _publish(self, test: ResilienceTest) -> None:

@@ -292,9 +292,10 @@ class World:
             pod = pod.fixed(fix)
         return pod
 
-    def start(self, setup):
+    def start(self, setup, waiting):
         self._remove_replica()
         self.replicas.append(SimulatedReplica(self, setup))
+        self.replicas[-1].waiting = waiting
         return self.replicas[-1]
 
     def patch(self, changes):

@@ -56,8 +56,8 @@ class Machine:
         self.local.world.loop.sleep(seconds)
         return stop.is_set()
 
-    def start(self, setup):
-        replica = self.local.world.start(setup)
+    def start(self, setup, waiting):
+        replica = self.local.world.start(setup, waiting)
         replica.progress = self.local.progress
         starting = [each for world in list(self.worlds) for each in world.replicas[-1:] if not each.ready]
         self.most_starting = max(self.most_starting, len(starting))

@@ -76,6 +76,25 @@ def test_probe_controls_show_their_limits():
     assert waits["a probe to fail under load alone"] == waits["a probe to fail without requests"] >= WINDOW
 
 
+@pytest.mark.slow
+def test_wait_for_a_migration_shows_what_is_left_of_the_time_limit():
+    world = World(App(connects_at_start="gives up", readiness_uses_store=True), reconnect=timedelta(seconds=15))
+    world.plan = replace(world.plan, options=TestOptions(attended=True))
+    world.busy_until = 400
+    world.fail("cold_start")
+    assert world.plan.time_limit - 400 < waits_of(world.reports)["a possible migration"] < world.plan.time_limit - 15
+
+
+@pytest.mark.slow
+def test_wait_for_another_burst_shows_what_is_left_of_the_time_limit():
+    world = World(App())
+    world.plan = replace(world.plan, options=TestOptions(attended=True))
+    world.lock.acquire()
+    world.wait = lambda seconds: world.loop.sleep(seconds) or world.loop.time() > 60
+    world.fail("failover")
+    assert world.plan.time_limit - 60 < max(waits_of(world.reports).values()) < world.plan.time_limit
+
+
 def test_narrow_terminal_still_shows_the_wait(monkeypatch, capsys):
     monkeypatch.setattr(output, "can_show", lambda: True)
     monkeypatch.setattr(output, "_width_of_stderr", lambda: 80)

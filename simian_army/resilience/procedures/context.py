@@ -36,6 +36,9 @@ CLIENT_ERROR_LIMIT = 12.0
 CANDIDATE_LIMIT = 30.0
 """How long a path that no user has chosen may take to work. A pod that is ready too early fails it at first."""
 
+_UNTIL_TIME_LIMIT = math.inf
+"""Only the run's time limit ends such a wait, and the progress line shows what is left of that."""
+
 _CLIENT_ERRORS = frozenset({400, 401, 403, 404, 405})
 
 
@@ -216,8 +219,9 @@ class ExperimentContext(Struct):
         """Wait until no other test is filling a pool to this dependency, and keep the others waiting meanwhile."""
         lock = replica.progress.pool_lock(dependency.server or dependency.name)
         if not lock.acquire(blocking=False):
-            self.announce(f"waiting for another test to finish its burst to {dependency.label}")
-            replica.wait_until(lambda: lock.acquire(blocking=False), math.inf)  # the run's time limit applies
+            subject = f"another test to finish its burst to {dependency.label}"
+            self.announce(f"waiting for {subject}")
+            replica.wait_for(subject, lambda: lock.acquire(blocking=False), _UNTIL_TIME_LIMIT)
         try:
             yield
         finally:
@@ -235,9 +239,8 @@ class ExperimentContext(Struct):
         fixes = (*self.needed, *self.fixes_under_test, *changes)
         step = step._replace(max_writes=self.writes.allowance(), headers=self.session.headers)
         self._setup = Setup(step, dependency, fixes, is_disposable=bool(dependency) and not will_stop)
-        replica = self._latest = self.replicas.start(self._setup)
+        replica = self._latest = self.replicas.start(self._setup, self.waiting)
         replica.mode = step.mode
-        replica.waiting = self.waiting
         self.writes.track(replica)
         if step.mode != FORWARD:  # any other replica first has to pass its baseline
             self.session.watch(replica, self.routes)
@@ -311,7 +314,7 @@ class ExperimentContext(Struct):
             self.announce(
                 f"waiting for the {self.nouns.test_replica} to finish starting, because it may be migrating a database"
             )
-            replica.wait_until(lambda: condition() or not is_migrating(), math.inf)  # the run's time limit applies
+            replica.wait_for("a possible migration", lambda: condition() or not is_migrating(), _UNTIL_TIME_LIMIT)
             return replica.wait_for(subject, condition, CANDIDATE_LIMIT)
         return bool(condition())
 

@@ -217,7 +217,7 @@ class ParallelRun:
 
     def _show_wait(self, experiment: Experiment, subject: str, seconds: float) -> None:
         with self._lock:
-            self._tracker.set_wait(experiment, subject, seconds)
+            self._tracker.set_wait(experiment, subject, seconds, self._plan)
             self._update()
 
     def _update(self) -> None:

@@ -12,7 +12,7 @@ from msgspec import Struct, field
 from simian_army.core.resilience.model import Progress, ResilienceReport, VerifiedPatch
 from simian_army.resilience.fixes import Fix
 from simian_army.resilience.observations.traffic import finished
-from simian_army.resilience.replica import Replica, Replicas, Setup, Stopped
+from simian_army.resilience.replica import Replica, Replicas, Setup, Stopped, Waiting, wait_silently
 
 OpenReplicas: TypeAlias = Callable[[Progress], AbstractContextManager[Replicas]]
 
@@ -78,9 +78,9 @@ class _ThreadReplicas(Struct):
     replicas: Replicas
     turn: _Turn
 
-    def start(self, setup: Setup) -> Replica:
+    def start(self, setup: Setup, waiting: Waiting = wait_silently) -> Replica:
         self.turn.acquire()
-        self.turn.replica = self.replicas.start(setup)
+        self.turn.replica = self.replicas.start(setup, waiting)
         return self.turn.replica
 
     def patch(self, fixes: Sequence[Fix]) -> VerifiedPatch | None:

@@ -32,6 +32,10 @@ class ProgressTracker(Struct):
     _running: dict[Experiment, _Begun] = field(default_factory=dict)
     _waits: dict[Experiment | None, Wait] = field(default_factory=dict)
     _waits_begun: int = 0
+    _began: float = 0.0
+
+    def __post_init__(self) -> None:
+        self._began = self.clock.monotonic()
 
     def expect(self, active_test: ActiveTest) -> None:
         """Replace the prediction of a test's experiments with those that are pending."""
@@ -52,14 +56,18 @@ class ProgressTracker(Struct):
         self._running.pop(experiment, None)
         self.expect(active_test)
 
-    def set_wait(self, experiment: Experiment | None, subject: str, seconds: float) -> None:
-        """Record what an experiment, or a step outside any, is waiting for. An empty ``subject`` ends the wait."""
+    def set_wait(self, experiment: Experiment | None, subject: str, seconds: float, plan: Plan) -> None:
+        """Record what an experiment, or a step outside any, is waiting for. An empty ``subject`` ends the wait.
+
+        No wait can outlast the plan's time limit.
+        """
         if not subject:
             self._waits.pop(experiment, None)
             return
         self._waits_begun += 1
         event = experiment.event if experiment else ""
-        self._waits[experiment] = Wait(self._waits_begun, event, subject, math.ceil(seconds))
+        time_left = max(0.0, self._began + plan.time_limit - self.clock.monotonic())
+        self._waits[experiment] = Wait(self._waits_begun, event, subject, math.ceil(min(seconds, time_left)))
 
     def with_position(self, report: ResilienceReport, plan: Plan) -> ResilienceReport:
         """Return the report with the position of its run, unless that has ended."""

@@ -113,7 +113,7 @@ class Workers(Value):
             NotTested: the job command has already ended.
         """
         job = self.jobs.submit()
-        if worker.wait_until(lambda: job.end, self.timing.lead + seconds, POLL_EVERY):
+        if worker.wait_for("the job to get under way", lambda: job.end, self.timing.lead + seconds, POLL_EVERY):
             job.show_output()
             raise NotTested(
                 f"the job command ended after {job.age:.0f} s instead of {self.timing.usual:.0f} s, so no job was "

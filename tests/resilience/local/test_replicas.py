@@ -16,7 +16,7 @@ from simian_army.core.clock import SystemClock
 from simian_army.core.errors import ConfigError, UsageError
 from simian_army.resilience.harness.messages import Step
 from simian_army.resilience.planning.options import TestOptions
-from simian_army.resilience.replica import NotTested, Setup
+from simian_army.resilience.replica import NotTested, Setup, wait_silently
 from simian_army.resilience.replicas.local import trial_start
 from simian_army.resilience.replicas.local.replica import Host
 from tools.cluster.process import free_port
@@ -42,9 +42,9 @@ def replicas(tmp_path, messages):
 
     @contextmanager
     def replicas(command, **options):
-        def start(dependency=""):
+        def start(dependency="", waiting=wait_silently):
             source = opened.enter_context(subject.open_replicas(PROGRESS))
-            replica = source.start(Setup(Step(), dependency, is_disposable=bool(dependency)))
+            replica = source.start(Setup(Step(), dependency, is_disposable=bool(dependency)), waiting)
             assert replica.wait_until(lambda: replica.ready, LIMIT, every=0.1)
             return replica
 
@@ -146,6 +146,18 @@ def test_a_file_that_the_service_does_not_load_gets_no_writes(replicas, database
 def test_a_files_value_is_exported_where_that_is_safe(replicas, database, tmp_path, lines, options):
     with replicas(python(*lines), dependency=[database], **options) as start:
         assert start(database).wait_until(lambda: "customers" in (tmp_path / "log").read_text(), LIMIT)
+
+
+def test_trial_start_shows_its_limits(replicas, database):
+    limits = []
+
+    def waiting(_subject, seconds):
+        limits.append(seconds)
+        return nullcontext()
+
+    with replicas(python("open('.env').read()", LISTEN), dependency=[database], **WRITES) as start:
+        start(database, waiting)
+    assert limits == [trial_start.START_LIMIT, trial_start.LATE_READ]
 
 
 def test_writes_need_the_option_without_inotify(replicas, database, monkeypatch):

@@ -69,8 +69,9 @@ class Queue:
         self.progress = progress
         return nullcontext(self)
 
-    def start(self, _setup):
+    def start(self, _setup, waiting):
         self.worker = ModelWorker(self, self.progress)
+        self.worker.waiting = waiting
         return self.worker
 
     def submit(self):

@@ -18,7 +18,7 @@ from simian_army.resilience.harness.messages import FORWARD, TICK, Headers, Step
 from simian_army.resilience.harness.prober import Probe
 from simian_army.resilience.observations.lifecycle import Lifecycle, Termination
 from simian_army.resilience.observations.timeline import Restart
-from simian_army.resilience.replica import POLL_EVERY, STEP_TIMEOUT, NotTested, Replica, Setup
+from simian_army.resilience.replica import POLL_EVERY, STEP_TIMEOUT, NotTested, Replica, Setup, Waiting, wait_silently
 from simian_army.resilience.replicas.compose.container import WatchedContainer
 from simian_army.resilience.replicas.compose.docker import Docker, DockerError
 from simian_army.resilience.replicas.compose.documents import Documents
@@ -151,7 +151,7 @@ class RunningContainer(Replica):
         self._sidecar.send(encode(spec))
         self._sidecar.send(json.dumps(self._probing))
         self._write_step(self._setup.step)
-        if not self.wait_until(lambda: self.tick.number, STEP_TIMEOUT, TICK):
+        if not self.wait_for("the sidecar to start", lambda: self.tick.number, STEP_TIMEOUT, TICK):
             raise NotTested(f"the sidecar did not start within {STEP_TIMEOUT:g} s; check the Docker engine")
         return self._sidecar
 
@@ -242,10 +242,11 @@ class Containers:
         self._sandbox = Sandbox(docker)
         self._current: RunningContainer | None = None
 
-    def start(self, setup: Setup) -> RunningContainer:
+    def start(self, setup: Setup, waiting: Waiting = wait_silently) -> RunningContainer:
         if self._current:
             self._current.remove()
         self._current = RunningContainer(self._planned, setup, self._sandbox, self._host, self._progress)
+        self._current.waiting = waiting
         self._current.launch()
         return self._current
 

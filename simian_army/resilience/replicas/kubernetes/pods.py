@@ -10,7 +10,7 @@ from simian_army.core.model import Json
 from simian_army.core.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.resilience.model import Progress, VerifiedPatch
 from simian_army.resilience.fixes import Fix
-from simian_army.resilience.replica import NotTested, Setup
+from simian_army.resilience.replica import NotTested, Setup, Waiting, wait_silently
 from simian_army.resilience.replicas.kubernetes.mesh import describe_interception, proxy_of
 from simian_army.resilience.replicas.kubernetes.patches import apply_fixes, patch_between
 from simian_army.resilience.replicas.kubernetes.planning import PodPlan
@@ -37,7 +37,7 @@ class Pods(Struct):
     pod: RunningPod
     unused: Setup | None
 
-    def start(self, setup: Setup) -> RunningPod:
+    def start(self, setup: Setup, waiting: Waiting = wait_silently) -> RunningPod:
         # The plan knows the real replicas' mesh, but injection may have been enabled since they started.
         if setup.dependency and (proxy := proxy_of(self.pod.obj, self.planned.mesh_proxies)):
             raise NotTested(describe_interception(proxy))
@@ -47,6 +47,7 @@ class Pods(Struct):
             self.lookout.check(self.pod.obj)
             self.pod = YieldingPod(self.lookout, self.progress, self.create(setup))
         self.unused = None
+        self.pod.waiting = waiting
         return self.pod
 
     def remove(self) -> None:

@@ -17,7 +17,7 @@ from simian_army.resilience.fixes import Fix, NoLivenessProbes
 from simian_army.resilience.harness.messages import Step
 from simian_army.resilience.planning.discovery import Peer
 from simian_army.resilience.planning.plan import UNKNOWN_PORT
-from simian_army.resilience.replica import NotTested, Setup
+from simian_army.resilience.replica import NotTested, Setup, Waiting, wait_silently
 from simian_army.resilience.replicas.local import ports
 from simian_army.resilience.replicas.local.mistakes import describe_stopped, is_reachable, peers_of
 from simian_army.resilience.replicas.local.planning import Choices, LocalPlan, plan_tests
@@ -79,11 +79,11 @@ class Processes(Struct):
     _has_launched: bool = False
     _has_loaded_files: bool = False
 
-    def start(self, setup: Setup) -> RunningProcess:
+    def start(self, setup: Setup, waiting: Waiting = wait_silently) -> RunningProcess:
         if self.planned.unconfirmed and not self._has_loaded_files:
-            expect_files_loaded(self.planned.unconfirmed, lambda: self._launch(_UNCHANGED))
+            expect_files_loaded(self.planned.unconfirmed, lambda: self._launch(_UNCHANGED, waiting))
             self._has_loaded_files = True
-        return self._launch(setup)
+        return self._launch(setup, waiting)
 
     def patch(self, fixes: Sequence[Fix]) -> None:
         """Return None, because a process has no manifest to change."""
@@ -104,7 +104,7 @@ class Processes(Struct):
                 "in a cluster, set them in the probe's httpHeaders"
             )
 
-    def _launch(self, setup: Setup) -> RunningProcess:
+    def _launch(self, setup: Setup, waiting: Waiting) -> RunningProcess:
         self.close()
         port = self.planned.service.port
         if not self._becomes_free(port):
@@ -114,6 +114,7 @@ class Processes(Struct):
             watcher.foreign = ports.find_listeners()
         self._has_launched = True
         self._current = RunningProcess(self.planned, setup, self.host, self.progress, watcher)
+        self._current.waiting = waiting
         self._current.launch()
         return self._current
 

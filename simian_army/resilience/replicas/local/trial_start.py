@@ -48,8 +48,8 @@ def expect_files_loaded(variables: Mapping[str, Sequence[Definition]], start_unc
         try:
             replica = start_unchanged()
             # Stopping it right after the read could interrupt a migration.
-            if replica.wait_until(lambda: replica.ready, START_LIMIT):
-                replica.wait_until(lambda: not unread(), LATE_READ, POLL_EVERY)
+            if replica.wait_for("the unchanged command to become ready", lambda: replica.ready, START_LIMIT):
+                replica.wait_for("the command to read its .env file", lambda: not unread(), LATE_READ, POLL_EVERY)
         except NotTested as error:  # if the files were read, the first real replica reports this problem
             problem += f" ({error})"
         if definitions := unread():
