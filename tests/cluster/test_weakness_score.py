@@ -198,6 +198,21 @@ def test_local_run_need_not_find_a_weakness_of_the_manifest(real, is_false_pass)
     assert any(each.met is False for each in verdicts) == is_false_pass
 
 
+@pytest.mark.parametrize(("is_stuck", "is_reported"), [(True, True), (True, False), (False, True), (False, False)])
+def test_demotion_is_compared_with_a_real_promotion(is_stuck, is_reported):
+    stuck = Weakness("stays-on-old-primary", "postgres")
+    reference = score.Reference("django", set(), {}, in_promotion=frozenset({stuck} if is_stuck else ()))
+    run = run_of("django", "local")
+    if is_reported:
+        run = replace_fields(
+            run, exit_code=1, document={"weaknesses": [{"id": stuck.id, "dependency": "postgres:5432"}]}
+        )
+
+    *verdicts, _ = one_command.score_local([(reference, run)])
+
+    assert any(each.met is False for each in verdicts) == (is_stuck != is_reported)
+
+
 @pytest.mark.parametrize(
     ("pressure", "slowest", "met"), [(0.3, 0.1, True), (0.6, 0.1, False), (0.3, 3, False), (None, 0.1, None)]
 )

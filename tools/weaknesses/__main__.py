@@ -27,6 +27,7 @@ from tools.weaknesses.catalogue import CATALOGUE, runtimes
 from tools.weaknesses.compose import open_engine
 from tools.weaknesses.jobs import Job, repeating, run_jobs
 from tools.weaknesses.memory import peak_sidecar_memory
+from tools.weaknesses.promotions import writers
 from tools.weaknesses.reference import store
 from tools.weaknesses.reference.machine import Machine, has_spare_cpu, open_machine
 from tools.weaknesses.reference.observer import Observer
@@ -102,6 +103,7 @@ def _parse(arguments: Sequence[str] | None) -> tuple[argparse.Namespace, list[En
 def _observe(entries: Sequence[Entry], folder: Path, parallel: int) -> list[str]:
     """Observe the services, and return a message for each part that failed."""
     failures = observe_processes([each for each in entries if each.is_local_only], folder, parallel)
+    failures += writers.observe_writers(entries, folder, parallel)
     if on_node := [each for each in entries if not each.is_local_only]:
         with _open_node(folder, on_node) as (machine, testbed):
             failures += Observer(machine, testbed).observe(on_node, parallel)
@@ -153,6 +155,8 @@ def _outdated(entries: Sequence[Entry]) -> dict[str, str]:
         if stored := observations.get(entry.name):
             now = store.current_versions(entry.service), store.current_definition(entry.service)
             reasons = list(store.differences(stored, *now))
+        if writers.is_outdated(entry):
+            reasons.append("its promotion is missing or no longer matches")
         if reasons:
             remedy = f"make weaknesses REFRESH=1 SERVICES={entry.name}"
             warnings[entry.name] = f"OUTDATED {entry.name}: {'; '.join(reasons)}. Run `{remedy}`"
@@ -161,14 +165,20 @@ def _outdated(entries: Sequence[Entry]) -> dict[str, str]:
 
 def _references(entries: Sequence[Entry]) -> dict[str, score.Reference]:
     observations = store.load_observations()
-    observed = (entry for entry in entries if entry.name in observations)
-    return {e.name: score.derive_reference(e, observations[e.name], is_fixed=is_fixed(e)) for e in observed}
+    references = {}
+    for entry in entries:
+        if observation := observations.get(entry.name):
+            references[entry.name] = score.derive_reference(
+                entry, observation, is_fixed=is_fixed(entry), in_promotion=writers.real_weaknesses(entry)
+            )
+    return references
 
 
 def _print_reference(entries: Sequence[Entry]) -> int:
     references = _references(entries)
     for reference in references.values():
-        _print(f"{reference.name}: {', '.join(map(str, sorted(reference.weaknesses))) or 'no weakness'}")
+        weaknesses = sorted(reference.weaknesses | reference.in_promotion)
+        _print(f"{reference.name}: {', '.join(map(str, weaknesses)) or 'no weakness'}")
         _print(*(f"    {' '.join(filter(None, position))}: {cell}" for position, cell in reference.cells.items()))
     missing = [f"{entry.name}: not observed" for entry in entries if entry.name not in references]
     _print(*missing, survival := score.score_survival(references.values()))

@@ -58,9 +58,11 @@ def in_own_network(work: Callable[[], T]) -> T:
         return thread.submit(work).result()
 
 
-def service_command(service: Service, addresses: Mapping[Dependency, str], folder: Path) -> list[str]:
+def service_command(
+    service: Service, addresses: Mapping[Dependency, str], folder: Path, program: LocalProgram | None = None
+) -> list[str]:
     """Return a command that runs a service without ``simian``, in the same folder and environment as a test does."""
-    program = _program(service)
+    program = program or _program(service)
     environment = {**_environment(service, addresses, folder), **program.environment}
     env = ["/usr/bin/env", "--ignore-environment", f"--chdir={program.folder or folder}"]
     return [*env, *map("=".join, environment.items()), *_prepare_command(service, program, folder)]
@@ -70,10 +72,15 @@ def service_command(service: Service, addresses: Mapping[Dependency, str], folde
 def open_postgres() -> Iterator[Postgres]:
     """Run PostgreSQL with the shop's database."""
     with Postgres(postgres_binaries()) as postgres:
-        postgres.run(f"CREATE ROLE shop SUPERUSER LOGIN PASSWORD '{PASSWORD}'", "CREATE DATABASE shop")
-        postgres.run("CREATE TABLE products AS SELECT 'tea' AS name", database="shop")
-        postgres.run("CREATE TABLE orders (id uuid PRIMARY KEY)", database="shop")
+        create_shop(postgres)
         yield postgres
+
+
+def create_shop(postgres: Postgres) -> None:
+    """Create the shop's user, database and tables."""
+    postgres.run(f"CREATE ROLE shop SUPERUSER LOGIN PASSWORD '{PASSWORD}'", "CREATE DATABASE shop")
+    postgres.run("CREATE TABLE products AS SELECT 'tea' AS name", database="shop")
+    postgres.run("CREATE TABLE orders (id uuid PRIMARY KEY)", database="shop")
 
 
 def open_balancer(folder: Path) -> AbstractContextManager[Balancer]:

@@ -120,13 +120,13 @@ def _as_process(reference: Reference) -> Reference:
 
 
 def _as_container(reference: Reference) -> Reference:
-    """Return the part of a pod's reference that also holds without its manifest."""
+    """Return the part of a pod's reference that also holds without its manifest, and add that of a promotion."""
     service = CATALOGUE[reference.name].service
     unknown = {*reference.unknown, *NEED_A_POD}
     has_hook = service.pre_stop or "lifecycle" in service.container
     if has_hook and Weakness("cuts-requests-in-flight") not in reference.weaknesses:
         unknown.add("cuts-requests-in-flight")  # the pod's requests may have ended before the signal
-    weaknesses = {each for each in reference.weaknesses if each.id not in unknown}
+    weaknesses = {each for each in reference.weaknesses | reference.in_promotion if each.id not in unknown}
     return replace(reference, weaknesses=weaknesses, unknown=frozenset(unknown))
 
 

@@ -42,6 +42,8 @@ class Reference:
     is_third_party: bool = False
     unknown: frozenset[str] = frozenset()
     """The IDs of the weaknesses about which it says nothing, because the trial runs under other conditions."""
+    in_promotion: frozenset[Weakness] = frozenset()
+    """The weaknesses in a real promotion, which only a test outside a cluster can find."""
 
 
 @dataclass(frozen=True)
@@ -62,21 +64,25 @@ Outcomes = Iterable[tuple[bool, str]]
 """True for each comparison that agrees, with the text to print if it does not."""
 
 
-def derive_reference(entry: Entry, observation: Observation, *, is_fixed: bool) -> Reference:
+def derive_reference(
+    entry: Entry, observation: Observation, *, is_fixed: bool, in_promotion: frozenset[Weakness] = frozenset()
+) -> Reference:
     """Apply the criteria to the facts about a service."""
     lifecycle = observation.lifecycle
     service = entry.service
     optional = frozenset(dependency.host for dependency in service.dependencies if dependency.optional)
     idle = lifecycle.after_idling
+    weaknesses = derive_weaknesses(lifecycle, observation.dependencies, optional)
     return Reference(
         entry.name,
-        derive_weaknesses(lifecycle, observation.dependencies, optional),
+        weaknesses | in_promotion if entry.is_local_only else weaknesses,
         derive_cells(observation.dependencies),
         optional,
         is_fixed,
         works_after_idling=idle is not None and idle.count(OK) == idle.count(),
         has_one_route=len(service.routes) == 1,
         is_third_party=entry.group != "own",
+        in_promotion=in_promotion,
     )
 
 

@@ -9,11 +9,12 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from tools.cluster.process import Part
 from tools.cluster.waiting import CLOCK, pause, until
 from tools.weaknesses.installation import run
 from tools.weaknesses.local import in_own_network
 from tools.weaknesses.promotions.catalogue import ROUTE, Service
-from tools.weaknesses.promotions.servers import open_server
+from tools.weaknesses.promotions.servers import Server, open_server
 from tools.weaknesses.reference.client import Connection, Load, Request, Target
 from tools.weaknesses.workers.processes import Processes
 
@@ -23,14 +24,22 @@ STALE_ADDRESS = 5
 """For how many seconds the address still leads to the old primary, as a cached DNS record does."""
 PROMPTLY = 5
 """A service whose writes stop failing within this many seconds of the move did not wait for a connection to expire."""
+ADDRESS_PORT = 7000
+"""The port at which the services reach whichever server the address leads to."""
 
 _INTERVAL = 0.5
 _BURST = 10
 """As many concurrent requests as the largest pool has connections."""
 _LATE_SECONDS = 10
 _TIMEOUT = 30
-_ADDRESS_PORT = 7000
 _FIRST_SERVICE_PORT = 8000
+
+
+class Writer(Struct, frozen=True):
+    """A running service, and its route that writes."""
+
+    target: Target
+    route: str
 
 
 class Outcome(Struct, frozen=True):
@@ -65,6 +74,46 @@ def observe_promotion(services: Sequence[Service], folder: Path, reconnect: floa
     return in_own_network(lambda: _observe(services, folder, reconnect))
 
 
+def promote(
+    primary: Server, replica: Server, writers: Mapping[str, Writer], reconnect: float = RECONNECT
+) -> dict[str, Outcome]:
+    """Promote the replica while these services write to the primary, and return their outcomes by name."""
+    loads = {name: Load() for name in writers}
+    try:
+        _send_bursts(writers, loads)  # a busy service has a full pool
+        for name, load in loads.items():
+            load.at_a_fixed_rate(writers[name].target, writers[name].route, _INTERVAL, _TIMEOUT)
+        until("writes before the promotion", lambda: all(map(_is_healthy, loads.values())))
+
+        primary.hand_over(replica)
+        pause(STALE_ADDRESS)
+        point_address_at(replica.port)
+        moved = CLOCK.monotonic()
+
+        pause(reconnect + _LATE_SECONDS)
+        _send_bursts(writers, loads)
+    finally:
+        for load in loads.values():
+            load.stop()
+    return {name: _summarise(_finish(load), moved, reconnect) for name, load in loads.items()}
+
+
+def point_address_at(port: int) -> None:
+    """Send new connections to ``ADDRESS_PORT`` to this port. Open ones stay where they are, as after a DNS change."""
+    rule = f"-t nat -I OUTPUT -p tcp --dport {ADDRESS_PORT} -j REDIRECT --to-ports {port}"
+    run("iptables", "--wait", *rule.split())
+
+
+def wait_until_writing(name: str, writer: Writer, process: Part) -> None:
+    """Wait until a service that is starting has served its route. Raise an error if its process exits."""
+
+    def has_written() -> bool:
+        return _works(Connection(writer.target).get(writer.route, _TIMEOUT))
+
+    until(f"{name} to write", lambda: process.code is not None or has_written())
+    process.check()
+
+
 def _observe(services: Sequence[Service], folder: Path, reconnect: float) -> dict[str, Outcome]:
     (kind,) = {service.server for service in services}
     with (
@@ -73,50 +122,24 @@ def _observe(services: Sequence[Service], folder: Path, reconnect: float) -> dic
         closing(Processes(folder)) as processes,
     ):
         replica.replicate(primary)
-        _point_address_at(primary.port)
-        targets = {
+        point_address_at(primary.port)
+        writers = {
             service.name: _start(service, port, processes) for port, service in enumerate(services, _FIRST_SERVICE_PORT)
         }
-        loads = {name: Load() for name in targets}
-        try:
-            _send_bursts(targets, loads)  # a busy service has a full pool
-            for name, load in loads.items():
-                load.at_a_fixed_rate(targets[name], ROUTE, _INTERVAL, _TIMEOUT)
-            until("writes before the promotion", lambda: all(map(_is_healthy, loads.values())))
-
-            primary.hand_over(replica)
-            pause(STALE_ADDRESS)
-            _point_address_at(replica.port)
-            moved = CLOCK.monotonic()
-
-            pause(reconnect + _LATE_SECONDS)
-            _send_bursts(targets, loads)
-        finally:
-            for load in loads.values():
-                load.stop()
-        return {name: _summarise(_finish(load), moved, reconnect) for name, load in loads.items()}
+        return promote(primary, replica, writers, reconnect)
 
 
-def _point_address_at(port: int) -> None:
-    """Send new connections to this port. Open ones stay where they are, as after a change in DNS."""
-    rule = f"-t nat -I OUTPUT -p tcp --dport {_ADDRESS_PORT} -j REDIRECT --to-ports {port}"
-    run("iptables", "--wait", *rule.split())
-
-
-def _start(service: Service, port: int, processes: Processes) -> Target:
-    environment = service.environment(port, _ADDRESS_PORT, processes.folder)
+def _start(service: Service, port: int, processes: Processes) -> Writer:
+    environment = service.environment(port, ADDRESS_PORT, processes.folder)
     process = processes.start(service.name, service.install().command, environment, service.folder)
-    target = Target(socket.socket, "127.0.0.1", port)
-    until(
-        f"{service.name} to write", lambda: process.code is not None or _works(Connection(target).get(ROUTE, _TIMEOUT))
-    )
-    process.check()
-    return target
+    writer = Writer(Target(socket.socket, "127.0.0.1", port), ROUTE)
+    wait_until_writing(service.name, writer, process)
+    return writer
 
 
-def _send_bursts(targets: Mapping[str, Target], loads: Mapping[str, Load]) -> None:
+def _send_bursts(writers: Mapping[str, Writer], loads: Mapping[str, Load]) -> None:
     for name, load in loads.items():
-        load.burst(targets[name], ROUTE, _BURST, _TIMEOUT)
+        load.burst(writers[name].target, writers[name].route, _BURST, _TIMEOUT)
         pause(_INTERVAL)  # so that the services do not compete for the cores
 
 
@@ -149,4 +172,4 @@ def _summarise(requests: Sequence[Request], moved: float, reconnect: float) -> O
 
 
 def _works(request: Request) -> bool:
-    return request.end == "answered" and request.status == 200
+    return request.end == "answered" and request.status in (200, 201)

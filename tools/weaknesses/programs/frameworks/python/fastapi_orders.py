@@ -1,10 +1,21 @@
 # mypy: disable-error-code="import-not-found, untyped-decorator"
-"""The FastAPI shop with a route that stores an order in a transaction."""
+"""The FastAPI shop with a route that stores an order in a transaction. ADVISED leaves a demoted primary."""
 
+from typing import Any
 from uuid import UUID
 
-from fastapi_shop import app, engine
-from sqlalchemy import text
+from fastapi_shop import ADVISED, app, engine
+from sqlalchemy import event, text
+
+READ_ONLY_TRANSACTION = "25006"
+
+if ADVISED:
+
+    @event.listens_for(engine, "handle_error")
+    def disconnect_if_read_only(context: Any) -> None:
+        """Discard the pool's connections once the server has rejected a write as read-only."""
+        if getattr(context.original_exception, "sqlstate", "") == READ_ONLY_TRANSACTION:
+            context.is_disconnect = True
 
 
 @app.post("/orders", status_code=201)
