@@ -474,12 +474,16 @@ def _consent_to_tests(kind: str, workload: Target) -> Verdict:
 def _consent_by_name(platform: str, name: str, patterns: tuple[str, ...], *, own: bool) -> Verdict:
     """Check the target's name against the platform's ``opt_in`` patterns. With ``own``, it must be listed exactly."""
     key = f"platforms.{platform}.opt_in"
-    fix = Fix("setting", f"add {name} to {key}", key, name)
     for pattern in patterns:
         if pattern.startswith("!") and fnmatchcase(name, pattern[1:]):
             reason = f"{name} is excluded by the pattern {pattern} in {key}"
+            if pattern == f"!{name}":
+                fix = Fix("setting", f"replace {pattern} with {name} in {key}", key, name)
+            else:  # adding the name would not help, because an exclusion always wins
+                fix = Fix("setting", f"narrow the pattern {pattern} in {key}, so that it does not match {name}", key)
             return Verdict(GUARD, allowed=False, reason=reason, fix=fix)
 
+    fix = Fix("setting", f"add {name} to {key}", key, name)
     inclusions = [pattern for pattern in patterns if not pattern.startswith("!")]
     matching = next((pattern for pattern in inclusions if fnmatchcase(name, pattern)), "")
     if not matching:

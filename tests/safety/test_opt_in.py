@@ -117,6 +117,14 @@ def test_proxies_opt_in_by_name_in_the_configuration() -> None:
     assert denied(check()) == f"shop-cart matches nothing in {key} (empty)"
 
 
+@pytest.mark.parametrize(("exclusion", "suggested"), [("!shop-cart", "shop-cart"), ("!*-cart", None)])
+def test_name_is_not_suggested_while_a_wildcard_excludes_it(exclusion, suggested):
+    guard = OptInGuard({"toxiproxy": ("shop-*", exclusion)})
+    fix = guard(scene(proxy("shop-cart"), "proxy-latency", use="latency")).fix
+    assert fix.value == suggested
+    assert exclusion in fix.text
+
+
 # Labels of other tools
 
 KILLS = ("pod-evict", "pod-delete")
