@@ -31,7 +31,7 @@ def custom_resources(cluster: Cluster, kinds: Sequence[Kind]) -> AbstractContext
 
 @contextmanager
 def defined(api: Api, definitions: Sequence[Obj]) -> Iterator[None]:
-    """Create CustomResourceDefinitions, wait until they are served, and remove them with all objects in the end."""
+    """Create CustomResourceDefinitions, and wait until they are served. On exit, wait until they are deleted."""
     try:
         for definition in definitions:
             api.create(CRD.path(), definition)
@@ -40,8 +40,7 @@ def defined(api: Api, definitions: Sequence[Obj]) -> Iterator[None]:
             until(f"{path} to be served", partial(_is_served, api, path))
         yield
     finally:
-        for definition in definitions:
-            api.delete(CRD.path(name=definition["metadata"]["name"]))
+        _remove(api, [definition["metadata"]["name"] for definition in definitions])
 
 
 def create_in(cluster: Cluster, namespace: str, obj: Obj, name: str = "") -> None:
@@ -51,6 +50,18 @@ def create_in(cluster: Cluster, namespace: str, obj: Obj, name: str = "") -> Non
     cluster.admin.create(path, {**obj, "metadata": {"name": name}})
     if "status" in obj:
         cluster.admin.patch(f"{path}/{name}/status", {"status": obj["status"]})
+
+
+def _remove(api: Api, names: Sequence[str]) -> None:
+    """Delete definitions with all of their objects, and wait until they are gone.
+
+    The server deletes the objects in the background. Until it has finished, the next test could not create a definition
+    with the same name, and would lose the old one halfway.
+    """
+    paths = [CRD.path(name=name) for name in names]
+    for path in paths:
+        api.delete(path)
+    until(f"{', '.join(names)} to be deleted", lambda: not any(_is_served(api, path) for path in paths), 120)
 
 
 def _is_served(api: Api, path: str) -> bool:
