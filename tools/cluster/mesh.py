@@ -31,7 +31,7 @@ def custom_resources(cluster: Cluster, kinds: Sequence[Kind]) -> AbstractContext
 
 @contextmanager
 def defined(api: Api, definitions: Sequence[Obj]) -> Iterator[None]:
-    """Create CustomResourceDefinitions, and wait until they are served. On exit, wait until they are deleted."""
+    """Create CustomResourceDefinitions, and wait until they are served. On exit, delete them with their objects."""
     try:
         for definition in definitions:
             api.create(CRD.path(), definition)
@@ -55,8 +55,8 @@ def create_in(cluster: Cluster, namespace: str, obj: Obj, name: str = "") -> Non
 def _remove(api: Api, names: Sequence[str]) -> None:
     """Delete definitions with all of their objects, and wait until they are gone.
 
-    The server deletes the objects in the background. Until it has finished, the next test could not create a definition
-    with the same name, and would lose the old one halfway.
+    The server deletes the objects in the background, and the definition last. Without the wait, the next test that
+    creates the same definition would get the terminating one from ``Api.create``, which then disappears.
     """
     paths = [CRD.path(name=name) for name in names]
     for path in paths:
