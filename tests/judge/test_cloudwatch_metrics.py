@@ -40,19 +40,20 @@ def test_members_are_compared_by_their_mean(world: World, factor: int, *, fine: 
     """The fault on the first two of four instances began 25 minutes ago."""
     now = SystemClock().now().replace(second=30)
     began = now - timedelta(minutes=25)
+    metric = f"Busy{factor}"  # moto ignores the namespace in a query with dimensions, and would mix the cases
     clients = world.api("cloudwatch")
     for number, name in enumerate(NAMES):
         data = [
             {
-                "MetricName": "Busy",
+                "MetricName": metric,
                 "Dimensions": [{"Name": "InstanceId", "Value": name}],
                 "Timestamp": (time := now - timedelta(minutes=minute)),
                 "Value": value * (factor if name in NAMES[:2] and time > began else 1),
             }
             for minute, value in enumerate(noisy(10 * (1 + number % 2), MINUTES, seed=number))
         ]
-        clients.put_metric_data(Namespace=f"Shop{factor}", MetricData=data)
-    busy = CloudMetric(f"Shop{factor}", "Busy", {"InstanceId": "$members"}, "Average")
+        clients.put_metric_data(Namespace="Shop", MetricData=data)
+    busy = CloudMetric("Shop", metric, {"InstanceId": "$members"}, "Average")
     targets = [instance(name) for name in NAMES]
     clock = FakeClock(began)
     with world.connected() as aws:
