@@ -44,7 +44,8 @@ class PartialOutage(Struct):
         if any(map(self._is_judged, timeouts)):
             return f"requests hung for {HANG:g} s"
         # Errors may arrive before slow successes.
-        has_lasted = any(self._is_judged(request.at - HANG) for request in requests)
+        earliest_verdict = (self.allowance.until or inf) + HANG
+        has_lasted = any(request.at >= earliest_verdict for request in requests if self._is_judged(request.at))
         return self._describe_majority(requests, FAILS_FROM) if has_lasted else ""
 
     def gap(self, routes: Iterable[Sequence[SentRequest]]) -> str:

@@ -22,6 +22,12 @@ def test_hung_request_counts_between_the_allowance_and_the_revert(sent, is_outag
     assert bool(OUTAGE.find_violation([], [sent])) is is_outage
 
 
+def test_request_after_the_revert_does_not_make_brief_errors_an_outage():
+    errors = [SentRequest(110 + number / 10, 5, has_failed=True) for number in range(50)]
+    assert not OUTAGE.find_violation([*errors, SentRequest(146, 5, has_failed=False)], [])
+    assert OUTAGE.find_violation([*errors, SentRequest(144, 5, has_failed=False)], [])
+
+
 def test_late_effect_leaves_no_time_to_judge():
     assert not OUTAGE.gap([])
     assert PartialOutage(Allowance(10, until=140), WINDOW).gap([])
