@@ -55,6 +55,7 @@ KEY = "0123456789abcdef0123456789abcdef"
 OPT_IN = "simian-army/chaos"
 OPT_OUT = "simian-army/opt-out"
 ALWAYS_BLACKOUT = "blackouts: [{weekdays: [mon, tue, wed, thu, fri, sat, sun]}]"
+FREEZE = "calendars: {freeze: [{weekdays: [mon, tue, wed, thu, fri, sat, sun]}]}"
 
 
 def monkey(name: str, fault: str, **settings: str) -> str:

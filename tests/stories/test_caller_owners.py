@@ -22,6 +22,7 @@ from tests.faults.routes import DEFINITIONS, http_route, service, virtual_servic
 from tests.stories.namespace_summaries import SUMMARIES, entry, publish
 from tests.stories.rollouts import ROLLOUT_CRD
 from tests.stories.shop import (
+    FREEZE,
     OPT_IN,
     OPT_OUT,
     denials,
@@ -49,7 +50,6 @@ MONKEYS = (
 )
 PROXY_PODS = "proxy_pods: {sidecar: 'simian-army:1'}"
 BANK = "/api/v1/namespaces/bank"
-FREEZE = "calendars: {freeze: [{weekdays: [mon, tue, wed, thu, fri, sat, sun]}]}"
 REFUSALS = {
     "halt": {"annotations": {"simian-army/halt": "incident 412"}},
     "blackout": {"labels": {"simian-army/calendar": "freeze"}},

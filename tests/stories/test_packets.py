@@ -19,7 +19,7 @@ from simian_army.results.workload_notes import workload_notes
 from simian_army.safety.probes import traffic
 from simian_army.testing.injector_kubelet import INJECTOR_NAMESPACE, INJECTORS, InjectorKubelet
 from tests.stories.pooled_caller import verdict_of, wait_for
-from tests.stories.shop import OPT_IN, OPT_OUT, denials, events, monkey, run_monkey, skip_time, workload
+from tests.stories.shop import FREEZE, OPT_IN, OPT_OUT, denials, events, monkey, run_monkey, skip_time, workload
 from tests.stub_server import Reply, serving
 from tools.cluster.waiting import pause
 from tools.command import run_simian
@@ -29,7 +29,6 @@ BLACKHOLE_OPT_IN = "simian-army/chaos.pod-blackhole"
 ENABLED = f"injector: {{namespace: {INJECTORS}}}, proxy_pods: {{sidecar: 'simian-army:1'}}"
 LATENCY = monkey("latency", "packet-latency", use="latency", select="{names: [db]}", hold="45s")
 PROXY = monkey("proxy", "service-latency", use="latency", select="{names: [db]}")
-FREEZE = "calendars: {freeze: [{weekdays: [mon, tue, wed, thu, fri, sat, sun]}]}"
 slow = pytest.mark.slow
 both_faults = pytest.mark.parametrize("name", ["blackhole", "latency"])
 
