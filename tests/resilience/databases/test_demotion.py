@@ -81,6 +81,12 @@ def test_one_slow_response_does_not_let_a_stuck_pool_pass():
     assert check(Laptop(app).fail("demotion")).result == "failed"
 
 
+def test_second_writing_route_does_not_let_a_stuck_pool_pass():
+    paths = ("/products", "/cart")
+    app = replace(STUCK, idle_timeout=10, slow_rejection=35, uses_store=paths)
+    assert check(Laptop(app, paths=paths).fail("demotion")).result == "failed"
+
+
 def test_pool_that_fills_slowly_does_not_hide_the_routes_writes():
     assert check(Laptop(replace(STUCK, fills_pool_for=6.5)).fail("demotion")).result == "failed"
 
