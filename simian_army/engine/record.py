@@ -24,11 +24,12 @@ from simian_army.core.events import (
     verdict_rows,
 )
 from simian_army.core.model import Fault, Finding, Halt, Mark, Verdict
-from simian_army.core.origin import cluster_of, seen_from
+from simian_army.core.origin import ClusterPlatform, cluster_of, seen_from
 from simian_army.core.payloads import CheckedData, FailureData, IntentData, ResilienceData, RunData
 from simian_army.core.printed_commands import for_others
 from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.core.spare import about_fault
+from simian_army.core.subjects import Location
 from simian_army.core.targets import is_harmed
 from simian_army.core.values import replace
 from simian_army.engine.check import history_start, scopes_of
@@ -153,6 +154,8 @@ def record_run(
         reports_only=reports,
         announced=list(selection.announced),
     )
+    if reports and (location := _inspected_cluster(context, run)):  # other runs record it with their faults
+        data |= RunData(location=location)
     # The ledger rejects a duplicate key, so each scheduled run happens once, even after a change of leader.
     key = f"{context.fleet}/{run.entry}/{run.at.isoformat()}"
     try:
@@ -236,6 +239,17 @@ def record_summary(context: EngineContext, outcome: Outcome) -> None:
     identity = next((checked.identity for checked in outcome.checked_faults if checked.identity), None)
     data = outcome.summary() | subjects_data((), identity)
     context.ledger.append(context.event_factory.create(Phase.DENIED, outcome.run, payload=data))
+
+
+def _inspected_cluster(context: EngineContext, run: Run) -> Location | None:
+    """Return the cluster of a run's monkey; None on other platforms, or if the cluster cannot be identified."""
+    entry = context.monkeys.get(run.entry)
+    if entry is None or not isinstance(entry.platform, ClusterPlatform):
+        return None
+    try:
+        return Location.of(entry.platform.identities()[0])
+    except PlatformError:
+        return None
 
 
 def _with_fresh_clock(context: EngineContext, checked: CheckedFault) -> CheckedFault:

@@ -43,6 +43,7 @@ def test_reports_list_findings_and_fixes(shop: Shop) -> None:
         report = (shop.folder / file).read_text()
         assert report.index("deployment shop/checkout") < report.index("warning blocked-drain") < report.index(FIX)
         assert "No action is needed" not in report
+        assert shop.get("Namespace", "kube-system")["metadata"]["uid"] in report
 
 
 @pytest.mark.slow
