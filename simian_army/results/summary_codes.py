@@ -9,6 +9,7 @@ READ_ONLY = "read-only"
 NOT_OPTED_IN = "not-opted-in"
 OPTED_OUT = "opted-out"
 LABELS_UNREADABLE = "labels-unreadable"
+TOO_FEW_REPLICAS = "too-few-replicas"
 UNSUITABLE = "unsuitable"
 OTHER_GUARD = "other-guard"
 
@@ -70,12 +71,13 @@ POSSIBLE_CAUSE = "possible-cause"
 
 TEXTS: Mapping[str, str] = {
     **GUARD_TEXTS,
-    ELIGIBLE: "the monkey can select the workload; budgets and quorum may still deny every fault, especially "
-    "with fewer than three replicas",
+    ELIGIBLE: "the monkey can select the workload; budgets and quorum may still deny a fault",
     READ_ONLY: "the monkey inspects the workload, and injects no faults",
     NOT_OPTED_IN: "the workload has not opted in",
     OPTED_OUT: "the workload, its pods or its namespace has the label simian-army/opt-out",
     LABELS_UNREADABLE: "the agent cannot read the labels of the workload or its namespace",
+    TOO_FEW_REPLICAS: "one pod exceeds the share of the workload that may have a fault (budget.max_percent); add "
+    "replicas, or ask the platform team to set safety.budget.at_least_one",
     UNSUITABLE: "the fault's own checks, or the API server, refused it",
     OTHER_GUARD: "a guard from a plug-in denied the fault",
     RECOVERED: "the workload recovered in time",

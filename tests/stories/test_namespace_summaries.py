@@ -51,6 +51,17 @@ def test_each_workload_has_a_verdict_before_any_run(shop: Shop) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("at_least_one", "code"), [("false", "too-few-replicas"), ("true", "eligible")])
+def test_two_replicas_are_eligible_only_if_the_budget_allows_a_fault(shop: Shop, at_least_one: str, code: str) -> None:
+    shop.configure(EVICT_PODS, budget=f"max_percent: 34, at_least_one: {at_least_one}", more=SUMMARIES)
+    shop.label("Deployment", "search", OPT_IN, "enabled")
+    publish(shop)
+
+    assert entry(shop, "search").screenings == (Screening("pods", code),)
+    assert entry(shop, "web").screenings == (Screening("pods", "eligible"),)
+
+
+@pytest.mark.slow
 def test_only_managed_namespaces_get_a_summary_even_in_a_dry_run(shop: Shop) -> None:
     shop.configure(EVICT_PODS, cluster="namespaces: [shop, default]", more=SUMMARIES, dry_run=True)
     publish(shop)

@@ -12,10 +12,11 @@ from datetime import UTC, datetime
 
 from simian_army.agent.summaries.workloads import Workload, workload_of
 from simian_army.core.model import Fault, Target, Verdict
-from simian_army.core.protocols import ConfiguredMonkey
+from simian_army.core.protocols import ConfiguredMonkey, Scene
 from simian_army.core.values import Value, replace
 from simian_army.engine.advice import has_opted_out
 from simian_army.engine.context import CheckContext
+from simian_army.engine.pod_monkeys import ReplicaBudget
 from simian_army.engine.screen import OPT_IN, affects, early_guards, target_screener
 from simian_army.engine.select import pace_of
 from simian_army.results import summary_codes as codes
@@ -59,9 +60,13 @@ def screen_workloads(context: CheckContext, entry: ConfiguredMonkey) -> MonkeySc
         if workload := workload_of(target.group, str(target)):
             members[workload].append(target)
     screen = target_screener(context, entry, targets)
+    budget = ReplicaBudget(context)
     verdicts: dict[Workload, Screening] = {}
     for workload, pods in members.items():
-        verdicts[workload] = replace(_screen(context, entry, screen, pods), dry_run=context.is_dry_run(entry))
+        verdict = _screen(context, entry, screen, pods)
+        if verdict.code == codes.ELIGIBLE and _has_too_few_replicas(budget, entry, pods):
+            verdict = Screening(entry.name, codes.TOO_FEW_REPLICAS)
+        verdicts[workload] = replace(verdict, dry_run=context.is_dry_run(entry))
     return MonkeyScreening(verdicts, began, has_gaps=bool(gaps))
 
 
@@ -81,6 +86,20 @@ def _screen(
     if isinstance(pace_of(entry, members), str):
         return Screening(entry.name, PACE)
     return Screening(entry.name, codes.ELIGIBLE)
+
+
+def _has_too_few_replicas(budget: ReplicaBudget, entry: ConfiguredMonkey, members: Sequence[Target]) -> bool:
+    """Return True if ``max_percent`` denies all of the monkey's faults, even while no other fault is active."""
+    if any(member.kind != "pod" for member in members):
+        return False
+    context = budget.context
+    pod = replace(members[0], facts={**members[0].facts, "replicas": len(members)})
+    for kind in entry.monkey.needs.faults:
+        fault = Fault(kind, pod, is_test=context.kinds.is_test(kind))
+        denial = budget.denial(Scene(context.clock.now(), context.fleet, entry.use, entry.name, fault))
+        if denial is None or not denial.key.endswith(".max_percent"):
+            return False
+    return True
 
 
 def _first_denial(context: CheckContext, entry: ConfiguredMonkey, target: Target) -> Verdict | None:
