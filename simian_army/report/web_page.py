@@ -130,12 +130,13 @@ def write_coverage(fleets: Sequence[Coverage]) -> str:
 def _facts(report: Report) -> Mapping[str, str]:
     """Return the key facts for the top of a report.
 
-    They cover what was planned, who started the run, when it ran, the recovery time, and whether the faults were
-    reverted.
+    They cover what was planned, a single fault's effect, who started the run, when it ran, the recovery time, and
+    whether the faults were reverted.
     """
     faults = [fault for run in report.runs for fault in run.faults]
     return {
         "Planned": report.runs[0].planned if len(report.runs) == 1 else "",
+        "Effect": faults[0].effect if len(faults) == 1 else "",
         "Started by": report.by,
         "When": words.period_text(report.started, report.ended),
         "Recovery": _recovery(report) if faults else "",

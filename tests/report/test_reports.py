@@ -75,6 +75,16 @@ def test_a_run_passes_only_if_the_fault_had_an_effect_and_nothing_suffered(
     ) == expected
 
 
+def test_single_faults_effect_is_visible_without_unfolding(ledger: SqlLedger) -> None:
+    recorder = Recorder(ledger)
+    recorder.fault("run", outcome="clean")
+    report = recorder.report("run")
+    (fault,) = report.runs[0].faults
+    unfolded = re.sub(r"<(details|svg).*?</\1>", "", write(report, Format.HTML), flags=re.DOTALL)
+    assert fault.effect
+    assert fault.effect in unfolded
+
+
 def test_a_pod_that_two_guards_deny_is_one_test_case_with_both_reasons(ledger: SqlLedger) -> None:
     recorder = Recorder(ledger)
     verdicts = [{"guard": guard, "allowed": False, "reason": "no"} for guard in ("quorum", "halt")]
