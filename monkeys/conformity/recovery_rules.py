@@ -53,7 +53,7 @@ DEFAULT_TOLERATION = 300
 
 _SLEEP = re.compile(r"(?:/usr)?(?:/bin/)?sleep +(\d{1,9}(?:\.\d+)?)([smh]?)")
 _UNITS = {"": 1, "s": 1, "m": 60, "h": 3600}
-_BRANCHES = re.compile(r"\b(?:if|while|until|for|case|exit)\b")
+_BRANCHES = re.compile(r"(?:^|&&|(?<=[;&|({\n]))\s*(?:if|while|until|for|case|exit)\b")
 
 _OBSTACLES = {
     Obstacle.SELECTOR: (
@@ -128,20 +128,24 @@ def check_prestop(target: Target) -> Problem | None:
     grace = spec.get("terminationGracePeriodSeconds")
     if not isinstance(grace, int):
         grace = DEFAULT_GRACE
-    containers = items_at(spec, "containers")
-    sleeps = [_sleep_seconds(at(container, "lifecycle.preStop")) for container in containers]
-    longest = max(sleeps, default=0)
+    containers = {
+        f"{field}[{number}]": container
+        for field in ("containers", "initContainers")  # an init container with a hook is a sidecar
+        for number, container in enumerate(items_at(spec, field))
+    }
+    sleeps = {path: _sleep_seconds(at(container, "lifecycle.preStop")) for path, container in containers.items()}
+    longest = max(sleeps.values(), default=0)
     if not longest or longest < grace:
         return None
 
-    number = sleeps.index(longest)
+    path = next(path for path, seconds in sleeps.items() if seconds == longest)
     needed = ceil(longest) + DEFAULT_GRACE
     detail = (
-        f"the preStop hook of container {containers[number].get('name')} sleeps for {longest:g} s, which uses up the "
+        f"the preStop hook of container {containers[path].get('name')} sleeps for {longest:g} s, which uses up the "
         f"grace period of {grace} s and leaves the container almost no time to shut down; shorten the sleep, or set "
         f"terminationGracePeriodSeconds: {needed}"
     )
-    parts = (f"{POD_SPEC}.containers[{number}].lifecycle.preStop",)
+    parts = (f"{POD_SPEC}.{path}.lifecycle.preStop",)
     return change_pods(target, detail, {"terminationGracePeriodSeconds": needed}, parts)
 
 
@@ -249,7 +253,7 @@ def _describe_stranded(target: Target, stranded: Sequence[StrandedPod], ready: i
 
 
 def _sleep_seconds(hook: Json) -> float:
-    """Return how long a hook is certain to sleep. A script with branches or loops counts as 0."""
+    """Return how long a hook is certain to sleep. A script counts only up to its first branch or loop."""
     seconds = at(hook, "sleep.seconds")
     if isinstance(seconds, int):
         return seconds
@@ -260,7 +264,6 @@ def _sleep_seconds(hook: Json) -> float:
     words = [str(word) for word in command]
     is_shell = len(words) > 2 and words[0].endswith("sh") and words[-2].endswith("c")  # such as sh -ec SCRIPT
     script = words[-1] if is_shell else " ".join(words)
-    if _BRANCHES.search(script):
-        return 0
-    sleeps = (_SLEEP.fullmatch(step.strip()) for step in re.split(r"&&|[;\n]", script))
+    unconditional = _BRANCHES.split(script)[0]
+    sleeps = (_SLEEP.fullmatch(step.strip()) for step in re.split(r"&&|[;\n]", unconditional))
     return sum(float(sleep[1]) * _UNITS[sleep[2]] for sleep in sleeps if sleep)

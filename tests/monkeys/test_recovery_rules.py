@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.monkeys.objects import (
+    CONTAINER,
     UNREACHABLE,
     Obj,
     app,
@@ -77,6 +78,13 @@ EXAMPLES: dict[str, tuple[list[Obj], str]] = {
     "long script": (stopping("sh", "-ec", "sleep 1m && nginx -s quit"), "warning long-prestop"),
     "sleep action": (
         app("web", container={"lifecycle": {"preStop": {"sleep": {"seconds": 1}}}}),
+        "warning long-prestop",
+    ),
+    "sleep before a loop": (stopping("sh", "-c", "sleep 30; while busy; do sleep 1; done"), "warning long-prestop"),
+    "sleep after a message": (stopping("sh", "-c", "echo wait for clients; sleep 30; exit 0"), "warning long-prestop"),
+    "sleep after an exit": (stopping("sh", "-c", "busy || { exit 0; }; sleep 60"), ""),
+    "sleep in a sidecar": (
+        app("web", initContainers=[{**CONTAINER, "name": "proxy", "restartPolicy": "Always", **prestop("sleep", "9")}]),
         "warning long-prestop",
     ),
     "short sleep": (stopping("sleep", "29"), ""),
