@@ -130,14 +130,14 @@ def _several_budgets(target: Target, budgets: Sequence[BudgetStatus]) -> Problem
 
     The suggested fix keeps the budget that selects the most pods, and deletes the others.
 
-    The delete command is omitted if it would remove a budget that may also protect other workloads.
+    The delete command is omitted if it would remove a budget that may also protect other workloads, or leave one that
+    still blocks drains.
     """
-    smallest_first = sorted(budgets, key=lambda budget: budget.expected_pods or 0)
-    redundant = smallest_first[:-1]
+    *redundant, kept = sorted(budgets, key=lambda budget: (budget.expected_pods or 0, not _allows_no_eviction(budget)))
     replicas = least_pods(target) or 0
     select_only_this_workload = all(0 < (budget.expected_pods or 0) <= replicas for budget in redundant)
     remedy = ""
-    if select_only_this_workload:
+    if select_only_this_workload and not _allows_no_eviction(kept):
         remedy = kubectl("delete poddisruptionbudget {} -n {}", [budget.name for budget in redundant], target.scope)
 
     names = " and ".join(budget.name for budget in budgets)

@@ -53,3 +53,10 @@ def test_budget_that_keeps_no_pod_is_patched_even_while_a_pod_is_down() -> None:
     lax = BudgetStatus("lax", min_available=0, disruptions_allowed=2, current_healthy=2, expected_pods=3)
     (finding,) = find(lax, rule="disruption-budget")
     assert finding.remedy.startswith("kubectl patch poddisruptionbudget lax -n shop")
+
+
+def test_deletion_never_leaves_only_a_blocking_budget() -> None:
+    strict = BudgetStatus("web-strict", min_available=3, disruptions_allowed=0, current_healthy=3, expected_pods=3)
+    assert find(BUDGET, strict)[0].remedy == "kubectl delete poddisruptionbudget web-strict -n shop"
+    shared = BudgetStatus("all", min_available=9, disruptions_allowed=0, current_healthy=9, expected_pods=9)
+    assert find(BUDGET, shared)[0].remedy == ""
