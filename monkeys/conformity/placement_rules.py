@@ -8,6 +8,7 @@ from math import ceil
 
 from simian_army import Json, Target
 from simian_army.core.kubernetes.fields import at, items_at
+from simian_army.core.kubernetes.label_selectors import compile_selector
 from simian_army.core.kubernetes.workload_facts import (
     LIMITS,
     PLACEMENT,
@@ -22,7 +23,7 @@ from simian_army.core.model import Health
 from simian_army.core.text import counted
 from simian_army.core.values import Value, replace
 from simian_army.monkeys.conformity.remedies import ROLLOUT, SCALING, change_pods, least_pods, more_pods, pod_spec_of
-from simian_army.monkeys.conformity.rule import NODE, REPLICATED, ZONE, Problem, Rule
+from simian_army.monkeys.conformity.rule import NODE, POD_LABELS, REPLICATED, ZONE, Problem, Rule
 
 SELECTOR = "spec.selector"
 TOPOLOGY = {NODE: "kubernetes.io/hostname", ZONE: "topology.kubernetes.io/zone"}
@@ -200,12 +201,22 @@ def _spread_evenly(target: Target, spread: Spread, problem: str) -> Problem:
         )
     if rival := _competing_setting(pod_spec_of(target), spread):
         return Problem(f"{problem}; {advice}, and check that the pods' {rival} allows an even spread")
+    return _patch_constraint(target, place, problem, advice)
+
+
+def _patch_constraint(target: Target, place: str, problem: str, advice: str) -> Problem:
+    """Add the patch that sets a spread constraint, or explain why the existing constraint has no effect."""
     selector = target.facts.get(SELECTOR)
     if not isinstance(selector, Mapping):
         return Problem(f"{problem}; {advice}")
 
     constraints = items_at(pod_spec_of(target), "topologySpreadConstraints")
     present = next((each for each in constraints if each.get("topologyKey") == TOPOLOGY[place]), {})
+    if present and not _would_select_pods(target, present, selector):
+        return Problem(
+            f"{problem}; the labelSelector of the topologySpreadConstraints for {TOPOLOGY[place]} does not match the "
+            "workload's pods, so replace it with the workload's spec.selector"
+        )
     constraint = {
         "maxSkew": 1,
         "topologyKey": TOPOLOGY[place],
@@ -223,6 +234,17 @@ def _spread_evenly(target: Target, spread: Spread, problem: str) -> Problem:
     return change_pods(target, f"{problem}; {advice}", {"topologySpreadConstraints": [constraint]})
 
 
+def _would_select_pods(target: Target, constraint: Json, selector: Json) -> bool:
+    """Return whether a constraint selects the pods once patched with ``selector``, which retains its other terms."""
+    present = constraint.get("labelSelector") or {}
+    labels = {**(present.get("matchLabels") or {}), **(selector.get("matchLabels") or {})}
+    try:
+        matches = compile_selector({**present, **selector, "matchLabels": labels})
+    except ValueError:
+        return False
+    return matches(target.facts.get(POD_LABELS) or {})
+
+
 def _competing_setting(pod_spec: Json, spread: Spread) -> str:
     """Name a scheduling setting that could outweigh a new spread constraint, or stall its rollout; empty if none."""
     for affinity in ("podAffinity", "podAntiAffinity"):
@@ -235,7 +257,7 @@ def _competing_setting(pod_spec: Json, spread: Spread) -> str:
     return ""
 
 
-SPREAD_FACTS = (PLACEMENT, SELECTOR, *ROLLOUT, *SCALING)
+SPREAD_FACTS = (PLACEMENT, SELECTOR, POD_LABELS, *ROLLOUT, *SCALING)
 
 RULES = (
     Rule(

@@ -90,6 +90,21 @@ def test_the_advice_fits_the_cause() -> None:
     assert "set spec.replicas: 3" in too_few[0].detail, "on three nodes, two are left"
 
 
+@pytest.mark.parametrize(
+    ("labels", "has_patch"), [({"name": "web"}, False), ({"app": "wbe"}, True), ({"v": "1"}, True)]
+)
+def test_no_patch_is_merged_into_a_selector_that_misses_the_pods(labels: dict[str, str], has_patch: bool) -> None:
+    constraint = {"maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": labels}}
+    template = {
+        "spec.template.spec": {"topologySpreadConstraints": [constraint]},
+        "spec.template.metadata.labels": {"app": "web", "v": "1"},
+    }
+    target = workload({"a": 2})
+    (finding,) = find(replace(target, facts={**target.facts, **template}))
+    assert bool(finding.remedy) == has_patch
+    assert ("labelSelector" in finding.detail) != has_patch
+
+
 def autoscaled(nodes: Mapping[str, int], least: int, kind: str = "HorizontalPodAutoscaler") -> Target:
     target = workload(nodes, must_stay=2)
     scalers = msgspec.to_builtins([Autoscaler(kind, "web", "spec.minReplicas", least, 9)])
