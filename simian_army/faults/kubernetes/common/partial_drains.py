@@ -94,7 +94,10 @@ def _needs_uncordon(spec: Json, node: Json) -> bool:
 def _is_too_large(spec: Json, node: Json) -> bool:
     """Return whether a pod requests more than the node could offer even if it were empty."""
     requests = [value_at(container, ("resources", "requests")) or {} for container in spec.get("containers") or ()]
-    for resource, allocatable in (value_at(node, ("status", "allocatable")) or {}).items():
+    # A node lists only the extended resources that it has, such as nvidia.com/gpu.
+    extended = {resource: 0 for request in requests for resource in request if "/" in resource}
+    offered = {**extended, **(value_at(node, ("status", "allocatable")) or {})}
+    for resource, allocatable in offered.items():
         if sum(parse_quantity(request.get(resource, 0)) for request in requests) > parse_quantity(allocatable):
             return True
     return False
