@@ -63,7 +63,8 @@ def check_fault(
     if entry.announced:
         verdicts = (*verdicts, entry.announced(scene))
     if denials(verdicts):
-        fault = replace(fault, others=scene.blast_radius or ())
+        staying = scene.partial.staying if scene.partial else ()  # coverage shows the denial for their workloads too
+        fault = replace(fault, others=(*(scene.blast_radius or ()), *staying))
         return CheckedFault(fault, verdicts, taken=False, identity=scene.identity)
     return CheckedFault(fault, verdicts, taken=True, scene=scene, identity=scene.identity)
 

@@ -80,6 +80,13 @@ def shutdown_command(workload: str) -> str:
 def _partial_drain_notes(outcome: OutcomeData) -> Iterator[str]:
     yield from map(sentence, describe_left_running(outcome.left_running))
     for workload in outcome.evidence.workloads if outcome.evidence else ():
-        if workload.remaining and "pod removed" in workload.pod_signs:
+        if not workload.remaining:
+            continue
+        if "pod removed" in workload.pod_signs:
             pods = counted(workload.remaining, "pod")
             yield f"{workload.name} was not tested, because it still had {pods} on the node or in the zone."
+        elif workload.role == "affected":
+            yield (
+                f"{workload.name} was not tested, because none of its pods was evicted although the guards allowed it. "
+                "A PodDisruptionBudget may have refused the eviction."
+            )

@@ -192,3 +192,43 @@ def test_workload_that_waits_for_a_node_can_opt_out(shop):
         assert not app.fault_holder.objection(app.fault_holder.held()[0])
         shop.label("Deployment", "pinned", OPT_OUT, "true")
         assert OPT_OUT in wait_for_revert(shop, app)
+
+
+@pytest.mark.slow
+def test_pod_that_needs_a_missing_resource_does_not_end_it(shop):
+    gpu = {"nvidia.com/gpu": "1"}
+    containers = [{"name": "gpu", "image": "example.invalid/gpu:1", "resources": {"requests": gpu, "limits": gpu}}]
+    with shop.app() as app:
+        drain(shop, app)
+        shop.create(deployment("gpu", {}, nodeSelector={HOST: "a1"}, containers=containers))
+        assert not app.fault_holder.objection(app.fault_holder.held()[0])
+
+
+@pytest.mark.slow
+def test_result_names_a_workload_whose_eviction_was_refused(shop):
+    with shop.app() as app:
+        shop.create(deployment("cart", IN, 6))
+        with shop.refusing("/cart-", "/eviction", code=429):
+            run = drain(shop, app).run
+        outcome = hold_to_the_end(shop, app, run)
+    assert outcome.results[WEB].result == "passed"
+    assert any("shop/Deployment/cart was not tested" in note for note in workload_notes([outcome]))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("minimum", [3, 4])
+def test_autoscaler_that_keeps_a_pod_names_the_setting(shop, minimum):
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
+    spec = {"scaleTargetRef": target, "minReplicas": minimum, "maxReplicas": 9}
+    metadata = {"name": "web", "namespace": "shop"}
+    shop.create({"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": metadata, "spec": spec})
+    assert "safety.quorum.hpa" in simian(shop, "why", "node/a1", "--json").stdout
+
+
+@pytest.mark.slow
+def test_coverage_shows_why_nothing_was_evicted(shop):
+    shop.create(disruption_budget("web", 4))
+    with shop.app() as app:
+        assert denials(drain(shop, app)).keys() == {"partial"}
+    rows = json.loads(simian(shop, "coverage", "--json").stdout)["workloads"]
+    assert "PDB shop/web" in json.dumps(next(row for row in rows if row["name"] == "shop/web"))

@@ -309,4 +309,5 @@ def _autoscaler(autoscaler: Json, workload: LimitedWorkload, ready: int | None) 
     advice = f"wait until {name} has scaled the workload above minReplicas, or set {KEEP_MIN_REPLICAS} to false"
     fix = Fix("wait", advice, KEEP_MIN_REPLICAS)
     detail = f"{name}: minReplicas is {minimum}, and {ready} {'pod is' if ready == 1 else 'pods are'} ready"
-    return Floor(name, ready - minimum, detail, fix if ready <= minimum else None)
+    # Name the setting here too: a drain can exceed the room that is left, and then there is no fix to name it.
+    return Floor(name, ready - minimum, f"{detail} ({KEEP_MIN_REPLICAS})", fix if ready <= minimum else None)
