@@ -47,6 +47,10 @@ def run_in_pod(arguments: list[str], cluster: dict[str, Any]) -> int:
     if "unreachable" in arguments:
         print("error dialing backend: no route to host", file=sys.stderr)
         return 1
+    if "failing" in arguments:
+        print(json.dumps({"type": "Hello"}))
+        print(json.dumps({"type": "Exit", "code": cluster.get("exit_code", 1)}))
+        return 1
     words = arguments[arguments.index("--") + 2 :]
     folder = cluster["folder"]
     words = [word.replace("/etc/simian-army", folder) for word in words]

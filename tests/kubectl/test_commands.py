@@ -136,9 +136,22 @@ def test_halt_without_an_agent_annotates_the_fleets_configmap(laptop, cluster):
 
 
 def test_halt_tries_the_next_agent(shop, laptop):
-    laptop.set_cluster(pods=[agent_pod("unreachable"), agent_pod("second")])
+    laptop.set_cluster(pods=[agent_pod("unreachable"), agent_pod("failing"), agent_pod("healthy")])
     assert laptop.run("halt").returncode == 0
     assert len(halts(shop)) == 1
+    assert laptop.calls("annotate") == []
+
+
+def test_halt_that_fails_in_every_agent_annotates_the_configmap(laptop):
+    laptop.set_cluster(pods=[agent_pod("failing")])
+    laptop.set_chart_config("halt: {namespace: ops}")
+    assert laptop.run("halt").returncode == 1, "the agent may have reported a fault that it cannot revert"
+    assert laptop.calls("annotate")
+
+
+def test_interrupted_halt_tries_nothing_else(laptop):
+    laptop.set_cluster(pods=[agent_pod("failing")], exit_code=130)
+    assert laptop.run("halt").returncode == 130
     assert laptop.calls("annotate") == []
 
 

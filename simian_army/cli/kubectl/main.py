@@ -19,6 +19,9 @@ from simian_army.core.printed_commands import CHART_CONFIG, FLEET_NAMESPACE, LOC
 
 WORK_WITH_OLDER_AGENTS = ("halt", "revert")
 
+INTERRUPTED = 130
+"""The exit code after Ctrl-C."""
+
 OLDER_AGENT_TIMEOUT = 600.0
 """Seconds to wait for an older agent, which sends no heartbeat. A revert may wait minutes for its verification."""
 
@@ -86,12 +89,19 @@ def _halt(cluster: Cluster, command: FleetCommand) -> int:
     except SimianError as error:
         output.print_error(error)
 
+    agent_code = 0
     for pod in pods:
         try:
-            return _run_in_pod(cluster, pod, command, {})
+            agent_code = _run_in_pod(cluster, pod, command, {})
         except SimianError as error:
             output.print_error(error)
-    return halt_without_agent(cluster, command)
+            continue
+        if agent_code in (0, INTERRUPTED):
+            return agent_code
+        output.note(f"`halt` exited with code {agent_code} in pod {pod}")
+
+    # An agent also fails if it cannot revert a fault, which the ConfigMap does not fix.
+    return halt_without_agent(cluster, command) or agent_code
 
 
 def _run_without_exec(cluster: Cluster, command: FleetCommand) -> int:
