@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import logging
 import re
+import ssl
 from collections.abc import Sequence
 from typing import Any
 
 from simian_army.core.errors import PlatformError
 from simian_army.core.protocols import Notice
+from simian_army.core.tls import trust_intermediate_cas
 
 _URL = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]{0,30}://\S+")
 
@@ -80,7 +82,10 @@ class AppriseNotifier:
 def _load_service(url: str) -> Any:
     from apprise import Apprise, AppriseAsset
     from apprise.common import PersistentStoreMode
+    from urllib3 import connection
 
+    trust_intermediate_cas(connection, "create_urllib3_context")
+    trust_intermediate_cas(ssl, "create_default_context")  # for email
     logging.getLogger("apprise").disabled = True  # it would log the URL
     asset = AppriseAsset(storage_mode=PersistentStoreMode.MEMORY, image_path_mask=False, allow_templates=False)
     asset.app_id = "Simian Army"

@@ -6,6 +6,7 @@ import threading
 from collections.abc import Mapping
 from typing import Any
 
+from botocore import httpsession
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.exceptions import BotoCoreError
@@ -13,6 +14,7 @@ from botocore.session import Session
 from msgspec import Struct, field
 
 from simian_army.core.errors import Forbidden
+from simian_army.core.tls import trust_intermediate_cas
 
 _FROM_FILE = ("shared-credentials-file", "config-file")
 """The botocore credential sources that are read from a file once and never refreshed."""
@@ -48,6 +50,7 @@ class RequestSigner(Struct):
     def _load(self) -> Any:
         with self._lock:
             if self._credentials is None or self._credentials.method in _FROM_FILE:
+                trust_intermediate_cas(httpsession, "create_urllib3_context")  # the login may call STS
                 self._credentials = Session(profile=self.profile or None).get_credentials()
             if self._credentials is None:
                 raise Forbidden(f"no AWS credentials found for signing requests; {_FIX}")

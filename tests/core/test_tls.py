@@ -1,0 +1,95 @@
+"""Libraries that create their own TLS contexts trust an intermediate CA without its root, but not its siblings."""
+
+import socket
+import ssl
+
+import pytest
+
+from simian_army.core.errors import PlatformError
+from simian_army.core.protocols import Notice
+from simian_army.core.threads import in_background
+from simian_army.monitoring.notifications.apprise import AppriseNotifier
+from simian_army.platforms.aws.signing import RequestSigner
+from tests.platforms.aws.stub import HOME, answer, caller
+from tests.platforms.aws.world import connected
+from tests.platforms.kubernetes.proxies import tls_of
+from tests.stub_server import Reply, serving
+from tools.cluster.trust import Authority
+
+pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
+NOTICE = Notice("title", "body", "info", {})
+
+
+@pytest.fixture
+def root(tmp_path_factory):
+    return Authority(tmp_path_factory.mktemp("root"))
+
+
+@pytest.fixture
+def intermediate(root, tmp_path_factory):
+    return Authority(tmp_path_factory.mktemp("intermediate"), root)
+
+
+@pytest.fixture
+def sibling(root, tmp_path_factory):
+    return Authority(tmp_path_factory.mktemp("sibling"), root)
+
+
+@pytest.fixture
+def tls(intermediate):
+    return tls_of(intermediate, "127.0.0.1")
+
+
+def test_aws_login_for_signed_requests(tls, intermediate, tmp_path, monkeypatch):
+    (tmp_path / "token").write_text("token")
+    (tmp_path / "config").write_text(
+        f"[profile pod]\nca_bundle = {intermediate.file}\n"
+        f"role_arn = arn:aws:iam::{HOME}:role/agent\nweb_identity_token_file = {tmp_path}/token\n"
+    )
+    monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "config"))
+    monkeypatch.delenv("AWS_CA_BUNDLE", raising=False)
+    credentials = (
+        "<Credentials><AccessKeyId>ASIAX</AccessKeyId><SecretAccessKey>s</SecretAccessKey>"
+        "<SessionToken>t</SessionToken><Expiration>2999-01-01T00:00:00Z</Expiration></Credentials>"
+    )
+    with serving(lambda _: answer("AssumeRoleWithWebIdentity", credentials), tls) as server:
+        monkeypatch.setenv("AWS_ENDPOINT_URL_STS", server.url)
+        headers = RequestSigner("eu-west-1", "aps", "pod").sign("GET", server.url, b"", {})
+    assert "ASIAX" in headers["Authorization"]
+
+
+def test_aws_requests(tls, intermediate, sibling, monkeypatch):
+    with serving(lambda _: caller(HOME), tls) as server:
+        monkeypatch.setenv("AWS_CA_BUNDLE", str(intermediate.file))
+        with connected(server.url, embedded=False) as aws:
+            assert aws.identities()[0].id == HOME
+        monkeypatch.setenv("AWS_CA_BUNDLE", str(sibling.file))
+        with connected(server.url, embedded=False) as aws, pytest.raises(PlatformError, match="certificate"):
+            aws.identities()
+
+
+def test_webhook_notifications(tls, intermediate, sibling, monkeypatch):
+    with serving(lambda _: Reply(200), tls) as server:
+        urls = [server.url.replace("https", "jsons")]
+        monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(intermediate.file))
+        AppriseNotifier(urls).send(NOTICE)
+        monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(sibling.file))
+        with pytest.raises(PlatformError):
+            AppriseNotifier(urls).send(NOTICE)
+    assert len(server.requests) == 1
+
+
+def test_email_notifications(tls, intermediate, monkeypatch):
+    monkeypatch.setenv("SSL_CERT_FILE", str(intermediate.file))
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        email = in_background(lambda: receive_email(listener, tls))
+        port = listener.getsockname()[1]
+        AppriseNotifier([f"mailtos://127.0.0.1:{port}?mode=ssl&from=a@example.com&to=b@example.com"]).send(NOTICE)
+        assert b"Subject:" in email.result()
+
+
+def receive_email(listener: socket.socket, tls: ssl.SSLContext) -> bytes:
+    """Send all replies of a successful SMTP session in advance, and return the client's side of the session."""
+    with tls.wrap_socket(listener.accept()[0], server_side=True) as connection, connection.makefile("rb") as session:
+        connection.sendall(b"220 \r\n250 \r\n250 \r\n250 \r\n354 \r\n250 \r\n221 \r\n")
+        return session.read()
