@@ -151,10 +151,11 @@ class KubernetesClient:
 
     def _error_for(self, call: Call, status: int, body: bytes) -> SimianError:
         error = error_for_status(self.host, call, status, body)
-        if isinstance(error, Forbidden) and (user := self.session.undefined_user):
+        if isinstance(error, Forbidden) and (user := self.session.undefined_user) is not None:
+            cause = f"the context's user {user!r} is not defined" if user else "the context has no user"
             return Forbidden(
                 f"{self.host}: {call}: {status} {HTTPStatus(status).phrase}; the request had no credentials, because "
-                f"the context's user {user!r} is not defined in the kubeconfig; see `kubectl config get-users`"
+                f"{cause} in the kubeconfig; see `kubectl config get-users`"
             )
         return error
 

@@ -40,6 +40,7 @@ class Access(Value):
 
     ``authorization`` returns the Authorization header, or an empty string. ``headers`` are sent with every request.
     ``undefined_user`` is the context's user if the kubeconfig does not define it, so that requests are anonymous.
+    It is empty if the context names no user.
     """
 
     host: str
@@ -47,7 +48,7 @@ class Access(Value):
     headers: tuple[Header, ...] = ()
     tls: Tls = Tls()
     proxy: str = ""
-    undefined_user: str = ""
+    undefined_user: str | None = None
 
     def __repr__(self) -> str:
         """Return a representation that omits all credentials, including any in the proxy URL."""
@@ -65,7 +66,7 @@ class Session(Value):
     transport: Transport
     authorize: Callable[[], tuple[Header, ...]]
     authority: str = ""
-    undefined_user: str = ""
+    undefined_user: str | None = None
 
     def close(self) -> None:
         """Close the idle connections."""

@@ -90,7 +90,7 @@ class Context(Value):
     name: str
     cluster: ClusterEntry
     user: User
-    undefined_user: str = ""
+    undefined_user: str | None = None
 
 
 class Kubeconfig(Value):

@@ -7,6 +7,7 @@ import os
 import socket
 import ssl
 import sys
+from base64 import b64encode
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
@@ -40,13 +41,13 @@ API = "client.authentication.k8s.io/v1"
 def use(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Use:
     """Connect to a URL as the given user of the context ``shop``."""
 
-    def connect(url: str, user: object, **cluster: object) -> Kubernetes:
+    def connect(url: str, user: object, user_name: str = "u", **cluster: object) -> Kubernetes:
         config = {
             "apiVersion": "v1",
             "kind": "Config",
             "clusters": [{"name": "c", "cluster": {"server": url, **cluster}}],
             "users": [] if user is None else [{"name": "u", "user": user}],
-            "contexts": [{"name": "shop", "context": {"cluster": "c", "user": "u"}}],
+            "contexts": [{"name": "shop", "context": {"cluster": "c", "user": user_name}}],
         }
         (tmp_path / "config").write_text(json.dumps(config))
         monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
@@ -196,11 +197,12 @@ def test_undefined_user_connects_anonymously(use):
 
 
 @pytest.mark.parametrize("code", [401, 403])
-def test_refusal_names_the_undefined_user(use, code):
+@pytest.mark.parametrize(("name", "cause"), [("u", "user 'u' is not defined"), ("", "has no user")])
+def test_refusal_names_the_undefined_user(use, code, name, cause):
     with (
         serving(lambda _: Reply(code, {})) as server,
-        closing(use(server.url, None)) as cluster,
-        pytest.raises(Forbidden, match="user 'u' is not defined"),
+        closing(use(server.url, None, name)) as cluster,
+        pytest.raises(Forbidden, match=cause),
     ):
         cluster.identity(WEB)
 
@@ -218,3 +220,24 @@ def test_intermediate_authority_is_trusted_without_its_root(use, tmp_path_factor
             assert probe.request("GET", "/", timeout=30, limit=10_000).status == 200
         with pytest.raises(PlatformError, match="certificate"):
             use(server.url, {}, **{"certificate-authority": str(sibling.file)}).identity(WEB)
+
+
+def test_oidc_provider_may_have_an_intermediate_authority(use, tmp_path_factory):
+    trusted = Authority(tmp_path_factory.mktemp("trusted"), Authority(tmp_path_factory.mktemp("root")))
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(*trusted.issue("server", hosts=["127.0.0.1"]))
+    expired, renewed = "e30.eyJleHAiOjF9.e30", "e30.eyJleHAiOjk5OTk5OTk5OTl9.e30"
+    tokens = {"access_token": "a", "id_token": renewed, "refresh_token": "r"}
+    with (
+        serving(lambda _: Reply(200, {"token_endpoint": provider.url, **tokens}), tls) as provider,
+        serving(lambda _: ANSWER) as server,
+    ):
+        config = {
+            "idp-issuer-url": provider.url,
+            "idp-certificate-authority-data": b64encode(trusted.file.read_bytes()).decode(),
+            "id-token": expired,
+            **dict.fromkeys(("client-id", "client-secret", "refresh-token"), "x"),
+        }
+        with closing(use(server.url, {"auth-provider": {"name": "oidc", "config": config}})) as cluster:
+            cluster.identity(WEB)
+    assert server.requests[0].headers["authorization"] == f"Bearer {renewed}"
