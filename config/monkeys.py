@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from datetime import timedelta
 from typing import Annotated, Any, ClassVar
 
-from simian_army.config.key_types import Duration, KubernetesPatterns, Names, Patterns, Percent, Regions, Some
+from simian_army.config.key_types import Duration, KubernetesPatterns, Names, Patterns, Percent, Regions, Seed, Some
 from simian_army.config.model import AfterValidator, BeforeValidator, Field, Section, model_validator
 from simian_army.core.amounts import Amount
 from simian_army.core.approvals import LONGEST_WAIT
@@ -202,7 +202,7 @@ class Segment(Section):
         default=0,
         description="Percentage of groups (such as Deployments) to include. The same groups are selected in every run.",
     )
-    salt: str = Field(
+    salt: Seed = Field(
         default="",
         description="Seed for the `percent` selection. Change this string to select a different set of groups.",
     )
@@ -320,7 +320,7 @@ class Select(Section):
     namespace_labels: Query = Field(
         default="", description="Label selector for the target's namespace. Kubernetes only."
     )
-    regions: Annotated[Regions, Some] = Field(default=(), description="`REGION` or `ACCOUNT/REGION`. AWS only.")
+    regions: Annotated[Regions, Seed, Some] = Field(default=(), description="`REGION` or `ACCOUNT/REGION`. AWS only.")
     endpoints: Annotated[Patterns, Some] = Field(
         default=(), description="Servers to select proxies from, as `HOST:PORT`. Toxiproxy only."
     )

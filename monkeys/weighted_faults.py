@@ -9,6 +9,7 @@ from random import Random
 from msgspec import field
 
 from simian_army import Fault, Json, Target
+from simian_army.core.text import is_quoted_number
 from simian_army.core.values import Value
 
 NO_PARAMS: Json = {}
@@ -86,6 +87,7 @@ def _parse_item(key: str, value: object) -> WeightedFault:
         raise ValueError(f"{key}: unknown key {unknown!r} (valid keys: {', '.join(_KEYS)}){hint}")
     weight = value.get("weight", 1)
     if not isinstance(weight, int) or isinstance(weight, bool) or not 1 <= weight <= MAX_WEIGHT:
-        raise ValueError(f"{key}.weight: {weight!r} is not an integer from 1 to {MAX_WEIGHT}")
+        hint = "; remove the quotes" if is_quoted_number(weight) else ""
+        raise ValueError(f"{key}.weight: {weight!r} is not an integer from 1 to {MAX_WEIGHT}{hint}")
     name = parse_fault_name(f"{key}.fault", value.get("fault"))
     return WeightedFault(name, weight, parse_fault_params(f"{key}.params", value.get("params", {})))

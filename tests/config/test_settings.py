@@ -26,6 +26,7 @@ DAY = timedelta(days=1)
 HOUR = timedelta(hours=1)
 OTHER_SPELLINGS = {
     "seed": ("7", '"7"'),
+    "monkeys[0].segment.salt": ("7", '"7"'),
     "dry_run": ('"no"', "false"),
     "platforms.kubernetes.context": ('" shop-eu "', "shop-eu"),
     "platforms.kubernetes.page_size": ('"500"', "500"),  # as from an environment variable

@@ -163,6 +163,13 @@ def test_proxy_pods_run_the_image_of_the_release_unless_config_names_another(hel
     assert yaml.safe_load(text)["platforms"]["kubernetes"]["proxy_pods"] == given
 
 
+def test_seed_may_be_a_number(helm: Helm) -> None:
+    values = config()
+    values["config"]["seed"] = 20261231
+    rendered = helm.template(values)
+    assert read_config(config_of(rendered, helm.folder)).settings.seed == "20261231"
+
+
 def test_agent_and_watchdog_avoid_one_node(rendered: list[dict[str, Any]]) -> None:
     made = {one["metadata"]["name"]: one["spec"]["template"]["metadata"] for one in of_kind(rendered, "Deployment")}
     labels = {name.removeprefix(f"{FULL}-"): about["labels"] for name, about in made.items()}

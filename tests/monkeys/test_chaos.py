@@ -81,6 +81,7 @@ def test_the_fault_of_a_target_depends_on_the_seed_alone(seed: int, selected: li
             "faults[0]: unknown key 'wieght' (valid keys: fault, weight, params); did you mean weight?",
         ),
         ({"faults": [{"fault": "exec", "weight": 0}]}, "faults[0].weight: 0 is not an integer from 1 to 1000000"),
+        ({"faults": [{"fault": "exec", "weight": "2"}]}, "faults[0].weight: '2' is not an integer from 1 to 1000000; remove the quotes"),
         ({"faults": [{"fault": "exec", "params": 3}]}, "faults[0].params: 3 is not a mapping"),
         ({"faults": [DELETE], "fault": "exec"}, "faults: cannot be combined with `fault`; move `fault` into the `faults` list"),
         ({"labels": "kubemonkey"}, "labels: 'kubemonkey' is not supported; the only valid value is kube-monkey"),
