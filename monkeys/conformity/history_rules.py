@@ -10,6 +10,7 @@ from statistics import median
 from simian_army import Target
 from simian_army.core.kubernetes.workload_facts import HISTORY, HISTORY_DAYS, PastFault, history_of
 from simian_army.core.printed_commands import simian
+from simian_army.core.text import is_quoted_number
 from simian_army.monkeys.conformity.proofs import command_for, describe_fault, open_failure
 from simian_army.monkeys.conformity.rule import ALL_WORKLOADS, Problem, Rule
 
@@ -100,7 +101,8 @@ def rules_for(untested_days: int) -> tuple[Rule, ...]:
         ValueError: ``untested_days`` is not an integer from 1 to ``HISTORY_DAYS``.
     """
     if type(untested_days) is not int or not 1 <= untested_days <= HISTORY_DAYS:
-        raise ValueError(f"untested_days: {untested_days!r} is not an integer from 1 to {HISTORY_DAYS}")
+        hint = "; remove the quotes" if is_quoted_number(untested_days) else ""
+        raise ValueError(f"untested_days: {untested_days!r} is not an integer from 1 to {HISTORY_DAYS}{hint}")
 
     def check_untested(target: Target) -> Problem | None:
         """Report an opted-in workload that has not passed a test in the last `untested_days` days."""

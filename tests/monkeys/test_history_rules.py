@@ -50,6 +50,12 @@ def test_the_number_of_days_is_checked(days: Any) -> None:
         ConformityMonkey(untested_days=days)
 
 
+def test_quoted_number_of_days_gets_a_hint() -> None:
+    days: Any = "30"
+    with pytest.raises(ValueError, match="remove the quotes"):
+        ConformityMonkey(untested_days=days)
+
+
 def test_a_bad_fault_counts_until_one_of_its_kind_was_clean() -> None:
     bad = fault(3, "bad")
     other = fault(1, kind="pod-delete")
