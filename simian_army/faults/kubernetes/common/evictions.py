@@ -96,12 +96,19 @@ def observe_evictions(port: KubernetesEvictPort, pods: Sequence[Target]) -> Evid
     """
     if not pods:
         return Evidence(holds=True, detail="no pods to evict")
-    nodes = sorted({str(pod.facts.get("node", "")) for pod in pods} - {""})
-    present = {pod.id for pod in port.find(pods_on_nodes(nodes)) if pod.facts.get("terminating") is not True}
-    staying = [pod for pod in pods if pod.id in present]
+    staying = remaining_pods(port, pods)
     evicted = len(pods) - len(staying)
     detail = f"{evicted} of {len(pods)} pods evicted"
     return Evidence(evicted > 0, f"{detail}, {len(staying)} remaining: {count_groups(staying)}" if staying else detail)
+
+
+def remaining_pods(port: KubernetesEvictPort, pods: Sequence[Target]) -> list[Target]:
+    """Return those of ``pods`` that still exist and are not terminating."""
+    if not pods:
+        return []
+    nodes = sorted({str(pod.facts.get("node", "")) for pod in pods} - {""})
+    present = {pod.id for pod in port.find(pods_on_nodes(nodes)) if pod.facts.get("terminating") is not True}
+    return [pod for pod in pods if pod.id in present]
 
 
 def is_inactive(pod: Target) -> bool:

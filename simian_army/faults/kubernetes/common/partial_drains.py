@@ -10,6 +10,7 @@ from simian_army.core.params import Param
 from simian_army.core.ports.kubernetes import KubernetesEvictPort
 from simian_army.core.text import join_first
 from simian_army.core.values import replace
+from simian_army.faults.kubernetes.common.evictions import evictable_pods, remaining_pods
 from simian_army.faults.kubernetes.common.objects import items_at, value_at
 from simian_army.faults.kubernetes.common.pods import pods_on_nodes
 from simian_army.platforms.kubernetes.nodes import Node, NodeNeeds
@@ -56,10 +57,20 @@ def describe_stranded_pods(port: KubernetesEvictPort, fault: Fault, read_nodes: 
         return ""
     earlier = (fault.undo or {}).get("pending", ())
     new = [pod for pod in _unschedulable_pods(port) if pod.id[:_UID_PREFIX] not in earlier]
-    stranded = _able_to_use([pod for pod in new if pod.group not in fault.groups], read_nodes)
+    evicted_groups = {pod.group for pod in new}.intersection(fault.groups)
+    evicted_groups -= _refused_groups(port, fault, evicted_groups)
+    stranded = _able_to_use([pod for pod in new if pod.group not in evicted_groups], read_nodes)
     if not stranded:
         return ""
     return f"{join_first([str(pod) for pod in stranded], 3)} became unschedulable, and could use a cordoned node"
+
+
+def _refused_groups(port: KubernetesEvictPort, fault: Fault, groups: Collection[str]) -> set[str]:
+    """Return those of ``groups`` that still have every pod that the drain tried to evict."""
+    attempted = [pod for pod in evictable_pods(fault.others) if pod.group in groups]
+    remaining = {pod.id for pod in remaining_pods(port, attempted)}
+    evicted_groups = {pod.group for pod in attempted if pod.id not in remaining}
+    return {pod.group for pod in attempted} - evicted_groups
 
 
 def _unschedulable_pods(port: KubernetesEvictPort) -> list[Target]:
