@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import cache
 from itertools import islice
@@ -12,7 +12,7 @@ from operator import attrgetter
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.fault_evidence import WorkloadResult
 from simian_army.core.kubernetes.pods import PodReport
-from simian_army.core.payloads import EndData, OutcomeData, SteadyStateData, SummaryData
+from simian_army.core.payloads import EndData, IntentData, OutcomeData, SteadyStateData, SummaryData
 from simian_army.core.reasons import Code
 from simian_army.core.restart_problems import RESTART_ADVICE
 from simian_army.core.subjects import Subject, is_other_cluster
@@ -27,7 +27,7 @@ from simian_army.results.requests import NO_REQUESTS
 from simian_army.results.resilience.history import WorkloadTests, summarize_tests
 
 SEARCHED_DENIALS = 500
-"""How many of the most recent DENIED events are searched to find out why a workload's faults were denied.
+"""How many of the most recent DENIED events, and partial drains, are searched for why a workload's faults were denied.
 
 The search is limited because a single event can list a hundred denied faults.
 """
@@ -132,6 +132,7 @@ def read_denials(
     """Return the time and reason of the most recent denial for each ``(workload, monkey, fault kind)``.
 
     The denial of a fault on a Service or a node counts for its workloads. Earlier releases stored no fault kind.
+    A partial drain counts as denied for the workloads that it left running.
 
     If several guards denied the same fault, only one reason is returned. Persistent reasons take precedence over
     transient ones, so the guards listed in ``temporary`` have the lowest priority.
@@ -152,7 +153,24 @@ def read_denials(
             if new_keys and (denials := [verdict for verdict in fault.verdicts if not verdict.allowed]):
                 verdict = min(denials, key=lambda denial: denial.guard in temporary)
                 found |= dict.fromkeys(new_keys, Denial(event.at, f"{verdict.guard}: {verdict.reason}"))
+
+    for key, refusal in _read_left_running(ledger, since, cluster, embedded=embedded):
+        if key not in found or found[key].at < refusal.at:
+            found[key] = refusal
     return found
+
+
+def _read_left_running(
+    ledger: SqlLedger, since: datetime, cluster: str, *, embedded: bool
+) -> Iterator[tuple[tuple[str, str, str], Denial]]:
+    """Yield why partial drains left pods running, by ``(workload, monkey, fault kind)``, newest first."""
+    drains = ledger.read({"phase": Phase.INTENDED}, since=since, json='"left_running"', newest_first=True)
+    for event in islice(drains, SEARCHED_DENIALS):
+        intent = IntentData.of(event)
+        if event.dry_run or event.embedded != embedded or is_other_cluster(intent.cluster, cluster):
+            continue
+        for workload, reason in intent.left_running.items():
+            yield (workload, event.entry, intent.fault), Denial(event.at, f"left running: {reason}")
 
 
 def _caveat_reader(ledger: SqlLedger, runs: set[str]) -> Callable[[AuditEvent], str]:

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from simian_army.app.coverage import read_coverage
 from simian_army.core.events import Phase
 from simian_army.core.payloads import OutcomeData
 from simian_army.core.targets import HALT
@@ -58,8 +59,8 @@ def configure(shop, fault="zone-outage", partial="true"):
     shop.configure(monkey("nodes", f"{fault}, params: {{partial: {partial}}}", hold="20s"), budget="cooldown: 0s")
 
 
-def drain(shop, app):
-    outcome = run_monkey(app, "nodes", only=shop.get("Node", "a1")["metadata"]["uid"])
+def drain(shop, app, hour=0):
+    outcome = run_monkey(app, "nodes", hour, only=shop.get("Node", "a1")["metadata"]["uid"])
     assert shop.server.settle(60)
     return outcome
 
@@ -232,3 +233,30 @@ def test_coverage_shows_why_nothing_was_evicted(shop):
         assert denials(drain(shop, app)).keys() == {"partial"}
     rows = json.loads(simian(shop, "coverage", "--json").stdout)["workloads"]
     assert "PDB shop/web" in json.dumps(next(row for row in rows if row["name"] == "shop/web"))
+
+
+def test_coverage_shows_the_latest_reason_why_a_workload_stayed(shop):
+    shop.create(deployment("redis", IN, nodeSelector={HOST: "a1"}))
+
+    def cell(app):
+        return next(row for row in read_coverage(app).workloads if row.name == "shop/redis").cells["zone-outage"]
+
+    with shop.app() as app:
+        run = drain(shop, app).run
+        assert cell(app).state == "denied"
+        assert "spare_lone" in cell(app).detail
+
+        hold_to_the_end(shop, app, run)
+        shop.label("Node", "a2", OPT_OUT, "true")
+        assert denials(drain(shop, app, hour=1))
+        assert OPT_OUT in cell(app).detail
+
+
+def test_stranded_pod_ends_the_fault_if_its_workloads_evictions_were_refused(shop):
+    shop.create(deployment("cart", IN, 2, nodeSelector={HOST: "a1"}))
+    with shop.app() as app:
+        with shop.refusing("/cart-", "/eviction", code=429):
+            drain(shop, app)
+        shop.change("Deployment", "cart", {"spec": {"replicas": 3}})
+        assert shop.server.settle(60)
+        assert "became unschedulable" in str(app.fault_holder.objection(app.fault_holder.held()[0]))
