@@ -36,8 +36,10 @@ def report_proof(rule: Rule, target: Target) -> Finding | None:
     - The target has not opted in to faults.
     - The target's fault history, or other data that the rule needs, is missing.
     """
+    if not rule.survives:
+        return None
     history = history_of(target.facts)
-    if not rule.survives or history is None or not history.opted_in:
+    if history is None or not history.opted_in:
         return None
     has_needed_facts = all(target.facts.get(fact) is not None for fact in rule.facts if fact not in HELPFUL)
     if not has_needed_facts or not _is_spread(rule, target):

@@ -30,6 +30,7 @@ from simian_army.core.plugins import CONFORMITY
 from simian_army.core.printed_commands import Destination, set_destination, simian
 from simian_army.core.targets import FILE, LINE, LINES, file_lines_of, is_called
 from simian_army.core.text import join_first
+from simian_army.core.threads import in_background
 from simian_army.core.values import replace
 from simian_army.engine.conformity import KUBERNETES, Findings, check_manifests, check_platforms
 from simian_army.engine.resilience.weaknesses import find_weaknesses
@@ -158,11 +159,15 @@ def _check_platforms(config: Path, name: str) -> Findings:
         output.working("reading the targets ..."),
         build_fleet(context) as fleet,
     ):
-        found = check_platforms(fleet.engine_context, fleet.platforms)
-        found = replace(found, findings=[*found.findings, *find_weaknesses(fleet.engine_context, fleet.platforms)])
-        if not name:
-            with suppress(PlatformError):  # the rules may need fewer permissions than coverage does
-                return replace(found, coverage=read_coverage(fleet))
+        # The API server takes a while to filter all pods, so let the two searches overlap.
+        coverage = in_background(lambda: None if name else read_coverage(fleet))
+        try:
+            found = check_platforms(fleet.engine_context, fleet.platforms)
+            found = replace(found, findings=[*found.findings, *find_weaknesses(fleet.engine_context, fleet.platforms)])
+        finally:
+            coverage.exception()  # wait in any case, because the ledger is closed next
+        with suppress(PlatformError):  # the rules may need fewer permissions than coverage does
+            return replace(found, coverage=coverage.result())
         return found
 
 

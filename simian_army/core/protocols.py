@@ -5,10 +5,10 @@ This module also defines ``ConfiguredMonkey``, which pairs a monkey with the pla
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from datetime import datetime, timedelta
-from functools import cached_property
+from functools import cached_property, partial
 from random import Random
 from typing import Protocol, TypeAlias, runtime_checkable
 
@@ -35,6 +35,7 @@ from simian_army.core.optional_methods import GroupPace, Parts, Survey, group_pa
 from simian_army.core.params import Params
 from simian_army.core.partial_drains import PartialDrain
 from simian_army.core.text import plural
+from simian_army.core.threads import in_background
 from simian_army.core.values import PublicValue, RenamedValue, Value
 
 
@@ -341,8 +342,10 @@ class ConfiguredMonkey(Value, dict=True):
         """
         return self.search()[0]
 
-    def search(self) -> tuple[list[Target], list[str]]:
+    def search(self, *, in_parallel: bool = False) -> tuple[list[Target], list[str]]:
         """Return the matching targets, and an error message for each unreadable namespace, region or server.
+
+        ``in_parallel`` searches for all selectors concurrently, which is faster, but needs more memory.
 
         Raises:
             PlatformError: the search failed in every namespace, region or server that a required selector covers.
@@ -351,9 +354,12 @@ class ConfiguredMonkey(Value, dict=True):
             return self.begun.result()
         found: dict[str, Target] = {}
         gaps: list[str] = []
-        for selector in self.selectors:
+        searches: list[Callable[[], Sequence[Target]]] = [partial(self.platform.find, each) for each in self.selectors]
+        if in_parallel:
+            searches = [in_background(search).result for search in searches]
+        for selector, search in zip(self.selectors, searches, strict=True):
             try:
-                targets = self.platform.find(selector)
+                targets = search()
             except PlatformError as error:
                 targets, missing = self._find_in_parts(selector, error)
                 gaps += missing

@@ -53,7 +53,7 @@ def check_platforms(context: EngineContext, platforms: Mapping[str, Platform]) -
     findings: dict[tuple[str, str, str], Finding] = {}
     gaps: list[str] = []
     for entry in entries:
-        listed, unreadable = entry.search()
+        listed, unreadable = entry.search(in_parallel=True)
         # The guards filter a configured monkey's targets, whereas a default monkey checks everything.
         selected = screen_targets(context, entry, listed).eligible if read_only else listed
         targets = add_history(context, entry, selected)

@@ -11,7 +11,9 @@ def at(obj: Json, path: str) -> Any:
     """Return the value at a dotted path, or None if it is not set."""
     value: Any = obj
     for part in path.split("."):
-        value = value.get(part) if isinstance(value, dict) else None
+        if not isinstance(value, dict):
+            return None
+        value = value.get(part)
     return value
 
 

@@ -324,8 +324,10 @@ T = TypeVar("T")
 
 
 def _read(facts: Json, name: str, kind: type[T]) -> T | None:
+    if facts.get(name) is None:
+        return None
     try:
-        return convert(facts.get(name), kind)
+        return convert(facts[name], kind)
     except msgspec.ValidationError:
         return None
 

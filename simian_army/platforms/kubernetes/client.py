@@ -124,7 +124,7 @@ class KubernetesClient:
             call.method, call.location, [*self.headers(), *call.headers.items()], None, seconds + self.timeout
         )
         try:
-            with self.session.transport.send(message) as response:
+            with self.session.transport.send(message, stream=True) as response:
                 if response.status != HTTPStatus.OK:
                     raise self._error_for(call, response.status, _read_body(response.chunks))
                 yield from _lines(response.chunks)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
+from functools import cache
 from typing import Annotated, Any, TypedDict
 
 import msgspec
@@ -238,14 +239,16 @@ def parse_page(
     Raises:
         PlatformError: the response is not the requested list.
     """
-    if call.partial:
-        try:
-            quick = forms.quick.decode(body)
-        except _PARSE_ERRORS:
-            return _parse_each(host, call, body, forms, whole)
-        expect_list(host, call, body, quick.kind)
-        return Page([forms.with_annotations(entry) for entry in quick.items or ()], [], quick.metadata.next or "")
-    return _parse_each(host, call, body, forms, whole)
+    try:
+        quick = forms.quick.decode(body)
+        objects = None if call.partial else _list_decoder(whole).decode(body).items
+    except _PARSE_ERRORS:
+        return _parse_each(host, call, body, forms, whole)
+    expect_list(host, call, body, quick.kind)
+    entries = [forms.with_annotations(entry) for entry in quick.items or ()]
+    if objects:
+        entries = [Entry(entry.metadata, obj) for entry, obj in zip(entries, objects, strict=True)]
+    return Page(entries, [], quick.metadata.next or "")
 
 
 def parse_metadata(obj: object, forms: MetadataParser = PLAIN) -> Meta | None:
@@ -257,7 +260,14 @@ def parse_metadata(obj: object, forms: MetadataParser = PLAIN) -> Meta | None:
         return None
 
 
+@cache
+def _list_decoder(whole: msgspec.json.Decoder[Any]) -> msgspec.json.Decoder[Any]:
+    item: Any = whole.type
+    return create_decoder(msgspec.defstruct("Objects", [("items", list[item] | None, None)]))
+
+
 def _parse_each(host: str, call: Call, body: bytes, forms: MetadataParser, whole: msgspec.json.Decoder[Any]) -> Page:
+    """Parse the items one by one, which is slower, but lets a malformed item be skipped."""
     try:
         raw_list = _raw_list.decode(body)
     except _PARSE_ERRORS as error:

@@ -56,7 +56,7 @@ class Call(Value):
 
     @property
     def headers(self) -> dict[str, str]:
-        """The Content-Type and Accept headers."""
+        """The headers that select the format of the request and its response."""
         accept = "application/json;as=Table;v=v1;g=meta.k8s.io" if self.table else "application/json"
         if self.partial:
             suffix = "List" if self.verb == "list" else ""
@@ -69,7 +69,12 @@ class Call(Value):
             content = "application/apply-patch+yaml"  # JSON is valid YAML
         elif self.verb == "patch":
             content = "application/merge-patch+json" if self.merge else "application/json-patch+json"
-        return {"Accept": accept, **({"Content-Type": content} if self.body is not None else {})}
+        headers = {"Accept": accept}
+        if self.body is not None:
+            headers["Content-Type"] = content
+        if self.verb == "list" and not self.partial:  # full objects are large and repetitive
+            headers["Accept-Encoding"] = "gzip"
+        return headers
 
     def __str__(self) -> str:
         """Return a short description of the request, such as ``get pods shop/web-1``."""

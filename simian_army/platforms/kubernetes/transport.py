@@ -87,8 +87,10 @@ class Transport:
         _configure_pools(self._pools, tls)
 
     @contextmanager
-    def send(self, message: Message) -> Iterator[RawResponse]:
+    def send(self, message: Message, *, stream: bool = False) -> Iterator[RawResponse]:
         """Send a request once, and yield the response. The message's timeout includes reading the body.
+
+        With ``stream``, each chunk is yielded as soon as it arrives, which is slower for a large response.
 
         Raises:
             NotSentError: the server has received nothing.
@@ -100,7 +102,7 @@ class Transport:
             with exchange.sending():
                 response = self._call_api(message)
             with response:  # closes the connection, unless the whole body was read
-                yield RawResponse(response.status, response.headers, _chunks(response))
+                yield RawResponse(response.status, response.headers, _chunks(response, stream=stream))
         except (*_FAILURES, ValueError) as error:
             if exchange.is_sent:
                 raise ConnectionError(_describe(error)) from error
@@ -225,8 +227,9 @@ def _escape_dot_segments(location: str) -> str:
     return _DOT_SEGMENT.sub(lambda dots: dots[0].replace(".", "%2E"), path) + separator + query
 
 
-def _chunks(response: urllib3.HTTPResponse) -> Iterator[bytes]:
-    while chunk := response.read1(_CHUNK, decode_content=False):
+def _chunks(response: urllib3.HTTPResponse, *, stream: bool) -> Iterator[bytes]:
+    read = response.read1 if stream else response.read  # the API server sends a list in many small HTTP chunks
+    while chunk := read(_CHUNK, decode_content=True):
         yield chunk
 
 
