@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 import ssl
-import urllib.error
-import urllib.request
 from collections.abc import Iterator
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any
+
+import urllib3
 
 Obj = dict[str, Any]
 PATCHES: dict[type, str] = {list: "application/json-patch+json", dict: "application/merge-patch+json"}
@@ -28,29 +29,29 @@ class Api:
     def __init__(self, server: str, ca: Path, token: str) -> None:
         self.server = server
         self.token = token
-        self._trust = ssl.create_default_context(cafile=str(ca))
+        trust = ssl.create_default_context(cafile=str(ca))
+        # Tests poll, and a TLS handshake costs both sides more CPU time than most requests do.
+        self._pool = urllib3.PoolManager(ssl_context=trust, maxsize=32, retries=False, timeout=60)
 
     def raw(self, method: str, path: str, body: object = None, headers: dict[str, str] | None = None) -> bytes:
         """Send one request and return the response body.
 
         Raises:
             ApiSaidError: the status was 400 or more.
+            ConnectionError: there was no response.
         """
-        request = urllib.request.Request(self.server + path, method=method)
-        request.add_header("Authorization", f"Bearer {self.token}")
-        request.add_header("User-Agent", "simian-tests")
+        defaults = {"Authorization": f"Bearer {self.token}", "User-Agent": "simian-tests"}
+        content = None
         if body is not None:
-            request.add_header("Content-Type", "application/json")
-            request.data = json.dumps(body).encode()
-        for name, value in (headers or {}).items():
-            request.add_header(name, value)
+            defaults["Content-Type"] = "application/json"
+            content = json.dumps(body).encode()
         try:
-            with urllib.request.urlopen(request, timeout=60, context=self._trust) as answer:
-                found: bytes = answer.read()
-        except urllib.error.HTTPError as error:
-            with error:
-                raise ApiSaidError(error.code, error.read().decode(errors="replace")[:1000]) from None
-        return found
+            response = self._pool.urlopen(method, self.server + path, body=content, headers=defaults | (headers or {}))
+        except urllib3.exceptions.HTTPError as error:
+            raise ConnectionError(str(error)) from error
+        if response.status >= HTTPStatus.BAD_REQUEST:
+            raise ApiSaidError(response.status, response.data.decode(errors="replace")[:1000])
+        return response.data
 
     def get(self, path: str) -> Obj:
         """GET as JSON."""
