@@ -47,6 +47,8 @@ def take_shortcuts() -> None:
     # Each in-process command would build its options from their type annotations again.
     get_command = lru_cache(100)(partial(LazyCommands.get_command, None, None))
     LazyCommands.get_command = lambda _group, _context, name: get_command(name)
+    # Helm, kubectl and the control planes would spend much of their time collecting garbage.
+    os.environ.setdefault("GOGC", "400")
     # Full collections would traverse those models, at the cost of a third of an AWS test's CPU time.
     gc.set_threshold(200_000, 10, 10)
 

@@ -172,7 +172,7 @@ def open_release(results: Path, runtimes: Iterable[str], machines: int = 1) -> I
     agent = agent_image.built()
     with (
         TemporaryDirectory(prefix="simian-release-") as folder,
-        Node(machines, saves_cpu=True) as node,
+        Node(machines) as node,
         node.cpu_priority(),
     ):
         serve_names(node)

@@ -63,7 +63,7 @@ class Helm:
         """Every object that the chart renders, those of its hook too."""
         said = self.run("template", RELEASE, str(chart), "-n", namespace, "-f", str(self.values(values)))
         assert said.returncode == 0, said.stderr
-        return [one for one in yaml.safe_load_all(said.stdout) if one]
+        return [one for one in yaml.load_all(said.stdout, yaml.CSafeLoader) if one]
 
     def notes(self, values: Obj) -> str:
         """What whoever installs these is told; no cluster is asked."""

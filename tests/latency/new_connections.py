@@ -28,7 +28,7 @@ def measure() -> list[Criterion]:
     """Keep the fault active for a minute, halt it, and judge the requests. The evidence contains the figures."""
     with (
         TemporaryDirectory(prefix="simian-latency-") as folder,
-        open_shop(agent_image.built(), Path(folder), saves_cpu=True) as shop,
+        open_shop(agent_image.built(), Path(folder)) as shop,
     ):
         started = CLOCK.now().timestamp()
         command = shop.slow_down("10m", latency=DELAY_MS, toxicity=TOXICITY)

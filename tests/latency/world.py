@@ -191,9 +191,9 @@ monkeys:
 
 
 @contextmanager
-def open_shop(agent: Archive, folder: Path, mode: Mode = "iptables", *, saves_cpu: bool = False) -> Iterator[Shop]:
+def open_shop(agent: Archive, folder: Path, mode: Mode = "iptables") -> Iterator[Shop]:
     """Start two nodes with the shop; ``folder`` holds the fleets that slow it down."""
-    with Node(machines=2, mode=mode, saves_cpu=saves_cpu) as node, node.cpu_priority():
+    with Node(machines=2, mode=mode) as node, node.cpu_priority():
         load_proxy_images(node, agent)
         shop = Shop(node, agent.name, folder)
         shop.open()

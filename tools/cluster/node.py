@@ -55,22 +55,13 @@ class Node(Cluster):
     """A real node that runs inside ``with``; several may run at once. It extends ``Cluster`` with real containers.
 
     With ``machines=2`` a second kubelet with its own containerd acts as another node in the same network. ``mode`` is
-    that of kube-proxy. ``saves_cpu`` trades memory and peak speed for less CPU time.
+    that of kube-proxy.
     """
 
     name = NAME
 
-    def __init__(
-        self,
-        machines: int = 1,
-        mode: Mode = "iptables",
-        say: Callable[[str], None] = build.say,
-        *,
-        saves_cpu: bool = False,
-    ) -> None:
+    def __init__(self, machines: int = 1, mode: Mode = "iptables", say: Callable[[str], None] = build.say) -> None:
         super().__init__(nodes=0, say=say)
-        self._saves_cpu = saves_cpu
-        self._prefix = ["env", *GO_SETTINGS] if saves_cpu else []
         self._machines = MACHINES[:machines]
         self._mode = mode
 
@@ -228,8 +219,8 @@ class Node(Cluster):
         node = build.node()
         self._write_files()
         for machine in self._machines:
-            if self._saves_cpu:  # unpacking images onto a busy disk, and deleting them, can take minutes
-                self.run("mount", "--mkdir", "-t", "tmpfs", "tmpfs", f"{self.folder}/{machine.name}")
+            # Unpacking images onto a busy disk, and deleting them, can take minutes.
+            self.run("mount", "--mkdir", "-t", "tmpfs", "tmpfs", f"{self.folder}/{machine.name}")
             self._run(f"containerd-{machine.name}", ["containerd", f"--config={self.folder}/{machine.name}.toml"])
         # the loopback of the node's own network: every node may use the same ports
         self._run("etcd", [str(build.etcd()), f"--data-dir={self.folder}/etcd", *ETCD_FLAGS])
@@ -308,8 +299,8 @@ class Node(Cluster):
     def _run(self, name: str, command: Sequence[str]) -> None:
         self._commands[name] = command
         # Under `cpu_priority`, a few starting containers could stall the API server until the agent loses its lease.
-        priority = ["nice", "-n", "-10"] if self._saves_cpu and name in ("etcd", "apiserver") else []
-        self._parts[name] = self._namespaces.start(name, [*priority, *self._prefix, *command])
+        priority = ["nice", "-n", "-10"] if name in ("etcd", "apiserver") else []
+        self._parts[name] = self._namespaces.start(name, [*priority, "env", *GO_SETTINGS, *command])
 
     def _config_of(self, part: str) -> Path:
         file = self.folder / f"{part}.kubeconfig"

@@ -136,7 +136,7 @@ def _run_trials(plan: Sequence[Planned], workers: Sequence[Worker], results: Res
 def _open_node(folder: Path, entries: Sequence[Entry]) -> Iterator[tuple[Machine, Testbed]]:
     """Start a node, load every image before anything is measured, and record the machine's load."""
     folder.mkdir(parents=True, exist_ok=True)
-    with Node(saves_cpu=True) as node, open_testbed(node, folder, ()) as testbed:
+    with Node() as node, open_testbed(node, folder, ()) as testbed:
         for runtime in sorted({runtime for entry in entries for runtime in runtimes(entry.service)}):
             testbed.load(runtime)
         with (
