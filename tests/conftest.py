@@ -135,7 +135,7 @@ def pytest_make_collect_report(
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark the tests that need real components, and group those that share a cluster.
+    """Mark the tests that need real components, and group those that share a cluster, a browser or the image.
 
     Each worker has its own session fixtures. `make test-real` sends a whole group to one worker, so that each cluster
     starts once, and no test drains its nodes or kills its API server during another.
@@ -148,8 +148,9 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker(pytest.mark.chart)
         if "real_node" in names or item.get_closest_marker("alone") or item.get_closest_marker("weaknesses"):
             item.add_marker(pytest.mark.node)
-        for cluster in names & {"real_node", "real_cluster"}:
-            item.add_marker(pytest.mark.xdist_group(cluster))
+        clusters = names & {"real_node", "real_cluster"}
+        for group in clusters or names & {"browser", "built_image"}:
+            item.add_marker(pytest.mark.xdist_group(group))
         if names & {"real_node", "built_image", "real_cluster"} and item.get_closest_marker("timeout") is None:
             # the first test may build kwok or an image, which takes minutes that are not its own
             item.add_marker(pytest.mark.timeout(300, func_only=True))
