@@ -39,6 +39,11 @@ help: ## list the targets
 	@$(PYTHON) -m venv .tools
 	@.tools/bin/python -m pip install --quiet --disable-pip-version-check --require-hashes -r tools/packaging/tools.txt
 
+# CI's interpreter. Unlike a default build by pyenv, it is optimised, so the tests need about a fifth less CPU time.
+build/python:
+	@$(or $(shell command -v micromamba),conda) create --quiet --yes --override-channels --channel=conda-forge \
+		--prefix=$(CURDIR)/$@ python=3.11.17 pip
+
 .venv/.ready: pyproject.toml uv.lock | $(filter .tools/%,$(UV))
 	@test -n "$(PYTHON)" || { echo "Python 3.11 to 3.14 is required on PATH"; exit 2; }
 	@echo "installing the locked dependencies into .venv ..."
@@ -88,7 +93,7 @@ test-lowest: .venv/.ready ## run the demo with the lowest allowed version of eac
 	@build/lowest/bin/simian demo
 
 programs: .venv/.ready ## install and build the real tests' programs in advance
-	@nice -n 5 $(BIN)/python -m tools.cluster.build
+	@nice $(BIN)/python -m tools.cluster.build
 
 test-weaknesses: .venv/.ready ## run a slice of `make weaknesses` (as root, with REAL=1)
 	@$(BIN)/pytest -m weaknesses

@@ -278,5 +278,5 @@ if __name__ == "__main__":
     for package in CONDA_VERSIONS:
         print(conda_package(package), flush=True)
     # in the order in which CI needs them
-    for part in (kwok, toxiproxy, definitions, sarif_schema, argo_rollouts, flagger):
+    for part in (toxiproxy, kwok, definitions, sarif_schema, argo_rollouts, flagger):
         print(part(), flush=True)
