@@ -33,6 +33,10 @@ KWOK = "0.8.0"
 TOXIPROXY = "2.12.0"  # named, because @latest of its module is 2.5.0
 ARGO_ROLLOUTS = "github.com/argoproj/argo-rollouts@v1.10.1"
 FLAGGER = "github.com/fluxcd/flagger@v1.36.1"
+FLAGGER_PATCHES = {
+    "pkg/server/server.go": ('":" + port', '"127.0.0.1:" + port'),  # it has no option for serving only on loopback
+    "cmd/flagger/main.go": ("ConfigMapsLeasesResourceLock", "LeasesResourceLock"),  # newer clients lack the former
+}
 DEFINITIONS = {
     "istio.io/api@v1.32.1": ("kubernetes/customresourcedefinitions.gen.yaml",),
     "github.com/envoyproxy/gateway@v1.9.1": (
@@ -224,29 +228,37 @@ def _install(place: Path, module: str, *flags: str) -> Path:
     return place / "new" / module.partition("@")[0].rpartition("/")[2]
 
 
+def _argo_module(source: Path, *lines: str) -> Path:
+    """Write a go.mod with the libraries of Argo Rollouts and these extra lines. Return the folder of Argo's source."""
+    found = json.loads(_go(["mod", "download", "-json", ARGO_ROLLOUTS], source))
+    replaces = re.findall(r"^replace \(.*?^\)", Path(found["GoMod"]).read_text(), re.MULTILINE | re.DOTALL)
+    header = ("module testground", "go 1.26.1", f"require {ARGO_ROLLOUTS.replace('@', ' ')}", replaces[0])
+    (source / "go.mod").write_text("\n".join([*header, *lines, ""]))
+    return Path(found["Dir"])
+
+
 def _argo_rollouts(place: Path) -> Path:
     """Build it in a module of our own: `go install` refuses one that has `replace` lines."""
     source = place / "src"
-    module, _, version = ARGO_ROLLOUTS.partition("@")
-    found = json.loads(_go(["mod", "download", "-json", ARGO_ROLLOUTS], source))
-    definitions = sorted(Path(found["Dir"], "manifests/crds").glob("*-crd.yaml"))
+    definitions = sorted(_argo_module(source).glob("manifests/crds/*-crd.yaml"))
     (place / "definitions.yaml").write_text("\n---\n".join(file.read_text() for file in definitions))
-    replaces = re.findall(r"^replace \(.*?^\)", Path(found["GoMod"]).read_text(), re.MULTILINE | re.DOTALL)
-    (source / "go.mod").write_text(f"module testground\n\ngo 1.26.1\n\nrequire {module} {version}\n\n{replaces[0]}\n")
-    _go(["build", *QUICK_BUILD, "-o", "new", f"{module}/cmd/rollouts-controller"], source)
+    _go(["build", *QUICK_BUILD, "-o", "new", f"{ARGO_ROLLOUTS.partition('@')[0]}/cmd/rollouts-controller"], source)
     return source / "new"
 
 
 def _flagger(place: Path) -> Path:
-    """Build it with its own metrics on loopback, for which it has no option."""
-    found = json.loads(_go(["mod", "download", "-json", FLAGGER], place / "src"))
-    source = place / "copy"
-    shutil.copytree(found["Dir"], source, copy_function=shutil.copyfile, dirs_exist_ok=True)
-    (place / "definitions.yaml").write_text((source / "artifacts/flagger/crd.yaml").read_text())
-    server = source / "pkg/server/server.go"
-    server.write_text(server.read_text().replace('":" + port', '"127.0.0.1:" + port'))
-    _go(["build", *QUICK_BUILD, "-o", str(place / "new-flagger"), "./cmd/flagger"], source)
-    return place / "new-flagger"
+    """Build it with the libraries of Argo Rollouts, because compiling another Kubernetes client takes minutes."""
+    source = place / "src"
+    found = json.loads(_go(["mod", "download", "-json", FLAGGER], source))
+    copy = place / "copy"
+    shutil.copytree(found["Dir"], copy, copy_function=shutil.copyfile, dirs_exist_ok=True)
+    (place / "definitions.yaml").write_text((copy / "artifacts/flagger/crd.yaml").read_text())
+    for name, (old, new) in FLAGGER_PATCHES.items():
+        (copy / name).write_text((copy / name).read_text().replace(old, new))
+    module, _, version = FLAGGER.partition("@")
+    _argo_module(source, f"require {module} {version}", f"replace {module} => ../copy")
+    _go(["build", *QUICK_BUILD, "-o", "new", f"{module}/cmd/flagger"], source)
+    return source / "new"
 
 
 def _definitions(place: Path) -> Path:
