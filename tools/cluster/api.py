@@ -26,12 +26,12 @@ class ApiSaidError(Exception):
 class Api:
     """One user's client for one API server. The caller supplies complete paths, including the namespace."""
 
-    def __init__(self, server: str, ca: Path, token: str) -> None:
+    def __init__(self, server: str, ca: Path | None, token: str) -> None:
         self.server = server
         self.token = token
-        trust = ssl.create_default_context(cafile=str(ca))
+        self._trust = ssl.create_default_context(cafile=ca)
         # Tests poll, and a TLS handshake costs both sides more CPU time than most requests do.
-        self._pool = urllib3.PoolManager(ssl_context=trust, maxsize=32, retries=False, timeout=60)
+        self._pool = urllib3.PoolManager(ssl_context=self._trust, maxsize=32, retries=False, timeout=60)
 
     def raw(self, method: str, path: str, body: object = None, headers: dict[str, str] | None = None) -> bytes:
         """Send one request and return the response body.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ssl
 import uuid
 from collections.abc import Callable
 from contextlib import closing
@@ -24,9 +23,7 @@ class OpenApi(Api):
     """A client of an API server without authentication."""
 
     def __init__(self, server: str) -> None:
-        self.server = server
-        self.token = "none"
-        self._trust = ssl.create_default_context()
+        super().__init__(server, None, "none")
 
 
 @dataclass

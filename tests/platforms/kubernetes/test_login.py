@@ -226,7 +226,8 @@ def test_oidc_provider_may_have_an_intermediate_authority(use, tmp_path_factory)
     trusted = Authority(tmp_path_factory.mktemp("trusted"), Authority(tmp_path_factory.mktemp("root")))
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(*trusted.issue("server", hosts=["127.0.0.1"]))
-    expired, renewed = "e30.eyJleHAiOjF9.e30", "e30.eyJleHAiOjk5OTk5OTk5OTl9.e30"
+    expired = "e30.eyJleHAiOjF9.e30"
+    renewed = "e30.eyJleHAiOjk5OTk5OTk5OTl9.e30"
     tokens = {"access_token": "a", "id_token": renewed, "refresh_token": "r"}
     with (
         serving(lambda _: Reply(200, {"token_endpoint": provider.url, **tokens}), tls) as provider,
