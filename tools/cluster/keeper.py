@@ -75,12 +75,15 @@ def thaw(name: str) -> None:
 
 def wait_for_end(child: subprocess.Popen[bytes]) -> None:
     """Wait until the other end of the pipe is closed, or the namespaces have exited."""
-    with contextlib.suppress(OSError), open(os.pidfd_open(child.pid), "rb", buffering=0) as ended:  # noqa: PTH123 - no path
+    with contextlib.suppress(OSError):
         children = Path(f"/proc/{child.pid}/task/{child.pid}/children")
         while not (first := children.read_text().split()):  # the process that `unshare` starts inside
             threading.Event().wait(0.005)
         print(first[0], flush=True)
-        select.select([sys.stdin, ended], [], [])
+        while child.poll() is None:  # conda-forge's Python lacks os.pidfd_open, which could wait for both
+            readable, _, _ = select.select([sys.stdin], [], [], 0.5)
+            if readable:
+                return
 
 
 def keep(folder: Path, shown: list[str]) -> None:
