@@ -70,7 +70,7 @@ def write_config(folder: Path, mode: Mode) -> None:
         (folder / f"{name}.json").write_text(json.dumps(_kubelet(folder, machine)))
     (folder / "kube-proxy.json").write_text(json.dumps(_kube_proxy(folder, mode)))
     addresses = {"type": "host-local", "ranges": [[{"subnet": PODS}]], "routes": [{"dst": "0.0.0.0/0"}]}
-    bridge = {"type": "bridge", "bridge": "cni0", "isGateway": True, "ipMasq": True, "hairpinMode": True}
+    bridge = {"type": "bridge", "bridge": "cni0", "isGateway": True, "hairpinMode": True}
     ports = {"type": "portmap", "capabilities": {"portMappings": True}}
     network = {"cniVersion": "0.4.0", "name": "pods", "plugins": [{**bridge, "ipam": addresses}, ports]}
     (folder / "cni").mkdir()

@@ -20,9 +20,12 @@ ETCD_FLAGS = (
     "--unsafe-no-fsync",
     "--logger=zap",
     "--log-level=warn",
-    "--experimental-watch-progress-notify-interval=500ms",
+    "--experimental-watch-progress-notify-interval=2s",
 )
-"""Before etcd 3.4.31, the API server cannot request a watch's progress, so its caches need regular notifications."""
+"""Before etcd 3.4.31, the API server cannot request a watch's progress, so its caches need regular notifications.
+
+It waits 3 s for one. More frequent ones would keep an idle cluster busy.
+"""
 
 
 class Cluster:
