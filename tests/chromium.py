@@ -15,6 +15,9 @@ from playwright.sync_api import Browser, Page, expect, sync_playwright
 from tests.cluster import debian, policy
 from tools.cluster.waiting import BUSY
 
+SHELL = "chromium-headless-shell"
+"""The full browser also works, but renders its own user interface for every page."""
+
 DESKTOP = (1280, 800)
 PHONE = (390, 844)
 OTHER_SITE = "other.example"
@@ -26,9 +29,9 @@ OFFLINE = f"--host-resolver-rules=MAP {OTHER_SITE} 127.0.0.1, MAP * ~NOTFOUND, E
 
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
-    if shutil.which("chromium") is None and policy.installs() and os.geteuid() == 0:
-        debian.install(("chromium",), lambda: shutil.which("chromium") is not None)
-    program = shutil.which("chromium") or policy.needs("chromium: apt-get install chromium")
+    if shutil.which(SHELL) is None and policy.installs() and os.geteuid() == 0:
+        debian.install((SHELL,), lambda: shutil.which(SHELL) is not None)
+    program = shutil.which(SHELL) or shutil.which("chromium") or policy.needs(f"Chromium: apt-get install {SHELL}")
     expect.set_options(timeout=BUSY * 1000)
     with sync_playwright() as playwright, playwright.chromium.launch(executable_path=program, args=[OFFLINE]) as found:
         yield found
