@@ -2,24 +2,27 @@
 
 import pytest
 
-from tests.cluster import stock_programs
-from tests.cluster.build import require
+from tests.cluster import machine, stock_programs
+from tests.cluster.build import CONTROL_PLANE, require
 from tools.cluster import build
+from tools.cluster.node import Node
 from tools.cluster.waiting import until
 from tools.weaknesses.images import SIDECAR
 from tools.weaknesses.services import CACHE, Service
 from tools.weaknesses.testbed import NAMESPACE, OBJECTS, open_testbed
 
-pytestmark = [pytest.mark.alone, pytest.mark.timeout(580, func_only=True)]
+pytestmark = [pytest.mark.real, pytest.mark.alone, pytest.mark.timeout(580, func_only=True)]
 BUDGETS = f"/apis/policy/v1/namespaces/{NAMESPACE}/poddisruptionbudgets"
 
 
 @pytest.fixture(scope="module")
-def testbed(real_node, tmp_path_factory):
+def testbed(tmp_path_factory):
+    """A dedicated node, because the shared one would keep running during the latency tests."""
+    machine.ready()
     runtimes = {"go"}
     stock_programs.install(runtimes)
-    require(build.coredns)
-    with open_testbed(real_node, tmp_path_factory.mktemp("weaknesses"), runtimes) as opened:
+    require(*CONTROL_PLANE, build.node, build.coredns)
+    with Node() as node, open_testbed(node, tmp_path_factory.mktemp("weaknesses"), runtimes) as opened:
         yield opened
 
 

@@ -17,7 +17,7 @@ from tools.cluster.images import Archive
 
 @pytest.fixture(scope="session")
 def shop(built_image: Archive, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
-    """A Service with clients on two dedicated real nodes, shared by all tests in this directory."""
+    """A Service on two dedicated real nodes, shared by all tests in this directory."""
     machine.ready()
     require(*CONTROL_PLANE, build.node, build.toxiproxy, build.helm, build.coredns)
     folder = tmp_path_factory.mktemp("fleet")

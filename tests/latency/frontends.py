@@ -104,6 +104,13 @@ class Frontends:
         self.since = CLOCK.now().timestamp()
         until("all applications to be fast", lambda: all(map(self._is_fast, PATIENCE)))
 
+    def close(self) -> None:
+        """Stop the clients, the applications and their monitoring."""
+        self.shop.stop(*(f"{name}-client" for name in PATIENCE))
+        self.shop.node.kubectl("delete", "deployment", "-n", SPACE, OTHER, *PATIENCE)
+        for name in ("prometheus", "alertmanager"):
+            self.shop.node.stop_serving(name)
+
     def _is_fast(self, name: str) -> bool:
         with suppress(PlatformError):  # Prometheus may still be starting
             return [share for _, share in self._slow_shares(name, CLOCK.now().timestamp() - BUCKET)] == [0]

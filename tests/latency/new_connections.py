@@ -30,6 +30,7 @@ def measure() -> list[Criterion]:
         TemporaryDirectory(prefix="simian-latency-") as folder,
         open_shop(agent_image.built(), Path(folder)) as shop,
     ):
+        shop.start_clients()
         started = CLOCK.now().timestamp()
         command = shop.slow_down("10m", latency=DELAY_MS, toxicity=TOXICITY)
         pause(SECONDS)

@@ -16,6 +16,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.alone]
 
 def test_new_connections_are_slow_with_nftables_and_no_request_fails(built_image: Archive, tmp_path: Path) -> None:
     with open_shop(built_image, tmp_path, "nftables") as shop:
+        shop.start_clients()
         start = CLOCK.now().timestamp()
         command = shop.slow_down("20s", latency=300)
         command.wait()

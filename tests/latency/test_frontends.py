@@ -26,10 +26,11 @@ def programs() -> list[str]:
 
 
 @pytest.fixture(scope="module")
-def frontends(programs: list[str], shop: Shop) -> Frontends:
+def frontends(programs: list[str], shop: Shop):
     frontends = Frontends(shop, programs)
     frontends.open()
-    return frontends
+    yield frontends
+    frontends.close()
 
 
 @pytest.fixture(autouse=True)

@@ -53,7 +53,7 @@ def client(shop: Shop, dns: None) -> Iterator[str]:
     shop.node.pod(SPACE, CLIENT, pod_spec(program), OPTED_IN)
     until("the client to receive responses", lambda: any(result.pod for result in shop.results(CLIENT)))
     yield CLIENT
-    shop.node.admin.delete(f"{CORE}/namespaces/{SPACE}/pods/{CLIENT}")
+    shop.stop(CLIENT)
     shop.node.admin.delete(f"{services}/database")
 
 

@@ -25,6 +25,13 @@ MEASURED = 6.0
 """The measurement window in seconds. The fault's duration is unsuitable, because it includes proxy pod startup."""
 
 
+@pytest.fixture(scope="module", autouse=True)
+def clients(shop: Shop):
+    shop.start_clients()
+    yield
+    shop.stop("new", "kept", "stream")
+
+
 @pytest.mark.parametrize(("asked", "share"), [(50, 1.0), (300, 0.5), (2000, 1.0)])
 def test_new_connections_are_as_slow_as_asked_and_no_request_fails(shop: Shop, asked: int, share: float) -> None:
     before = shop.service()
@@ -153,6 +160,7 @@ def test_clients_fail_only_while_the_service_has_no_pod(shop: Shop) -> None:
     assert median(shop.results("new", now - FOLLOWS, now)) >= 100, "the fault is still active"
     slow = [result.at for result in errors(shop.results("new", command.since, now))]
     direct = [result.at for result in errors(shop.results("direct", before=now))]
+    shop.stop("direct")
     assert min(direct) - 1 < min(slow)
     assert max(slow) < max(direct) + 1
     command.fleet.simian("revert", "--all")
@@ -188,6 +196,7 @@ def test_clients_that_connect_during_the_fault_and_stay_are_slow_and_survive_its
 
     kept = shop.results("kept-slow")
     stream = shop.results("stream-slow")
+    shop.stop("kept-slow", "stream-slow")
     assert errors(kept) == errors(stream) == []
     assert median([result for result in kept if result.at < command.reverts - 1]) >= 300
     assert median([result for result in kept if result.at > command.deadline]) < 300

@@ -39,7 +39,7 @@ MANIFEST = {
     "metadata": {"name": SERVICE, "labels": {"app": SERVICE}},
     "spec": {"clusterIP": ADDRESS, "selector": {"app": SERVICE}, "ports": [{"port": 80, "targetPort": 8080}]},
 }
-RATE = 50
+RATE = 25
 """Connections per second opened by the ``new`` client."""
 
 
@@ -65,23 +65,26 @@ class Command:
 
 @dataclass(slots=True)
 class Shop:
-    """The Service ``shop/search``, backed by three pods, and the fleet that may slow it down.
-
-    Three clients call it continuously: ``new`` opens a connection per request, ``kept`` uses one keep-alive
-    connection, and ``stream`` reads an endless response.
-    """
+    """The Service ``shop/search``, backed by three pods, and the fleet that may slow it down."""
 
     node: Node
     agent_image: str
     folder: Path = Path()
 
     def open(self) -> None:
-        """Create everything, and wait until the clients receive responses."""
+        """Create the Service, and wait until its pods are ready."""
         self.node.namespace(SPACE, RESTRICTED | OPTED_IN)
         self.node.workload(SPACE, SERVICE, 3, OPTED_IN, self.python("shop.py"))
         self.node.admin.delete(f"{CORE}/namespaces/{SPACE}/services/{SERVICE}")  # the Helm release owns it
         self.release("install")
         self.node.settle(SPACE)
+
+    def start_clients(self) -> None:
+        """Start three clients that call the Service continuously.
+
+        ``new`` opens a connection per request, ``kept`` uses one keep-alive connection, and ``stream`` reads an endless
+        response.
+        """
         for words in (("new", ADDRESS, str(RATE)), ("kept", ADDRESS, "10"), ("stream", ADDRESS)):
             self.ask(words[0], *words)
 
@@ -89,6 +92,11 @@ class Shop:
         """Start another client, with these ``client.py`` arguments, and wait until it receives responses."""
         self.node.pod(SPACE, client, pod_spec(self.python(CLIENT, *words)), OPTED_IN)
         until(f"the client {client} to receive responses", lambda: self.results(client))
+
+    def stop(self, *clients: str) -> None:
+        """Delete these clients, which would otherwise use CPU time during all later tests."""
+        for client in clients:
+            self.node.admin.delete(f"{CORE}/namespaces/{SPACE}/pods/{client}")
 
     def expose(self, name: str, address: str) -> None:
         """Create another Service that selects the same pods."""

@@ -105,6 +105,11 @@ class Node(Cluster):
             self._forward(f"{name}-forward", listener, port)
             return f"http://127.0.0.1:{listener.getsockname()[1]}"
 
+    def stop_serving(self, name: str) -> None:
+        """Stop a server that ``serve`` has started."""
+        for part in (name, f"{name}-forward"):
+            _end(self._parts.pop(part), signal.SIGKILL)
+
     @contextmanager
     def running(self, name: str, *command: str) -> Iterator[Path]:
         """Run a program in the node's namespaces until the block ends, then interrupt it. Yields its log file."""
