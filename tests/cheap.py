@@ -20,6 +20,7 @@ from simian_army.faults.kubernetes.secret_fault import secret_backup
 from simian_army.ledger import sqlite
 from simian_army.recovery.watchdog import heartbeat
 from tools.aws_admin import LOADER
+from tools.cluster.node import GO_SETTINGS
 
 DIGEST_COST = secret_backup._COST["n"]
 """What a digest costs in real processes, for tests that share Secrets with one."""
@@ -47,8 +48,8 @@ def take_shortcuts() -> None:
     # Each in-process command would build its options from their type annotations again.
     get_command = lru_cache(100)(partial(LazyCommands.get_command, None, None))
     LazyCommands.get_command = lambda _group, _context, name: get_command(name)
-    # Helm, kubectl and the control planes would spend much of their time collecting garbage.
-    os.environ.setdefault("GOGC", "400")
+    # Helm, kubectl and the control planes would spend much of their time collecting garbage, or spinning on a core.
+    os.environ.update(GO_SETTINGS)
     # Full collections would traverse those models, at the cost of a third of an AWS test's CPU time.
     gc.set_threshold(200_000, 10, 10)
 

@@ -55,9 +55,10 @@ def has_wheels(package: dict[str, Any]) -> bool:
     )
 
 
-@pytest.fixture
-def files(tmp_path: Path, built_image: Archive) -> Path:
+@pytest.fixture(scope="module")
+def files(tmp_path_factory: pytest.TempPathFactory, built_image: Archive) -> Path:
     """The file system of the image."""
+    tmp_path = tmp_path_factory.mktemp("image")
     with tarfile.open(built_image.path) as archive:
         (about,) = json.load(archive.extractfile("manifest.json") or io.BytesIO())
         for layer in about["Layers"]:

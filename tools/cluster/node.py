@@ -44,7 +44,7 @@ RESTRICTED = {"pod-security.kubernetes.io/enforce": "restricted"}
 
 KUBELETS = [f"system:node:{machine.name}" for machine in MACHINES]
 HOSTS = ["kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost", "127.0.0.1", "10.96.0.1", ADDRESS]
-GO_SETTINGS = ("GOGC=300", f"GOMAXPROCS={max(1, (os.cpu_count() or 1) // 2)}")
+GO_SETTINGS = {"GOGC": "300", "GOMAXPROCS": str(max(1, (os.cpu_count() or 1) // 2))}
 """Seven Go programs share the cores. By default, each would collect garbage often, and spin on every idle core."""
 TRANSIENT_KINDS = ("events", "pods", "componentstatuses")
 BUSYBOX = "docker.io/library/busybox:1.37"
@@ -305,7 +305,8 @@ class Node(Cluster):
         self._commands[name] = command
         # Under `cpu_priority`, a few starting containers could stall the API server until the agent loses its lease.
         priority = ["nice", "-n", "-10"] if name in ("etcd", "apiserver") else []
-        self._parts[name] = self._namespaces.start(name, [*priority, "env", *GO_SETTINGS, *command])
+        settings = [f"{key}={value}" for key, value in GO_SETTINGS.items()]
+        self._parts[name] = self._namespaces.start(name, [*priority, "env", *settings, *command])
 
     def _config_of(self, part: str) -> Path:
         file = self.folder / f"{part}.kubeconfig"
