@@ -37,7 +37,7 @@ def screen_targets(context: CheckContext, entry: ConfiguredMonkey, targets: Sequ
 
     The result also names the ``unwilling`` groups, in which no target has opted in.
     """
-    spared: Counter[tuple[str, str]] = Counter()
+    denials: list[Verdict] = []
     eligible: list[Target] = []
     consenting = set[str]()
     refusing = set[str]()
@@ -51,10 +51,10 @@ def screen_targets(context: CheckContext, entry: ConfiguredMonkey, targets: Sequ
         if denial is None:
             eligible.append(target)
         else:
-            spared[denial.guard, explain(denial)] += 1
+            denials.append(denial)
 
     unwilling = refusing - consenting - {""}  # "" is the group of the targets that have none
-    return Candidates(targets, eligible, spared, unwilling=frozenset(unwilling))
+    return Candidates(targets, eligible, _count_reasons(denials), unwilling=frozenset(unwilling))
 
 
 def target_screener(
@@ -148,6 +148,13 @@ def _cached_by_group(
         return verdicts[key]
 
     return screen_group
+
+
+def _count_reasons(denials: Sequence[Verdict]) -> Counter[tuple[str, str]]:
+    """Count denials by guard and reason. A group's members share one verdict, which is explained only once."""
+    distinct = {id(denial): denial for denial in denials}
+    reasons = {key: (denial.guard, explain(denial)) for key, denial in distinct.items()}
+    return Counter(reasons[id(denial)] for denial in denials)
 
 
 def _is_refused_by_owner(denial: Verdict, target: Target) -> bool:
