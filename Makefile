@@ -28,7 +28,7 @@ QUICK_TESTS := $(addprefix tests/,core engine halts recovery results safety watc
 	$(patsubst %,tests/stories/test_%.py,flow guards held_faults crashes halting)
 CRASH_TESTS := tests/stateful tests/api_faults tests/crash
 
-.PHONY: help demo quick test test-slow test-crash test-chart test-real test-parallel test-alone test-no-node test-lowest test-weaknesses programs check format lint crash soak mutants bench verdict latency monkeys packets fleet weaknesses cluster docs site screenshot lock image push release clean
+.PHONY: help demo quick test test-slow test-crash test-chart test-real test-parallel test-alone test-node test-no-node test-lowest test-weaknesses programs check format lint crash soak mutants bench verdict latency monkeys packets fleet weaknesses cluster docs site screenshot lock image push release clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
@@ -83,6 +83,9 @@ test-parallel: .venv/.ready ## run the part of `make test-real` that can share t
 
 test-alone: .venv/.ready ## run the part of `make test-real` that measures delays
 	@$(BIN)/pytest -m alone
+
+test-node: .venv/.ready ## run the part of `make test-parallel` that needs a real node
+	@$(BIN)/pytest -m "node and not alone and not crash and not weaknesses"
 
 test-no-node: .venv/.ready ## run the part of `make test-real` that needs no real node
 	@$(BIN)/pytest -n $(WORKERS) --dist=loadgroup -m "real and not node and not crash"
