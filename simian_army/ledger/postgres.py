@@ -30,6 +30,7 @@ from psycopg import IsolationLevel
 from simian_army.core.clock import Clock, SystemClock
 from simian_army.core.errors import LedgerError
 from simian_army.ledger.database import Connection, Database, Row
+from simian_army.ledger.postgres_tls import connect_with_intermediate_cas
 from simian_army.ledger.url import DatabaseUrl
 
 TIMEOUT = 4.5
@@ -100,7 +101,7 @@ class PostgresDatabase(Database):
         super().__init__(str(url), psycopg, secrets=secrets_in(url))
         options = {**connect_options(url), **_CONNECT_OPTIONS}
         self._time_limit = TimeLimit(clock or SystemClock())
-        self._connect = partial(_connection_type(self._time_limit).connect, **options)
+        self._connect = partial(connect_with_intermediate_cas, _connection_type(self._time_limit).connect, **options)
 
     def time_limit(self) -> AbstractContextManager[None]:
         return self._time_limit.start()

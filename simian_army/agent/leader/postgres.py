@@ -19,6 +19,7 @@ from simian_army.core.clock import Clock
 from simian_army.core.errors import LedgerError
 from simian_army.core.log import mask_secrets
 from simian_army.ledger.postgres import connect_options, has_no_input, secrets_in
+from simian_army.ledger.postgres_tls import connect_with_intermediate_cas
 from simian_army.ledger.url import parse_url
 
 T = TypeVar("T")
@@ -189,7 +190,7 @@ def connect(url: str, name: str, timeout: float, clock: Clock) -> psycopg.Connec
     """
     # PostgreSQL limits an application name to 63 bytes.
     options = {**connect_options(parse_url(url)), "connect_timeout": _CONNECT_TIMEOUT, "application_name": name[:63]}
-    connection: Any = _TimeLimitedConnection.connect(autocommit=True, **options)
+    connection: Any = connect_with_intermediate_cas(_TimeLimitedConnection.connect, autocommit=True, **options)
     connection.answer_timeout = timeout
     connection.clock = clock
     return connection  # type: ignore[no-any-return]
