@@ -53,7 +53,7 @@ DEFAULT_TOLERATION = 300
 
 _SLEEP = re.compile(r"(?:/usr)?(?:/bin/)?sleep +(\d{1,9}(?:\.\d+)?)([smh]?)")
 _UNITS = {"": 1, "s": 1, "m": 60, "h": 3600}
-_BRANCHES = re.compile(r"(?:^|&&|(?<=[;&|({\n]))\s*(?:if|while|until|for|case|exit)\b")
+_BRANCHES = re.compile(r"(?:^|&&|(?<=[;&|({\n]))[ \t]*(?:if|while|until|for|case|exit)\b")
 
 _OBSTACLES = {
     Obstacle.SELECTOR: (
