@@ -70,7 +70,7 @@ COMMANDS: dict[str, Callable[[], str]] = {
     "edit": lambda: remedy(next(filter(None, (rule.check(workload(**CONTAINERS)) for rule in RULES)))),
     "create a budget": lambda: remedy(check_budget(workload(**{REPLICAS: 3, BUDGETS: [], POD_QUERY: ODD}))),
     "delete budgets": lambda: remedy(
-        check_drain(workload(**{REPLICAS: 3, BUDGET_STATUS: [BudgetStatus(ODD, 1, None, 0, 3, 3)] * 2}))
+        check_drain(workload(**{REPLICAS: 3, BUDGET_STATUS: [BudgetStatus(ODD, 1, None, 2, 3, 3)] * 2}))
     ),
     "suggest a game day": lambda: command_for(workload(), History([], opted_in=True, days=None)),
     "change a group": lambda: remedy(

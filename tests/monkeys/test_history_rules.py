@@ -117,6 +117,7 @@ def test_the_loss_of_a_node_can_be_survived_only_by_pods_on_several() -> None:
         facts = {
             **msgspec.to_builtins(placed),
             "spec.selector": {},
+            "spec.template.metadata.labels": {},
             "spec.template.spec": {},
             "replicas": 2,
             "at_once": 0,
