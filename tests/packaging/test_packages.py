@@ -72,7 +72,8 @@ assert len(points) > 25, points
 for point in points:
     point.load()
 files = Counter(os.path.realpath(module.__file__) for module in [*sys.modules.values()] if getattr(module, "__file__", None))
-twice = [file for file, count in files.items() if count > 1 and file.startswith(os.getcwd()) and "/.venv/" not in file]
+ours = [file for file in files if file.startswith(os.getcwd()) and not file.startswith((sys.prefix, sys.base_prefix))]
+twice = [file for file in ours if files[file] > 1]
 assert not twice, twice
 """)
 
