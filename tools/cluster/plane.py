@@ -16,16 +16,9 @@ CORE = "/api/v1"
 CLIENT = ("--kube-api-qps=3000", "--kube-api-burst=6000", "--leader-elect=false", "--secure-port=0")
 """Flags of the controller manager and the scheduler: without them, thousands of pods take very long."""
 
-ETCD_FLAGS = (
-    "--unsafe-no-fsync",
-    "--logger=zap",
-    "--log-level=warn",
-    "--experimental-watch-progress-notify-interval=2s",
-)
-"""Before etcd 3.4.31, the API server cannot request a watch's progress, so its caches need regular notifications.
-
-It waits 3 s for one. More frequent ones would keep an idle cluster busy.
-"""
+ETCD_FLAGS = ("--unsafe-no-fsync", "--logger=zap", "--log-level=warn")
+ETCD_PROGRESS = "--experimental-watch-progress-notify-interval"
+"""Before etcd 3.4.31, the API server cannot request a watch's progress, so its caches need regular notifications."""
 
 
 class Cluster:
@@ -198,7 +191,8 @@ class Cluster:
         self.server = f"https://127.0.0.1:{port}"
         listen = [f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}"]
         cluster = [f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=default={peer}"]
-        self._run("etcd", [str(build.etcd()), "--data-dir=etcd", *listen, *cluster, *ETCD_FLAGS])
+        progress = f"{ETCD_PROGRESS}=500ms"  # otherwise a short watch may end before it has caught up
+        self._run("etcd", [str(build.etcd()), "--data-dir=etcd", *listen, *cluster, *ETCD_FLAGS, progress])
         flags = [
             f"--etcd-servers={client}",
             "--bind-address=127.0.0.1",
