@@ -25,7 +25,8 @@ _REPLACED = f"""
     AND earlier.run = revision.run AND earlier.target = revision.target AND earlier.seq < revision.seq
 """  # noqa: S608 - constants
 # Only the outcomes of earlier releases need a row for each affected group. That parses the document a second time.
-_NEEDS_GROUPS = f"""instr(data, '"{REACHED_KEY}":') AND NOT instr(data, '"{RESULTS_KEY}":')"""
+# GLOB is faster than instr(), especially if its pattern does not start with a character as common as the quote.
+_NEEDS_GROUPS = f"""data GLOB '*{REACHED_KEY}":*' AND NOT instr(data, '"{RESULTS_KEY}":')"""
 _OUTCOMES = {
     "sqlite": f"""
     SELECT max(seq) AS seq FROM events
