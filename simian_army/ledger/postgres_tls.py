@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 T = TypeVar("T")
 
 _TRUSTED_FOR_SERVERS = bytes.fromhex("300c300a06082b06010505070301")
-"""What `openssl x509 -addtrust serverAuth` appends to a certificate."""
+"""The bytes that `openssl x509 -addtrust serverAuth` appends to a certificate."""
 
 
 def connect_with_intermediate_cas(connect: Callable[..., T], /, **options: Any) -> T:
