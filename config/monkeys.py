@@ -320,7 +320,7 @@ class Select(Section):
     namespace_labels: Query = Field(
         default="", description="Label selector for the target's namespace. Kubernetes only."
     )
-    regions: Annotated[Regions, Seed, Some] = Field(default=(), description="`REGION` or `ACCOUNT/REGION`. AWS only.")
+    regions: Annotated[Regions, Some] = Field(default=(), description="`REGION` or `ACCOUNT/REGION`. AWS only.")
     endpoints: Annotated[Patterns, Some] = Field(
         default=(), description="Servers to select proxies from, as `HOST:PORT`. Toxiproxy only."
     )
