@@ -27,6 +27,7 @@ from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.request import Call
 from simian_army.platforms.kubernetes.settings import ClusterSettings
 from simian_army.testing import FakeClock
+from tests.platforms.kubernetes.proxies import tls_of
 from tests.platforms.kubernetes.stub import connected, namespace, pod, status
 from tests.stub_server import Reply, Request, serving
 from tools.cluster.trust import Authority
@@ -224,8 +225,7 @@ def test_intermediate_authority_is_trusted_without_its_root(use, tmp_path_factor
 
 def test_oidc_provider_may_have_an_intermediate_authority(use, tmp_path_factory):
     trusted = Authority(tmp_path_factory.mktemp("trusted"), Authority(tmp_path_factory.mktemp("root")))
-    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    tls.load_cert_chain(*trusted.issue("server", hosts=["127.0.0.1"]))
+    tls = tls_of(trusted, "127.0.0.1")
     expired = "e30.eyJleHAiOjF9.e30"
     renewed = "e30.eyJleHAiOjk5OTk5OTk5OTl9.e30"
     tokens = {"access_token": "a", "id_token": renewed, "refresh_token": "r"}
