@@ -39,7 +39,7 @@ help: ## list the targets
 	@$(PYTHON) -m venv .tools
 	@.tools/bin/python -m pip install --quiet --disable-pip-version-check --require-hashes -r tools/packaging/tools.txt
 
-# CI's interpreter. Unlike a default build by pyenv, it is optimised, so the tests need about a fifth less CPU time.
+# CI's interpreter. Unlike a default build by pyenv, it is optimised, so the tests need 10 to 20 % less CPU time.
 build/python:
 	@$(or $(shell command -v micromamba),conda) create --quiet --yes --override-channels --channel=conda-forge \
 		--prefix=$(CURDIR)/$@ python=3.11.17 pip

@@ -112,7 +112,7 @@ def check_other_node(target: Target) -> Problem | None:
 
 
 def check_bare_pod(target: Target) -> Problem | None:
-    """Report a long-running pod without a controller or a `*pod-template-hash` label."""
+    """Report a long-running pod with neither a controller nor a `*pod-template-hash` label."""
     facts = target.facts
     if facts.get(OWNER_PODS) != 0 or facts.get(RESTART_POLICY) != "Always" or facts.get(IS_STATIC):
         return None
