@@ -10,7 +10,6 @@ import fcntl
 import hashlib
 import json
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -29,8 +28,8 @@ CONDA_VERSIONS = {
     "kubernetes-server": KUBERNETES,
 }
 
-KWOK = "0.8.0"
 TOXIPROXY = "2.12.0"  # named, because @latest of its module is 2.5.0
+KWOK = "sigs.k8s.io/kwok@v0.8.0"
 ARGO_ROLLOUTS = "github.com/argoproj/argo-rollouts@v1.10.1"
 FLAGGER = "github.com/fluxcd/flagger@v1.36.1"
 FLAGGER_PATCHES = {
@@ -111,7 +110,7 @@ def etcd() -> Path:
 
 def kwok() -> Path:
     """kwok, which simulates the kubelets of any number of nodes. Its stages are stored next to it."""
-    return _once(f"kwok-{KWOK}", "kwok", _kwok)
+    return _once(f"kwok-{KWOK.partition('@v')[2]}", "kwok", _kwok)
 
 
 def kwok_stages() -> Path:
@@ -223,68 +222,69 @@ def _run(command: list[str], cwd: Path, variables: dict[str, str]) -> str:
     return done.stdout
 
 
-def _install(place: Path, module: str, *flags: str) -> Path:
+def _install(place: Path, module: str) -> Path:
     """Build the program of a module."""
-    _go(["install", *flags, module], place / "new")
+    _go(["install", module], place / "new")
     return place / "new" / module.partition("@")[0].rpartition("/")[2]
 
 
-def _argo_module(source: Path, *lines: str) -> Path:
-    """Write a go.mod with the libraries of Argo Rollouts and these extra lines. Return the folder of Argo's source."""
-    found = json.loads(_go(["mod", "download", "-json", ARGO_ROLLOUTS], source))
-    replaces = re.findall(r"^replace \(.*?^\)", Path(found["GoMod"]).read_text(), re.MULTILINE | re.DOTALL)
-    header = ("module testground", "go 1.26.1", f"require {ARGO_ROLLOUTS.replace('@', ' ')}", replaces[0])
-    (source / "go.mod").write_text("\n".join([*header, *lines, ""]))
-    return Path(found["Dir"])
+def _download(place: Path, module: str) -> Path:
+    """Return the folder with a module's source."""
+    return Path(json.loads(_go(["mod", "download", "-json", module], place / "src"))["Dir"])
+
+
+def _build_controller(place: Path, module: str, command: str, *directives: str) -> Path:
+    """Build one of a module's commands, with these extra directives in go.mod.
+
+    All controllers use the same libraries, because compiling another Kubernetes client takes minutes. Argo Rollouts
+    pins their versions, except for the container runtime interface, which only kwok uses.
+    """
+    argo = (_download(place, ARGO_ROLLOUTS) / "go.mod").read_text()
+    pins = [f"replace {line.strip()}" for line in argo.splitlines() if "=>" in line and "k8s.io/cri-" not in line]
+    requirements = [f"require {name.replace('@', ' ')}" for name in sorted({ARGO_ROLLOUTS, KWOK, module})]
+    source = place / "src"
+    (source / "go.mod").write_text("\n".join(["module controllers", "go 1.26.1", *requirements, *pins, *directives]))
+    _go(["build", *QUICK_BUILD, "-o", "new", f"{module.partition('@')[0]}/cmd/{command}"], source)
+    return source / "new"
 
 
 def _argo_rollouts(place: Path) -> Path:
-    """Build it in a module of our own: `go install` refuses one that has `replace` lines."""
-    source = place / "src"
-    definitions = sorted(_argo_module(source).glob("manifests/crds/*-crd.yaml"))
+    definitions = sorted(_download(place, ARGO_ROLLOUTS).glob("manifests/crds/*-crd.yaml"))
     (place / "definitions.yaml").write_text("\n---\n".join(file.read_text() for file in definitions))
-    _go(["build", *QUICK_BUILD, "-o", "new", f"{ARGO_ROLLOUTS.partition('@')[0]}/cmd/rollouts-controller"], source)
-    return source / "new"
+    return _build_controller(place, ARGO_ROLLOUTS, "rollouts-controller")
 
 
 def _flagger(place: Path) -> Path:
-    """Build it with the libraries of Argo Rollouts, because compiling another Kubernetes client takes minutes."""
-    source = place / "src"
-    found = json.loads(_go(["mod", "download", "-json", FLAGGER], source))
     copy = place / "copy"
-    shutil.copytree(found["Dir"], copy, copy_function=shutil.copyfile, dirs_exist_ok=True)
+    shutil.copytree(_download(place, FLAGGER), copy, copy_function=shutil.copyfile, dirs_exist_ok=True)
     (place / "definitions.yaml").write_text((copy / "artifacts/flagger/crd.yaml").read_text())
     for name, (old, new) in FLAGGER_PATCHES.items():
         (copy / name).write_text((copy / name).read_text().replace(old, new))
-    module, _, version = FLAGGER.partition("@")
-    _argo_module(source, f"require {module} {version}", f"replace {module} => ../copy")
-    _go(["build", *QUICK_BUILD, "-o", "new", f"{module}/cmd/flagger"], source)
-    return source / "new"
+    return _build_controller(place, FLAGGER, "flagger", f"replace {FLAGGER.partition('@')[0]} => ../copy")
 
 
 def _definitions(place: Path) -> Path:
     texts = []
     for module, files in DEFINITIONS.items():
-        found = json.loads(_go(["mod", "download", "-json", module], place / "src"))
-        texts += [(Path(found["Dir"]) / file).read_text() for file in files]
+        source = _download(place, module)
+        texts += [(source / file).read_text() for file in files]
     lines = "\n---\n".join(texts).splitlines()
     (place / "new").write_text("\n".join(line for line in lines if not line.startswith("{{")))  # of a Helm template
     return place / "new"
 
 
 def _sarif_schema(place: Path) -> Path:
-    found = json.loads(_go(["mod", "download", "-json", SARIF], place / "src"))
-    source = Path(found["Dir"], "pkg/report/v210/sarif/schema.go").read_text()
+    source = (_download(place, SARIF) / "pkg/report/v210/sarif/schema.go").read_text()
     (place / "new").write_text(source.split("`")[1])
     return place / "new"
 
 
 def _kwok(place: Path) -> Path:
-    found = json.loads(_go(["mod", "download", "-json", f"sigs.k8s.io/kwok@v{KWOK}"], place / "src"))
-    folders = [Path(found["Dir"]) / "kustomize" / "stage" / stage for stage in STAGES]
+    source = _download(place, KWOK)
+    folders = [source / "kustomize" / "stage" / stage for stage in STAGES]
     files = [file for folder in folders for file in sorted(folder.glob("*.yaml")) if file.name != "kustomization.yaml"]
     (place / "stages.yaml").write_text("\n---\n".join(file.read_text() for file in files))
-    return _install(place, f"sigs.k8s.io/kwok/cmd/kwok@v{KWOK}", *QUICK_BUILD)
+    return _build_controller(place, KWOK, "kwok")
 
 
 if __name__ == "__main__":
