@@ -54,3 +54,14 @@ def test_from_the_table_to_the_analysis(shop: Shop, tabs: Tabs, size, scheme) ->
         assert barriers(page) == ""
         page.get_by_role("link", name="Back to the console").click()
         expect(rows).to_have_count(6)
+
+
+def test_table_with_eight_faults_fits_a_laptop(shop: Shop, tabs: Tabs) -> None:
+    on_pods = ("pod-evict", "pod-delete", "pod-failure", "network-partition", "rollout-restart")
+    on_nodes = ("node-cordon", "node-taint", "node-drain")
+    shop.configure(*(monkey(fault, fault) for fault in (*on_pods, *on_nodes)))
+    record_test(shop, DROPS_REQUESTS)
+    with visiting(shop) as visitor:
+        page = tabs.open(visitor.url, "Ada", (1200, 800))
+        expect(page.locator("#coverage thead").first).to_contain_text("node-drain")
+        assert page.locator(".coverage").evaluate("frame => frame.scrollWidth - frame.clientWidth") == 0
