@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 import structlog
-from hypothesis import HealthCheck, settings
+from hypothesis import HealthCheck, is_hypothesis_test, settings
 
 from simian_army.app.context import read_config
 from simian_army.app.watchdog import WatchdogStarter
@@ -29,7 +29,7 @@ from tests.loopback import only_loopback
 from tools.cluster import build
 from tools.cluster.images import Archive
 from tools.cluster.node import Node
-from tools.cluster.plane import Cluster
+from tools.cluster.plane import RARE_PROGRESS, Cluster
 from tools.cluster.postgres import Postgres
 from tools.cluster.toxi import Toxi
 from tools.cluster.waiting import BUSY
@@ -144,6 +144,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         names = set(getattr(item, "fixturenames", ()))
         if names & REAL:
             item.add_marker(pytest.mark.real)
+        if is_hypothesis_test(getattr(item, "obj", None)):
+            item.add_marker(pytest.mark.slow)
         if names & REAL == {"helm"}:
             item.add_marker(pytest.mark.chart)
         if "real_node" in names or item.get_closest_marker("alone") or item.get_closest_marker("weaknesses"):
@@ -154,6 +156,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         if names & {"real_node", "built_image", "real_cluster"} and item.get_closest_marker("timeout") is None:
             # the first test may build kwok or an image, which takes minutes that are not its own
             item.add_marker(pytest.mark.timeout(300, func_only=True))
+    items.sort(key=lambda item: item.path.parent.name == "latency")  # last, since their nodes run until the end
 
 
 def pytest_collection_finish() -> None:
@@ -165,7 +168,7 @@ def pytest_collection_finish() -> None:
 def real_cluster() -> Iterator[Cluster]:
     """A started real cluster with four nodes, shared by the whole run: work in a namespace of your own."""
     require(*CONTROL_PLANE, build.kwok)
-    with Cluster() as cluster:
+    with Cluster(progress=RARE_PROGRESS) as cluster:
         yield cluster
 
 

@@ -123,6 +123,7 @@ class Clusters(Addition):
         return {"DBClusters": [*request.usual_answer()["DBClusters"], more]}
 
 
+@pytest.mark.slow
 def test_additions_answer_what_moto_lacks_as_the_model_of_the_service_allows(server: CloudServer) -> None:
     server.additions[:0] = [Levers(), Clusters()]
     login = {

@@ -23,6 +23,7 @@ def test_check_names_the_rules_that_a_missing_permission_turns_off(
     assert problem in " ".join(capsys.readouterr().out.split())
 
 
+@pytest.mark.slow
 def test_rules_do_without_what_only_makes_their_advice_better(shop: Shop) -> None:
     shop.configure(RULES)
     with shop.refusing("GET", "/services"), shop.refusing("GET", "/horizontalpodautoscalers"):

@@ -32,7 +32,7 @@ from tools.cluster.images import Archive, write_busybox
 from tools.cluster.namespaces import Namespaces
 from tools.cluster.node_config import MACHINES, NAME, PAUSE, Machine, Mode, write_config
 from tools.cluster.node_init import ADDRESS
-from tools.cluster.plane import CLIENT, CORE, ETCD_FLAGS, ETCD_PROGRESS, Cluster, is_ready
+from tools.cluster.plane import CLIENT, CORE, RARE_PROGRESS, Cluster, is_ready
 from tools.cluster.process import Part, PartDiedError
 from tools.cluster.trust import Authority
 from tools.cluster.waiting import until
@@ -61,7 +61,7 @@ class Node(Cluster):
     name = NAME
 
     def __init__(self, machines: int = 1, mode: Mode = "iptables", say: Callable[[str], None] = build.say) -> None:
-        super().__init__(nodes=0, say=say)
+        super().__init__(nodes=0, say=say, progress=RARE_PROGRESS)
         self._machines = MACHINES[:machines]
         self._mode = mode
 
@@ -227,9 +227,8 @@ class Node(Cluster):
             # Unpacking images onto a busy disk, and deleting them, can take minutes.
             self.run("mount", "--mkdir", "-t", "tmpfs", "tmpfs", f"{self.folder}/{machine.name}")
             self._run(f"containerd-{machine.name}", ["containerd", f"--config={self.folder}/{machine.name}.toml"])
-        progress = f"{ETCD_PROGRESS}=2s"  # the API server waits 3 s, and a shorter interval keeps an idle node busy
         # the loopback of the node's own network: every node may use the same ports
-        self._run("etcd", [str(build.etcd()), f"--data-dir={self.folder}/etcd", *ETCD_FLAGS, progress])
+        self._run("etcd", [str(build.etcd()), f"--data-dir={self.folder}/etcd", *self._etcd_flags])
         self._forward("port-forward", self._listener, PORT)
         self.server = f"https://127.0.0.1:{self._listener.getsockname()[1]}"
         self._run("apiserver", [f"{plane}/kube-apiserver", *self._server_flags()])

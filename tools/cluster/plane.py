@@ -19,13 +19,15 @@ CLIENT = ("--kube-api-qps=3000", "--kube-api-burst=6000", "--leader-elect=false"
 ETCD_FLAGS = ("--unsafe-no-fsync", "--logger=zap", "--log-level=warn")
 ETCD_PROGRESS = "--experimental-watch-progress-notify-interval"
 """Before etcd 3.4.31, the API server cannot request a watch's progress, so its caches need regular notifications."""
+RARE_PROGRESS = "2s"
+"""An interval that halves an idle cluster's CPU time, but is within the 3 s that the API server waits."""
 
 
 class Cluster:
     """A started cluster inside ``with``; several may run side by side.
 
     ``admin`` may do everything; ``uid`` is that of the namespace kube-system; ``folder`` has logs and kubeconfigs, and
-    goes when the cluster goes. ``say`` gets one line a step.
+    goes when the cluster goes. ``say`` gets one line a step. A cache of unchanged objects lags by up to ``progress``.
     """
 
     context = access.CONTEXT
@@ -33,8 +35,9 @@ class Cluster:
     server: str
     ca: Path
 
-    def __init__(self, nodes: int = 4, say: Callable[[str], None] = build.say) -> None:
+    def __init__(self, nodes: int = 4, say: Callable[[str], None] = build.say, progress: str = "500ms") -> None:
         self._nodes = nodes
+        self._etcd_flags = (*ETCD_FLAGS, f"{ETCD_PROGRESS}={progress}")
         self._say = say
         self._parts: dict[str, Part] = {}
 
@@ -191,8 +194,7 @@ class Cluster:
         self.server = f"https://127.0.0.1:{port}"
         listen = [f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}"]
         cluster = [f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=default={peer}"]
-        progress = f"{ETCD_PROGRESS}=500ms"  # otherwise a short watch may end before it has caught up
-        self._run("etcd", [str(build.etcd()), "--data-dir=etcd", *listen, *cluster, *ETCD_FLAGS, progress])
+        self._run("etcd", [str(build.etcd()), "--data-dir=etcd", *listen, *cluster, *self._etcd_flags])
         flags = [
             f"--etcd-servers={client}",
             "--bind-address=127.0.0.1",

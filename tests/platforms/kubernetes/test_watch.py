@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from itertools import count
 from typing import Any
+from uuid import uuid4
 
 import pytest
 import structlog
@@ -15,6 +16,7 @@ from simian_army.platforms.kubernetes.watch import CopiedLists, Copies
 from tests.platforms.kubernetes.grounds import Ground
 from tests.platforms.kubernetes.stub import connected, page, pod, status
 from tests.stub_server import Answer, Reply, Request, close, hang, serving
+from tools.weaknesses.jobs import repeating
 
 
 def names(lists: CopiedLists, call: Call) -> list[str]:
@@ -35,7 +37,12 @@ def test_a_copy_becomes_what_a_new_list_would_be(ground: Ground) -> None:
         ground.api.patch(f"{path}/{relabelled}", {"metadata": {"labels": {"simian-army/chaos": None}}})
         ground.api.delete(f"{path}/{deleted}")
         ground.deploy("more", 2)
-        with structlog.testing.capture_logs() as logs:
+
+        def advance_watch_cache() -> None:
+            """With our etcd, the API server's cache catches up promptly only if some pod changes."""
+            ground.api.patch(f"{path}/{relabelled}", {"metadata": {"annotations": {"tick": uuid4().hex}}})
+
+        with repeating(0.1, advance_watch_cache), structlog.testing.capture_logs() as logs:
             lists.update()
         assert names(lists, opted_in) == sorted(entry.metadata.name for entry in cluster.finder.lists.all(opted_in))
         assert logs == []
