@@ -26,9 +26,12 @@ IMAGE ?= simian-army:$(shell sed -n 's/^version = "\(.*\)"/\1/p' pyproject.toml)
 ARCHIVE := dist/image.tar
 QUICK_TESTS := $(addprefix tests/,core engine halts recovery results safety watchdog config/test_load.py) \
 	$(patsubst %,tests/stories/test_%.py,flow guards held_faults crashes halting)
+# for targets without property tests: the plugin parses all our modules in each worker.
+NO_PROPERTIES := -p no:hypothesispytest
+NODE_SLICE := tests/e2e/test_weaknesses_slice.py
 CRASH_TESTS := tests/stateful tests/api_faults tests/crash
 
-.PHONY: help demo quick test test-slow test-crash test-chart test-real test-parallel test-alone test-node test-no-node test-lowest test-weaknesses programs check format lint crash soak mutants bench verdict latency monkeys packets fleet weaknesses cluster docs site screenshot lock image push release clean
+.PHONY: help demo quick test test-slow test-crash test-chart test-real test-parallel test-alone test-node test-no-node test-lowest test-weaknesses test-weaknesses-node test-weaknesses-local programs check format lint crash soak mutants bench verdict latency monkeys packets fleet weaknesses cluster docs site screenshot lock image push release clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
@@ -61,10 +64,10 @@ demo: $(if $(wildcard .venv/.ready),.venv/.ready,.venv/.demo) ## run the three m
 	@$(BIN)/simian demo
 
 quick: .venv/.ready ## run the tests of the engine, the guards and recovery, in under a minute
-	@$(BIN)/pytest -q -n $(WORKERS) --dist=worksteal -m "not real and not slow" $(QUICK_TESTS)
+	@$(BIN)/pytest -q -n $(WORKERS) --dist=worksteal $(NO_PROPERTIES) -m "not real and not slow" $(QUICK_TESTS)
 
 test: .venv/.ready ## run the tests that need only Python, except the slow ones and the crash tests
-	@$(BIN)/pytest -n $(WORKERS) --dist=worksteal -m "not real and not crash and not slow"
+	@$(BIN)/pytest -n $(WORKERS) --dist=worksteal $(NO_PROPERTIES) -m "not real and not crash and not slow"
 
 test-slow: .venv/.ready ## run the slow and exhaustive tests that need only Python
 	@$(BIN)/pytest -n $(WORKERS) --dist=worksteal -m "slow and not real and not crash"
@@ -82,7 +85,7 @@ test-parallel: .venv/.ready ## run the part of `make test-real` that can share t
 	@$(BIN)/pytest -n $(WORKERS) --dist=loadgroup -m "real and not alone and not crash and not weaknesses"
 
 test-alone: .venv/.ready ## run the part of `make test-real` that measures delays
-	@$(BIN)/pytest -m alone
+	@$(BIN)/pytest $(NO_PROPERTIES) -m alone
 
 test-node: .venv/.ready ## run the part of `make test-parallel` that needs a real node
 	@$(BIN)/pytest -m "node and not alone and not crash and not weaknesses"
@@ -95,11 +98,17 @@ test-lowest: .venv/.ready ## run the demo with the lowest allowed version of eac
 	@$(UV) pip install --quiet --python build/lowest --resolution lowest-direct -r pyproject.toml .
 	@build/lowest/bin/simian demo
 
-programs: .venv/.ready ## install and build the real tests' programs in advance
-	@nice $(BIN)/python -m tools.cluster.build
+programs: ## install and build the real tests' programs in advance
+	@$(PYTHON) -m tools.cluster.build
 
 test-weaknesses: .venv/.ready ## run a slice of `make weaknesses` (as root, with REAL=1)
-	@$(BIN)/pytest -m weaknesses
+	@$(MAKE) --no-print-directory --keep-going --jobs=1 test-weaknesses-node test-weaknesses-local
+
+test-weaknesses-node: .venv/.ready
+	@$(BIN)/pytest $(NODE_SLICE)
+
+test-weaknesses-local: .venv/.ready
+	@$(BIN)/pytest -m weaknesses --ignore=$(NODE_SLICE)
 
 check: lint test ## run `make lint` and `make test`
 

@@ -21,7 +21,8 @@ FILES = {file.stem: file for file in FOLDER.glob("*.yml")}
 ACTION = HOME / "action.yml"
 PAGES = sorted((HOME / "docs").rglob("*.md"))
 PYTHON_TARGETS = ["lint", "site", "test", "test-slow", "test-crash"]
-CI_TARGETS = [*PYTHON_TARGETS, "programs", "test-lowest", "test-node", "test-no-node", "test-alone", "test-weaknesses"]
+REAL_TARGETS = ["test-node", "test-no-node", "test-alone", "test-weaknesses-node", "test-weaknesses-local"]
+CI_TARGETS = [*PYTHON_TARGETS, *REAL_TARGETS, "programs", "test-lowest"]
 OURS = ("uses: ./", "uses: OWNER/simian-army@")
 
 
@@ -50,6 +51,7 @@ def test_every_push_runs_the_linters_and_the_tests() -> None:
     assert [command.split()[-1] for command in commands("real")] == ["test-lowest", "test-no-node"]
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason=".ci/run needs Linux")
 @pytest.mark.parametrize("failing", ["", *CI_TARGETS])
 def test_ci_runs_every_target_and_fails_with_any(tmp_path: Path, failing: str) -> None:
     make = tmp_path / "make"
@@ -63,7 +65,7 @@ def test_ci_runs_every_target_and_fails_with_any(tmp_path: Path, failing: str) -
 
 def test_the_makefile_has_the_targets_that_ci_runs() -> None:
     targets = re.findall(r"^([\w-]+):", (HOME / "Makefile").read_text(), re.MULTILINE)
-    assert {*CI_TARGETS, "test-no-node"} <= set(targets)
+    assert set(CI_TARGETS) <= set(targets)
 
 
 def test_every_supported_python_is_tested() -> None:
