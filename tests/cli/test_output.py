@@ -103,6 +103,7 @@ def test_a_time_names_its_zone_because_one_night_has_an_hour_twice() -> None:
     assert texts == ["Sun 2026-10-25 02:30:00 CEST", "Sun 2026-10-25 02:30:00 CET"]
 
 
+@pytest.mark.slow
 def test_a_warning_stays_out_of_the_json_on_stdout() -> None:
     code = "from simian_army.core.log import warn; warn('ignored', why='forged')"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)

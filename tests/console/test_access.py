@@ -20,6 +20,7 @@ def test_any_address_but_loopback_is_a_mistake_in_the_configuration(shop: Shop, 
         read_config(shop.config)
 
 
+@pytest.mark.slow
 def test_it_answers_at_loopback_names_with_any_port_and_at_no_other(visitor: Visitor) -> None:
     for host in ("localhost:8080", "127.0.0.1", "[::1]:1"):  # as through a forwarded port
         assert visitor.send("GET", "/", {"Host": host}).status == 200

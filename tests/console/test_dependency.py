@@ -9,6 +9,7 @@ from tests.stories.resilience_results import DROPS, DROPS_REQUESTS
 from tests.stories.summaries import add_users_of_redis, publish
 
 
+@pytest.mark.slow
 def test_page_lists_dependencies_and_their_users(shop, visitor):
     add_users_of_redis(shop)
     assert 'href="/dependency"' in visitor.get().html

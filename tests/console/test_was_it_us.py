@@ -42,6 +42,7 @@ def test_an_eviction_is_a_yes_with_its_report_and_an_hour_later_a_no(shop: Shop,
     assert "this ledger has no events before" in ask(visitor, "shop/web", "2h")
 
 
+@pytest.mark.slow
 def test_a_fault_on_a_node_counts_for_its_workloads_although_no_monkey_selects_them(shop: Shop) -> None:
     shop.configure(CORDON_NODES)
     with shop.app() as app, running_agent(app), visiting(shop) as visitor:

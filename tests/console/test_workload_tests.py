@@ -42,6 +42,7 @@ def test_workload_page_follows_later_exemptions(shop):
     assert ("1 exempt" in workload.text, "clients retry" in workload.text, "✗" in workload.text) == (True, True, False)
 
 
+@pytest.mark.slow
 def test_pass_of_an_earlier_revision_is_outdated(shop):
     record_test(shop, DRAINS, revision="0")
     with visiting(shop) as visitor:

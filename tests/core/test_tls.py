@@ -68,6 +68,7 @@ def test_aws_requests(tls, intermediate, sibling, monkeypatch):
             aws.identities()
 
 
+@pytest.mark.slow
 def test_webhook_notifications(tls, intermediate, sibling, monkeypatch):
     with serving(lambda _: Reply(200), tls) as server:
         urls = [server.url.replace("https", "jsons")]

@@ -125,6 +125,7 @@ def test_the_readme_links_to_the_index_and_the_top_level_pages() -> None:
     assert [name for name in names if f"]({name})" not in read("README.md")] == ["README.md"]
 
 
+@pytest.mark.slow
 def test_messages_alerts_and_values_name_pages_and_sections_that_exist() -> None:
     files = [*(ROOT / file for file in source_files()), *ROOT.glob("helm/**/*.yaml"), *ROOT.glob("examples/**/*.yaml")]
     pattern = r"(?:docs/|manual_page\(['\"])([a-z/-]+\.md)(?:#([\w-]+))?"

@@ -178,6 +178,7 @@ def test_a_fault_that_reaches_other_groups_is_clean_once_all_have_recovered() ->
     assert groups.detail() == "reverted; 2 affected groups recovered"
 
 
+@pytest.mark.slow
 def test_each_group_is_read_once_for_all_its_faults_and_not_too_many_at_a_time() -> None:
     groups = Groups()
     fault_holder = groups.fault_holder()

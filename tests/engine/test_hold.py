@@ -82,6 +82,7 @@ def test_a_failed_revert_is_repeated_with_growing_pauses_and_recorded_as_stuck_o
     assert "ConnectionError: the platform is away" in setup.ledger.events[0].data["detail"]
 
 
+@pytest.mark.slow
 def test_a_revert_that_the_platform_still_carries_out_is_no_failure_until_it_takes_too_long() -> None:
     slow = HolderSetup(kind=Lever(slow=120))
     hold_for(slow, 125, hold=0)

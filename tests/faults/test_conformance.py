@@ -25,7 +25,7 @@ SLOW = {
 """Checks that take 10 to 20 s each, since moto is slow. `make test-real` runs them; tests/api_faults breaks the requests
 of the same faults in each run."""
 
-QUICK = ("test_docstring", "test_effect", "test_restores")
+QUICK = ("test_docstring", "test_effect")
 """The checks that `make test` runs for each fault. `make test-slow` runs the others."""
 
 for name, suite in SUITES.items():

@@ -75,6 +75,7 @@ def cluster() -> Iterator[Cluster]:
     world.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("hold", "waited"), [(600, 60), (20, 13)])  # no longer than the fault may last
 def test_a_service_stays_as_it_is_if_its_proxy_pods_do_not_start(cluster: Cluster, hold: int, waited: int) -> None:
     for node in cluster.find(Selector("node")):
@@ -105,6 +106,7 @@ def test_proxy_pods_need_different_nodes_and_let_nobody_else_control_toxiproxy(c
     assert arguments["toxiproxy"] == ["-host=127.0.0.1"], "its API needs no login, and the image would open it"
 
 
+@pytest.mark.slow
 def test_proxy_pods_tolerate_the_backends_taints_but_no_cordon(cluster: Cluster) -> None:
     dedicated = {"key": "team", "operator": "Equal", "value": "shop", "effect": "NoSchedule"}
     cordon = {"key": "node.kubernetes.io/unschedulable", "operator": "Exists"}

@@ -96,6 +96,7 @@ def slower(factor: float, before: float = 1.0, lasts: float = 60) -> Callable[[R
     return respond
 
 
+@pytest.mark.slow
 def test_a_harmless_fault_lasts_to_its_end_and_passes() -> None:
     ended = judge_fault(slower(1.0))
     assert (ended.seconds >= HOLD, ended.conclusion.result) == (True, "held")

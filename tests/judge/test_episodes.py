@@ -18,6 +18,7 @@ def verdict(new: list[float], metric: Metric = ERRORS, old: float = 0.0) -> str:
     return judge_so_far([metric], [new], [[old] * len(new)]).verdict
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ramp", [[], RAMP], ids=["sudden", "rate over 1m"])
 def test_half_failing_is_detected_in_nine_samples_wherever_it_starts(ramp: list[float]) -> None:
     random = Random(1)

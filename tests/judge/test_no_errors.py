@@ -126,6 +126,7 @@ def world() -> Iterator[World]:
         yield World(server)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("failed", "code"), [(30.0, FAIL), (0.0, PASS)])
 def test_cloudwatch_leaves_out_counts_of_0(world: World, tmp_path: Path, failed: float, code: int) -> None:
     now = datetime.now(UTC).replace(second=30)  # noqa: TID251 - moto keeps recent values only

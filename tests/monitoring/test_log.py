@@ -80,6 +80,7 @@ raise ValueError("end")
 """
 
 
+@pytest.mark.slow
 def test_each_line_of_the_log_is_json_whoever_writes_it() -> None:
     done = subprocess.run([sys.executable, "-c", CRASH], capture_output=True, text=True, check=False)
     lines = [json.loads(line) for line in done.stderr.splitlines()]

@@ -43,6 +43,7 @@ def test_one_per_group_names_the_group_of_each_fault() -> None:
     assert {fault.slot for fault in faults[:3]} == {f"shop/Deployment/{n}" for n in range(3)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("applicable", "shares"),
     [

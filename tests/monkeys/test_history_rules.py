@@ -110,6 +110,7 @@ def test_only_a_fault_proves_that_a_workload_survives_the_loss_of_a_pod() -> Non
     assert [finding.state for finding in find(rules=["replicas"], facts={"replicas": 1})] == ["fix"]
 
 
+@pytest.mark.slow
 def test_the_loss_of_a_node_can_be_survived_only_by_pods_on_several() -> None:
     def states(*nodes: str) -> list[tuple[str, str]]:
         pods = {node: [f"web-{node}"] for node in nodes}

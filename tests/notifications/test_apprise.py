@@ -24,6 +24,7 @@ def web_hook() -> Iterator[Receiver]:
         yield web_hook
 
 
+@pytest.mark.slow
 def test_a_notice_arrives_as_it_is_and_escaped_in_html(web_hook: Receiver) -> None:
     AppriseNotifier([web_hook.url(), web_hook.url(format="html")]).send(NOTICE)
     text, html = web_hook.got

@@ -29,6 +29,7 @@ LARGEST = 214_000_000
 PYTHON = "cp313"  # of the image
 
 
+@pytest.mark.slow
 def test_every_locked_dependency_has_a_wheel_for_amd64_and_arm64() -> None:
     lock = {package["name"]: package for package in tomllib.loads((HOME / "uv.lock").read_text())["package"]}
     assert [name for name in needed(lock) if not has_wheels(lock[name])] == []

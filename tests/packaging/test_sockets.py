@@ -40,6 +40,7 @@ def test_local_servers_can_be_reached(port: int) -> None:
         assert connection.getpeername() == ("127.0.0.1", port)
 
 
+@pytest.mark.slow
 def test_what_is_not_local_is_refused_to_sockets_and_to_the_clients_we_ship(
     port: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:

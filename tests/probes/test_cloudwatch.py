@@ -54,6 +54,7 @@ def find(aws: Aws, *names: str) -> list[str]:
     return sorted(alarm.name for alarm in AlarmReader(aws.finder.lists).alarms(names, ["*"]))
 
 
+@pytest.mark.slow
 def test_a_raised_alarm_is_a_problem_until_it_is_over(world: World, aws: Aws) -> None:
     put_alarms(world, "ALARM", "raised")
     result = check(aws, "raised")
@@ -63,6 +64,7 @@ def test_a_raised_alarm_is_a_problem_until_it_is_over(world: World, aws: Aws) ->
     assert check(aws, "raised").words == "cloudwatch raised: no alarms are firing (1 checked)"
 
 
+@pytest.mark.slow
 def test_an_alarm_without_data_and_a_name_without_an_alarm_are_problems(world: World, aws: Aws) -> None:
     put_alarms(world, "INSUFFICIENT_DATA", "no-data")
     for names, expected in (

@@ -114,6 +114,7 @@ def test_a_probe_that_hangs_delays_no_revert(shop: Shop, page: HealthPage, serve
         assert end_reason(app) == "the test ends it"
 
 
+@pytest.mark.slow
 def test_check_runs_all_probes(
     shop: Shop, page: HealthPage, server: StubServer, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -57,6 +57,7 @@ def test_deferred_delay_reaches_an_open_connection(pod):
         assert seconds_for_request(pooled) >= 0.2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("requested_seconds", [30, 300], ids=["same clock", "node's clock is behind"])
 def test_deferred_delay_never_outlasts_its_hold(pod, requested_seconds):
     controller = start_waiting(pod)

@@ -45,6 +45,7 @@ def test_it_slows_connections_down_and_reports_what_it_measures(pod: Pod) -> Non
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("spec", "lasts", "why"),
     [

@@ -116,6 +116,7 @@ def test_records_tell_it_without_the_ledger(cluster: KubeServer, simian: Simian,
     assert changeable(cluster) == _before()
 
 
+@pytest.mark.slow
 def test_marks_tell_it_alone(
     cluster: KubeServer, simian: Simian, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

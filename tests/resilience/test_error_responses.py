@@ -39,6 +39,7 @@ def test_the_usual_checks_judge_it(mistake, need, weakness):
     assert [each.id for each in test.weaknesses] == [weakness]
 
 
+@pytest.mark.slow
 def test_retries_are_a_fact_and_not_a_weakness():
     test = World(replace(CALLER, retries=(0.1, 0.2, 0.4), has_fallback=True), **QUICK).fail("error_response")
     assert (test.result, test.facts.routes[0].cells["returns_503"].outcome) == ("passed", "works")

@@ -47,6 +47,7 @@ def found(test):
     return [weakness.id for weakness in test.weaknesses]
 
 
+@pytest.mark.slow
 def test_each_replica_logs_in_once_and_a_start_reuses_the_headers():
     site = Site(NEVER)
     site.plan = values.replace(site.plan, failures=["refusal", "cold_start"])

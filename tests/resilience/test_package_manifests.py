@@ -121,6 +121,7 @@ def test_local_test_searches_the_current_folder(tmp_path, monkeypatch):
         assert planned.plan.libraries == {NODE_REDIS}
 
 
+@pytest.mark.slow
 def test_finding_has_the_settings_for_the_listed_library():
     world = World(App(timeout=None), hang=timedelta(seconds=5))
     world.plan = replace(world.plan, libraries=frozenset({NODE_REDIS}))

@@ -23,6 +23,7 @@ def kinds(plot):
     return [mark.kind for mark in plot.marks if mark.kind != "unready"]
 
 
+@pytest.mark.slow
 def test_shutdown_is_plotted_before_and_after_the_fix():
     before, after = plots_from(World(App(listens_after_sigterm=0, uses_store=())), SHUTDOWN)
     deletion = round(-before.begin / before.step)
@@ -60,6 +61,7 @@ def test_unanswered_request_is_waiting_and_has_not_failed():
     assert (sum(lane.ok), sum(lane.failed), lane.waiting[0], lane.waiting[-1], lane.longest) == (1, 0, 0, 1, 60)
 
 
+@pytest.mark.slow
 def test_plot_is_bounded_and_keeps_the_routes_that_fail():
     routes = [Route(index, f"/{index}") for index in range(20)]
     requests = [Request(100 + n / 10, 100.1 + n / 10, n % 20, 500 if n % 20 == 19 else 200) for n in range(20_000)]

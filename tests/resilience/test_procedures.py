@@ -183,6 +183,7 @@ def test_exempt_weakness_hides_no_other():
     assert (test.result, found([test]).keys()) == ("failed", {"liveness-follows-dependency", "no-timeout"})
 
 
+@pytest.mark.slow
 def test_patch_says_what_remains():
     app = App(listens_after_sigterm=0, finishes_requests=False, slow=7)
     (test,) = World(app, paths=SLOW).run(SHUTDOWN)

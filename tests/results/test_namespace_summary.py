@@ -50,6 +50,7 @@ def test_faults_on_indirect_dependencies_are_omitted_first() -> None:
     assert workload.omitted_faults == 5 - len(workload.indirect_faults) > 0
 
 
+@pytest.mark.slow
 def test_omitted_workloads_are_counted() -> None:
     summary = decode_summary(encode_summary(summary_of(1500)))
 

@@ -52,6 +52,7 @@ def test_the_high_rate_lasts_30_seconds():
     assert page.sent == [*(number / 10 for number in range(300)), 32, 34, 36]
 
 
+@pytest.mark.slow
 def test_a_one_second_outage_is_caught_in_20_of_20_runs():
     starts = [Random(seed).uniform(0, AFTER - 1) for seed in range(20)]
     assert all(Page(lambda at, start=start: ERROR if start < at < start + 1 else OK).breaks() for start in starts)

@@ -70,6 +70,7 @@ def test_the_mean_and_the_minimum_are_kept(schedule: Schedule, pace: Pace) -> No
     assert sum(gaps) / len(gaps) == pytest.approx(pace.mean, rel=0.04)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("mean_days", "a_day"), [(0.4, 2.5), (0.01, 7.0)])
 def test_a_pace_may_be_several_faults_a_day_but_not_more_than_there_are_runs(mean_days: float, a_day: float) -> None:
     pacer = pacing(HOURLY)

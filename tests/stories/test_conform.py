@@ -239,6 +239,7 @@ def test_a_check_of_nothing_fails(tmp_path: Path) -> None:
     assert "values.yaml: no Kubernetes objects found" in done.stderr
 
 
+@pytest.mark.slow
 def test_the_command_for_details_names_the_same_files(tmp_path: Path) -> None:
     (tmp_path / "my shop").mkdir()
     for name in ("web", "api", "till"):

@@ -79,6 +79,7 @@ def test_the_report_of_an_expected_refusal_says_what_the_game_day_says(shop: Sho
     assert report.summary.startswith("As expected, no fault was injected into pod shop/checkout-")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("step", "safety", "result"),
     [

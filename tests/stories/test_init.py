@@ -95,6 +95,7 @@ def test_cooldowns_of_the_example_monkeys_do_not_overlap(folder, source):
     assert closest > settings.safety.budget.cooldown
 
 
+@pytest.mark.slow
 def test_latency_monkey_only_needs_uncommenting(folder):
     config = init_with_latency(folder)
     assert [monkey.use for monkey in read_config(config).settings.monkeys] == ["chaos", "conformity", "latency"]

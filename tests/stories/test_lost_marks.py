@@ -94,6 +94,7 @@ def test_event_of_a_zone_names_the_node_that_lost_its_mark(zone):
     assert zone.cordoned() == []
 
 
+@pytest.mark.slow
 def test_own_revert_without_a_mark_is_not_credited_to_others(shop):
     shop.configure(monkey("nodes", "node-taint", hold="1h"))
     with shop.app() as app:

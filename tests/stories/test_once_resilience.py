@@ -48,6 +48,7 @@ def test_activities_and_results_are_printed(shop, monkeypatch, has_agent):
     assert all(part in done.stdout for part in ("FAILED", DROPS, "patch deployment web")), done.stdout
 
 
+@pytest.mark.slow
 def test_dry_run_lists_the_tests(shop):
     done = run_simian("once", "tests", "--dry-run", cwd=shop.folder)
     assert (fault_words(done), "Would test shop/web" in done.stdout) == ([], True), done.stdout

@@ -235,6 +235,7 @@ def test_coverage_shows_why_nothing_was_evicted(shop):
     assert "PDB shop/web" in json.dumps(next(row for row in rows if row["name"] == "shop/web"))
 
 
+@pytest.mark.slow
 def test_coverage_shows_the_latest_reason_why_a_workload_stayed(shop):
     shop.create(deployment("redis", IN, nodeSelector={HOST: "a1"}))
 
@@ -252,6 +253,7 @@ def test_coverage_shows_the_latest_reason_why_a_workload_stayed(shop):
         assert OPT_OUT in cell(app).detail
 
 
+@pytest.mark.slow
 def test_stranded_pod_ends_the_fault_if_its_workloads_evictions_were_refused(shop):
     shop.create(deployment("cart", IN, 2, nodeSelector={HOST: "a1"}))
     with shop.app() as app:

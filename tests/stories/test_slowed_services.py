@@ -47,6 +47,7 @@ def test_a_service_whose_pods_are_targets_of_a_load_balancer_stays_fast(
     assert slow.get("Service", "web")["spec"]["selector"] == {"app": "web"}
 
 
+@pytest.mark.slow
 def test_lost_metrics_are_a_warning_in_why_and_plan(slow: Shop, capsys: pytest.CaptureFixture[str]) -> None:
     slow.create(MONITOR)
     warnings = answer(slow, capsys)["warnings"]

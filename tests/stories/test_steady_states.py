@@ -248,6 +248,7 @@ steps:
         assert app.context.ledger.verify() == []
 
 
+@pytest.mark.slow
 def test_no_fault_starts_in_an_unsteady_state_and_why_says_so(
     shop: Shop, server: StubServer, page: HealthPage, capsys: pytest.CaptureFixture[str]
 ) -> None:

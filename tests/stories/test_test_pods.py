@@ -147,6 +147,7 @@ def test_guard_prevents_the_test(shop, results, prevent):
     assert not events_of(shop, Phase.INTENDED)
 
 
+@pytest.mark.slow
 def test_concurrent_tests_are_limited(shop):
     spec = {"selector": {"app": "search"}, "ports": [{"port": 80}]}
     shop.create(

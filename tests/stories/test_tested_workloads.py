@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from simian_army.report.runs import read_run
 from tests.stories.shop import EVICT_PODS, Shop, events, finish, monkey, run_monkey
 
@@ -32,6 +34,7 @@ def test_the_workload_behind_a_slow_service_is_named_instead_of_the_service(shop
     assert (tested.name, tested.revision, tested.images) == ("shop/Deployment/web", "1", IMAGES)
 
 
+@pytest.mark.slow
 def test_a_dry_run_a_refusal_and_a_run_that_waits_say_where_that_was(shop: Shop) -> None:
     uid = shop.get("Namespace", "kube-system")["metadata"]["uid"]
     shop.configure(monkey("pods", "pod-evict", select="{names: [checkout-*]}"))

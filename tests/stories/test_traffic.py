@@ -75,6 +75,7 @@ def test_a_pass_names_its_requests(shop, serve, status):
     assert history(shop, WEB).requests == totals.sent > 0
 
 
+@pytest.mark.slow
 def test_without_a_path_only_connections_are_opened(shop, serve):
     server = serve("web", path="")
     shop.configure(EVICT_WEB)

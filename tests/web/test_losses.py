@@ -47,6 +47,7 @@ def roll_out_as_flagger(agent: Judge, number: int) -> dict:
     return agent.after(6 * MINUTE)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("roll_out", [roll_out_by_hash, roll_out_as_flagger])
 def test_releases_that_are_each_5_percent_slower_fail_until_the_losses_are_accepted(agent: Judge, roll_out) -> None:
     number, answer = next((n, said) for n in range(1, 6) if (said := roll_out(agent, n))["verdict"] != "pass")

@@ -92,6 +92,7 @@ def test_slow_route_does_not_delay_others():
         finish.set()
 
 
+@pytest.mark.slow
 def test_slow_clients_are_disconnected(monkeypatch):
     monkeypatch.setattr(monitoring, "LIMITS", Limits(LIMITS.connections, 0.3))
     monkeypatch.setattr(server, "SEND_WITHIN", 600)

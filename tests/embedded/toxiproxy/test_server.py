@@ -21,6 +21,7 @@ def open_sockets() -> int:
     return sum(str(link).startswith("socket:") for link in links)
 
 
+@pytest.mark.slow
 def test_stopping_leaves_no_thread_and_no_connection_whatever_is_under_way() -> None:
     threads = set(threading.enumerate())
     sockets = open_sockets()

@@ -110,6 +110,7 @@ def test_what_is_wrong_with_the_template(ask: Questions, steps: list[Step], more
     assert reason in ask.denial(*steps, **more)
 
 
+@pytest.mark.slow
 def test_the_longest_chain_of_actions_must_fit_into_the_hold(ask: Questions) -> None:
     wait = {"actionId": "aws:fis:wait", "parameters": {"duration": "PT4M30S"}}, {}
     assert ask.denial(wait, stress("web")) == ""

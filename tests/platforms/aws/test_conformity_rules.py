@@ -83,6 +83,7 @@ def database(world: World, name: str, *, has_standby: bool) -> None:
     )
 
 
+@pytest.mark.slow
 def test_a_database_has_a_standby(world: World) -> None:
     database(world, "orders", has_standby=True)
     database(world, "stock", has_standby=False)

@@ -18,6 +18,7 @@ def members(aws: Aws) -> list[Target]:
     return list(aws.find(Selector("instance", fields=(("group", str(WEB)),))))
 
 
+@pytest.mark.slow
 def test_members_in_service_count_and_others_are_changing(world: World) -> None:
     world.group("web", 3)
     scaling = world.api("autoscaling")
@@ -40,6 +41,7 @@ def test_members_in_service_count_and_others_are_changing(world: World) -> None:
         assert "the group cannot launch instances, because its Launch process is suspended" in aws.health(first).moving
 
 
+@pytest.mark.slow
 def test_instances_with_the_same_group_tag_are_counted_while_they_run(world: World) -> None:
     one, two, three = (world.start({"simian-army/group": "tills"}) for _ in range(3))
     alone = world.start()

@@ -53,6 +53,7 @@ def test_only_the_tags_of_this_run_and_damaged_ones_are_removed() -> None:
         assert marks.LABEL not in aws_marks.tags_to_remove(both, MARK), "the other fleet still holds it"
 
 
+@pytest.mark.slow
 def test_new_members_do_not_inherit_the_mark_of_their_group(world: World) -> None:
     world.group("web", 1, app="web")
     with world.connected() as aws:

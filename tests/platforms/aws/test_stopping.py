@@ -36,6 +36,7 @@ def test_an_instance_whose_volume_has_a_key_of_the_customer_is_refused(world: Wo
         assert "DescribeInstanceTypes" not in {request.action for request in world.server.asked[requests:]}
 
 
+@pytest.mark.slow
 def test_the_schedule_starts_that_instance_once_two_minutes_after_the_deadline(world: World) -> None:
     name = world.start()
     api = world.api("scheduler")

@@ -121,6 +121,7 @@ def test_limits_hold_for_workloads_and_for_pods_of_unknown_controllers_too() -> 
 SCOPES = ("shop", "b", "c", "d")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("namespaces", [("*",), SCOPES])
 def test_health_and_limits_of_many_groups_are_read_with_few_lists(
     namespaces: tuple[str, ...], monkeypatch: pytest.MonkeyPatch

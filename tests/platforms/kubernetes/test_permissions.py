@@ -32,6 +32,7 @@ def verbs(grants: tuple[Grant, ...], resource: str, namespace: str) -> set[str]:
     return {grant.verb for grant in grants if (grant.resource, grant.scope) == (resource, namespace)}
 
 
+@pytest.mark.slow
 def test_no_permission_is_a_wildcard_or_given_twice() -> None:
     for namespaces in (("*",), ("shop", "till"), ("!kube-*",)):
         everything = needs(*KINDS, namespaces=namespaces, floors=("pdb", "hpa"), webhooks=True, pressure=True)

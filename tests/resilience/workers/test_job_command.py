@@ -45,6 +45,7 @@ def test_mistake_is_a_usage_error(simian, words, error):
     assert "hunter2" not in done.stderr
 
 
+@pytest.mark.slow
 def test_warning_about_lost_jobs_comes_first(simian):
     document = json.loads(simian("--job", "true", "--dry-run", "--json", *WORKER).stdout)
     assert "may be lost" in document["notes"][0]
