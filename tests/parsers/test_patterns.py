@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import signal
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from types import FrameType
@@ -18,6 +19,9 @@ from tests.parsers.patterns import Use, find_uses, slow_texts
 LENGTH = 20_000
 CPU_SECONDS = 0.2
 """For one text. A linear pattern takes about a millisecond, a quadratic one over half a second."""
+SHORT_LENGTH = 2_000
+SHORT_CPU_SECONDS = 0.0005
+"""A pattern that handles the short text this quickly would need only 0.05 s for the long one, even if quadratic."""
 
 PUT_TOGETHER = {
     "simian_army.cli.resilience.personal",  # the pattern of a field, which is found where it is declared
@@ -49,6 +53,15 @@ def limited_cpu_time(seconds: float) -> Iterator[None]:
     finally:
         signal.setitimer(signal.ITIMER_VIRTUAL, 0)
         signal.signal(signal.SIGVTALRM, before)
+
+
+def find_slow_text(use: Use) -> str | None:
+    for short, long in zip(slow_texts(use.pattern, SHORT_LENGTH), slow_texts(use.pattern, LENGTH), strict=True):
+        start = time.thread_time()
+        is_harmless = is_done_in_time(use, short) and time.thread_time() - start < SHORT_CPU_SECONDS
+        if not is_harmless and not is_fast(use, long):
+            return long
+    return None
 
 
 def is_fast(use: Use, text: str) -> bool:
@@ -85,8 +98,7 @@ def test_no_pattern_of_the_source_takes_long_for_a_long_text() -> None:
     slow = [
         f"{use.place}: {use.function} of {use.pattern.pattern!r}, for instance with {text[:20]!r}..."
         for use in (*uses, *patterns_in_tables())
-        if (text := next((text for text in slow_texts(use.pattern, LENGTH) if not is_fast(use, text)), None))
-        is not None
+        if (text := find_slow_text(use))
     ]
     assert slow == []
 
@@ -95,4 +107,4 @@ def test_no_pattern_of_the_source_takes_long_for_a_long_text() -> None:
 @pytest.mark.parametrize("pattern", [r"[\s,;:(]*\buntil", r"(a|a)*b", r"(\w+\s?)*$", r"\s+$"])
 def test_a_slow_pattern_is_noticed(pattern: str) -> None:
     use = Use("", re.compile(pattern), "search")
-    assert not all(is_fast(use, text) for text in slow_texts(use.pattern, LENGTH))
+    assert find_slow_text(use)

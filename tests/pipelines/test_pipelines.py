@@ -7,6 +7,7 @@ import re
 import signal
 import subprocess
 import sys
+import sysconfig
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -321,7 +322,9 @@ def test_github_installs_the_locked_packages(github: GitHub) -> None:
 def test_gitlab_installs_a_package(folder: Path) -> None:
     subprocess.run([sys.executable, "-m", "venv", folder / "python"], check=True)
     path = f"{folder / 'python/bin'}:/usr/bin:/bin"
+    # pip is slow to unpack the dependencies, so let it find ours. `make test-lowest` installs them from scratch.
+    (packages,) = folder.glob("python/lib/*/site-packages")
+    (packages / "dependencies.pth").write_text(sysconfig.get_path("purelib"))
     plugins = job("judge", script="simian plugins pod-evict")
-    # Compiling the dependencies to bytecode is so slow that the job can time out on a busy machine.
     done = gitlab(plugins, folder, "before_script", "script", PATH=path, SIMIAN_PACKAGE=str(HOME), PIP_COMPILE="0")
     assert done.code == PASSED, done.log
