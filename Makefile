@@ -28,10 +28,9 @@ QUICK_TESTS := $(addprefix tests/,core engine halts recovery results safety watc
 	$(patsubst %,tests/stories/test_%.py,flow guards held_faults crashes halting)
 # for targets without property tests: the plugin parses all our modules in each worker.
 NO_PROPERTIES := -p no:hypothesispytest
-NODE_SLICE := tests/e2e/test_weaknesses_slice.py
 CRASH_TESTS := tests/stateful tests/api_faults tests/crash
 
-.PHONY: help demo quick test test-slow test-crash test-chart test-real test-parallel test-alone test-node test-no-node test-lowest test-weaknesses test-weaknesses-node test-weaknesses-local programs check format lint crash soak mutants bench verdict latency monkeys packets fleet weaknesses cluster docs site screenshot lock image push release clean
+.PHONY: help demo quick test test-slow test-crash test-chart test-real test-parallel test-alone test-node test-no-node test-lowest test-weaknesses programs check format lint crash soak mutants bench verdict latency monkeys packets fleet weaknesses cluster docs site screenshot lock image push release clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
@@ -88,7 +87,7 @@ test-alone: .venv/.ready ## run the part of `make test-real` that measures delay
 	@$(BIN)/pytest $(NO_PROPERTIES) -m alone
 
 test-node: .venv/.ready ## run the part of `make test-parallel` that needs a real node
-	@$(BIN)/pytest -m "node and not alone and not crash and not weaknesses"
+	@$(BIN)/pytest $(NO_PROPERTIES) -m "node and not alone and not crash and not weaknesses"
 
 test-no-node: .venv/.ready ## run the part of `make test-real` that needs no real node
 	@$(BIN)/pytest -n $(WORKERS) --dist=loadgroup -m "real and not node and not crash"
@@ -98,17 +97,11 @@ test-lowest: .venv/.ready ## run the demo with the lowest allowed version of eac
 	@$(UV) pip install --quiet --python build/lowest --resolution lowest-direct -r pyproject.toml .
 	@build/lowest/bin/simian demo
 
-programs: ## install and build the real tests' programs in advance
-	@$(PYTHON) -m tools.cluster.build
+programs: .venv/.ready ## install and build the real tests' programs in advance
+	@$(BIN)/python -m tools.cluster.build
 
 test-weaknesses: .venv/.ready ## run a slice of `make weaknesses` (as root, with REAL=1)
-	@$(MAKE) --no-print-directory --keep-going --jobs=1 test-weaknesses-node test-weaknesses-local
-
-test-weaknesses-node: .venv/.ready
-	@$(BIN)/pytest $(NODE_SLICE)
-
-test-weaknesses-local: .venv/.ready
-	@$(BIN)/pytest -m weaknesses --ignore=$(NODE_SLICE)
+	@$(BIN)/pytest $(NO_PROPERTIES) -m weaknesses
 
 check: lint test ## run `make lint` and `make test`
 
