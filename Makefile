@@ -28,9 +28,10 @@ QUICK_TESTS := $(addprefix tests/,core engine halts recovery results safety watc
 	$(patsubst %,tests/stories/test_%.py,flow guards held_faults crashes halting)
 # for targets without property tests: the plugin parses all our modules in each worker.
 NO_PROPERTIES := -p no:hypothesispytest
+NODE_SLICE := tests/e2e/test_weaknesses_slice.py
 CRASH_TESTS := tests/stateful tests/api_faults tests/crash
 
-.PHONY: help demo quick test test-slow test-crash test-chart test-real test-parallel test-alone test-node test-no-node test-lowest test-weaknesses programs check format lint crash soak mutants bench verdict latency monkeys packets fleet weaknesses cluster docs site screenshot lock image push release clean
+.PHONY: help demo quick test test-slow test-crash test-chart test-real test-parallel test-alone test-node test-no-node test-lowest test-weaknesses test-weaknesses-node test-weaknesses-local programs check format lint crash soak mutants bench verdict latency monkeys packets fleet weaknesses cluster docs site screenshot lock image push release clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
@@ -101,7 +102,13 @@ programs: .venv/.ready ## install and build the real tests' programs in advance
 	@$(BIN)/python -m tools.cluster.build
 
 test-weaknesses: .venv/.ready ## run a slice of `make weaknesses` (as root, with REAL=1)
-	@$(BIN)/pytest $(NO_PROPERTIES) -m weaknesses
+	@$(MAKE) --no-print-directory --keep-going --jobs=1 test-weaknesses-node test-weaknesses-local
+
+test-weaknesses-node: .venv/.ready
+	@$(BIN)/pytest $(NODE_SLICE)
+
+test-weaknesses-local: .venv/.ready
+	@$(BIN)/pytest $(NO_PROPERTIES) -m weaknesses --ignore=$(NODE_SLICE)
 
 check: lint test ## run `make lint` and `make test`
 

@@ -21,7 +21,8 @@ FILES = {file.stem: file for file in FOLDER.glob("*.yml")}
 ACTION = HOME / "action.yml"
 PAGES = sorted((HOME / "docs").rglob("*.md"))
 PYTHON_TARGETS = ["lint", "site", "test", "test-slow", "test-crash"]
-CI_TARGETS = [*PYTHON_TARGETS, "programs", "test-lowest", "test-node", "test-no-node", "test-alone", "test-weaknesses"]
+REAL_TARGETS = ["test-node", "test-no-node", "test-alone", "test-weaknesses-node", "test-weaknesses-local"]
+CI_TARGETS = [*PYTHON_TARGETS, *REAL_TARGETS, "programs", "test-lowest"]
 OURS = ("uses: ./", "uses: OWNER/simian-army@")
 
 
