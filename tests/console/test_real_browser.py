@@ -224,6 +224,7 @@ def test_a_monkey_is_run_with_a_shorter_hold(shop: Shop, tabs: Tabs) -> None:
     with shop.app() as app, running_agent(app), visiting(shop) as visitor:
         page = tabs.open(visitor.url, "Ada", PHONE)
         page.get_by_role("link", name="Monkeys").click()
+        page.wait_for_url("**/monkeys*")  # this also waits for the script that ignores double clicks
         page.get_by_role("button", name="Run now: pods").dispatch_event("click", {"detail": 2})  # half a double click
         page.get_by_label("Hold").fill("1s")
         page.get_by_role("button", name="Run now: nodes").click()
