@@ -26,7 +26,7 @@ IMAGE ?= simian-army:$(shell sed -n 's/^version = "\(.*\)"/\1/p' pyproject.toml)
 ARCHIVE := dist/image.tar
 QUICK_TESTS := $(addprefix tests/,core engine halts recovery results safety watchdog config/test_load.py) \
 	$(patsubst %,tests/stories/test_%.py,flow guards held_faults crashes halting)
-# for targets without property tests: the plugin parses all our modules in each worker.
+# Hypothesis's plugin parses all our modules in each worker, so targets without property tests turn it off
 NO_PROPERTIES := -p no:hypothesispytest
 NODE_SLICE := tests/e2e/test_weaknesses_slice.py
 CRASH_TESTS := tests/stateful tests/api_faults tests/crash

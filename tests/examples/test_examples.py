@@ -46,7 +46,7 @@ def test_the_test_of_the_example_fault_passes_outside_this_repository(tmp_path: 
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "-c", os.devnull, "--rootdir", folder]
     env = {**os.environ, "PYTHONPATH": f"{folder}{os.pathsep}{packages}", "NO_COLOR": "1"}
     command.append(folder / "test_cut.py")
-    result = subprocess.run(command, cwd=folder, env=env, check=False, capture_output=True, text=True)
+    result = subprocess.run(command, cwd=folder, env=env, check=False, capture_output=True, text=True, timeout=280)
     assert result.returncode == 0, result.stdout
     assert "17 passed" in result.stdout
 
