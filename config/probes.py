@@ -34,6 +34,8 @@ KEYS = {
 NEEDS = {"cloudwatch": "aws", "cloudwatch_metric": "aws", "node_pressure": "kubernetes", "workload": "kubernetes"}
 """Maps each platform-specific probe kind to the platform that it requires."""
 
+DEFAULT_TIMEOUT = 2.0  # seconds
+
 MAX_HEADERS = 20
 """The most headers in a request. A login needs only a few, so a long list is probably a mistake."""
 
@@ -251,7 +253,7 @@ class ProbeSection(Section):
         """Return the timeout for a single check, in seconds. The default is longer for CloudWatch, a remote API."""
         if self.timeout:
             return self.timeout.total_seconds()
-        return 5.0 if self.cloudwatch else 2.0
+        return 5.0 if self.cloudwatch else DEFAULT_TIMEOUT
 
     def _missing_keys(self, kind: str) -> Iterator[tuple[str, str, str]]:
         if kind == "prometheus" and self.query is None:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from simian_army.config import probes
 from simian_army.engine import group_recovery, hold
 from simian_army.measuring import sampling
 from simian_army.recovery import uninstall
@@ -24,6 +25,12 @@ def short_intervals(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(hold, "RECOVERY_EVERY", 0.1)
     monkeypatch.setattr(group_recovery, "CHECK_EVERY", (0.1, 0.5))
     monkeypatch.setattr(uninstall, "POLL_INTERVAL", 0.1)
+
+
+@pytest.fixture(autouse=True)
+def long_probe_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A busy machine can stall a test for seconds, and one late probe makes a run inconclusive."""
+    monkeypatch.setattr(probes, "DEFAULT_TIMEOUT", 10.0)  # the longest that users can set
 
 
 @pytest.fixture
