@@ -6,6 +6,7 @@ kubectl. `tests/helm/test_plugin_node.py` uses the real kubectl.
 
 from __future__ import annotations
 
+import base64
 import json
 import os
 import subprocess
@@ -49,6 +50,8 @@ def run_in_pod(arguments: list[str], cluster: dict[str, Any]) -> int:
         return 1
     if "failing" in arguments:
         print(json.dumps({"type": "Hello"}))
+        document = base64.b64encode(b'{"reason": "failing"}\n').decode()
+        print(json.dumps({"type": "Output", "data": document, "is_stderr": False}))
         print(json.dumps({"type": "Exit", "code": cluster.get("exit_code", 1)}))
         return 1
     words = arguments[arguments.index("--") + 2 :]

@@ -118,7 +118,8 @@ def test_older_agent_halts_and_reverts_but_runs_nothing_else(shop: Shop, laptop:
     laptop.set_cluster(program=OLDER_AGENT)
     assert laptop.run("once", "pods").returncode == 2
     assert shop.evictions() == 0
-    assert laptop.run("halt", "--reason", "incident").returncode == 0
+    done = laptop.run("halt", "--reason", "incident", "--json")
+    assert (done.returncode, json.loads(done.stdout)["phase"]) == (0, "halted")
     assert len(halts(shop)) == 1
     assert laptop.run("revert", "--all").returncode == 0
 
@@ -147,6 +148,14 @@ def test_halt_that_fails_in_every_agent_annotates_the_configmap(laptop):
     laptop.set_chart_config("halt: {namespace: ops}")
     assert laptop.run("halt").returncode == 1, "the agent may have reported a fault that it cannot revert"
     assert laptop.calls("annotate")
+
+
+@pytest.mark.parametrize("second_pod", ["healthy", "failing", "unreachable"])
+def test_repeated_halt_prints_only_the_last_agents_json(shop, laptop, second_pod):
+    laptop.set_cluster(pods=[agent_pod("failing"), agent_pod(second_pod)])
+    laptop.set_chart_config("halt: {namespace: ops}")
+    document = json.loads(laptop.run("halt", "--json").stdout)
+    assert (document == {"reason": "failing"}) == (second_pod != "healthy")
 
 
 def test_interrupted_halt_tries_nothing_else(laptop):

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import io
 import subprocess
 import sys
 from collections.abc import Sequence
+from contextlib import redirect_stdout
 
 from simian_army.cli import run_program
 from simian_army.cli.commands import COMMANDS, app
@@ -89,19 +91,36 @@ def _halt(cluster: Cluster, command: FleetCommand) -> int:
     except SimianError as error:
         output.print_error(error)
 
-    agent_code = 0
+    agent_code, document = _halt_in_pods(cluster, pods, command)
+    output.document(document)
+    if agent_code in (0, INTERRUPTED):
+        return agent_code
+    with redirect_stdout(sys.stderr if document else sys.stdout):
+        # An agent also fails if it cannot revert a fault, which the ConfigMap does not fix.
+        return halt_without_agent(cluster, command) or agent_code or 0
+
+
+def _halt_in_pods(cluster: Cluster, pods: Sequence[str], command: FleetCommand) -> tuple[int | None, str]:
+    """Try each agent until one succeeds. Return the last exit code, if any, and the last JSON document.
+
+    With ``--json``, the output is held back, because the caller expects a single document.
+    """
+    code = None
+    document = b""
     for pod in pods:
+        held = io.BytesIO()
+        stdout = io.TextIOWrapper(held) if command.values.get("as_json") else sys.stdout
         try:
-            agent_code = _run_in_pod(cluster, pod, command, {})
+            with redirect_stdout(stdout):
+                code = _run_in_pod(cluster, pod, command, {})
         except SimianError as error:
             output.print_error(error)
             continue
-        if agent_code in (0, INTERRUPTED):
-            return agent_code
-        output.note(f"`halt` exited with code {agent_code} in pod {pod}")
-
-    # An agent also fails if it cannot revert a fault, which the ConfigMap does not fix.
-    return halt_without_agent(cluster, command) or agent_code
+        document = held.getvalue() or document
+        if code in (0, INTERRUPTED):
+            break
+        output.note(f"`halt` exited with code {code} in pod {pod}")
+    return code, document.decode(errors="replace")
 
 
 def _run_without_exec(cluster: Cluster, command: FleetCommand) -> int:
@@ -135,10 +154,15 @@ def _run_in_pod(cluster: Cluster, pod: str, command: FleetCommand, files: dict[s
         if command.name not in WORK_WITH_OLDER_AGENTS:
             raise UsageError(f"{error}; upgrade the chart, or run `{printed(plain_exec)}`") from error
         output.note(f"{error}, so the ledger records the pod's name, not your user name")
+    stdout = subprocess.PIPE if command.values.get("as_json") else None  # so that `halt` can hold it back
     try:
-        return subprocess.run(plain_exec, stdin=subprocess.DEVNULL, timeout=OLDER_AGENT_TIMEOUT, check=False).returncode
+        done = subprocess.run(
+            plain_exec, stdin=subprocess.DEVNULL, stdout=stdout, timeout=OLDER_AGENT_TIMEOUT, check=False
+        )
     except subprocess.TimeoutExpired as error:
         raise PlatformError(f"no response from pod {pod} within {OLDER_AGENT_TIMEOUT:g} s") from error
+    sys.stdout.buffer.write(done.stdout or b"")
+    return done.returncode
 
 
 def _print_help() -> None:
