@@ -69,7 +69,10 @@ def started(command: str, folder: Path) -> Iterator[Sandbox]:
     env = {**os.environ, "PATH": "/usr/bin:/bin", **{name: str(place) for name, place in places.items()}}
     with (
         (folder / "output").open("wb") as out,
-        subprocess.Popen(command.split(), cwd=folder, env=env, stdout=out, stderr=out) as process,
+        # Linux divides CPU time between sessions, so a separate session keeps other tests from starving the shop.
+        subprocess.Popen(
+            command.split(), cwd=folder, env=env, stdout=out, stderr=out, start_new_session=True
+        ) as process,
     ):
         try:
             sandbox = Sandbox(process, folder, env)

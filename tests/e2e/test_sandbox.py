@@ -101,6 +101,7 @@ def test_the_practice_day_begins_in_the_console_and_waits_for_a_person(sandbox: 
     ada = Visitor(sandbox.url)
     practice.write_text(practice.read_text().replace("hold: 20s", "hold: 4s").replace("pause: 5s", "pause: 0s"))
     practice.write_text(practice.read_text().replace("within: 500ms", "within: 5s"))  # the machine may be busy
+    practice.write_text(practice.read_text().replace("ready: 3", "ready: 3, timeout: 10s"))
     press(ada, "Start")
     page = page_with(ada, "Continue with step 2")
     assert re.search(r"at most (5 s|5,?000 ms)", page.text)
