@@ -82,7 +82,7 @@ def _open(uri: str, timeout: float = 0) -> sqlite3.Connection:
     # isolation_level=None: the driver would start transactions late, and without the write lock
     connection = sqlite3.connect(
         uri,
-        timeout,
+        timeout=timeout,
         isolation_level=None,
         check_same_thread=False,
         cached_statements=CACHED_STATEMENTS,

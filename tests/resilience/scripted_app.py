@@ -143,7 +143,7 @@ class Process:
             await asyncio.sleep(1)
         await asyncio.gather(*(self._call_store() for _ in range(self.app.opens_at_start)))
         await asyncio.sleep(self.app.listens_after)
-        self.server = await asyncio.start_server(lambda *ends: self._spawn(self._serve(*ends)), HOST, self.port)
+        self.server = await asyncio.start_server(self._accept, HOST, self.port)
         return await self._fill_pool()
 
     async def _fill_pool(self):
@@ -165,8 +165,11 @@ class Process:
         await asyncio.sleep(self.app.exits_after)
         self.end(0)
 
+    def _accept(self, reader, writer):
+        self.writers.add(writer)  # the task may be cancelled before it starts
+        self._spawn(self._serve(reader, writer))
+
     async def _serve(self, reader, writer):
-        self.writers.add(writer)
         with closing(writer), suppress(OSError, EOFError):
             while self.app.speaks_http:
                 head = (await reader.readuntil(b"\r\n\r\n")).decode()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import sqlite3
+from contextlib import closing
 
 import pytest
 
@@ -141,7 +142,8 @@ def test_the_value_of_a_secret_is_told_nowhere(
 def files(shop: Shop) -> str:
     """Return everything that was written to files."""
     paths = [path for path in shop.folder.rglob("*") if path.is_file() and "beat" not in path.name]
-    rows = [str(row) for path in paths if path.suffix == ".db" for row in sqlite3.connect(path).iterdump()]
+    with closing(sqlite3.connect(shop.folder / "simian.db")) as ledger:
+        rows = list(ledger.iterdump())
     return "\n".join([*rows, *(path.read_bytes().decode("latin-1") for path in paths)])
 
 

@@ -14,7 +14,6 @@ import tempfile
 import urllib.error
 import urllib.request
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timedelta
 from email import message_from_string
@@ -145,9 +144,12 @@ def download(urls: Sequence[str], digest: str) -> bytes:
 
 def _first_answer(urls: Sequence[str]) -> bytes:
     for url in urls:
-        with suppress(urllib.error.HTTPError), urllib.request.urlopen(url, timeout=60) as answer:
-            data: bytes = answer.read()
-            return data
+        try:
+            with urllib.request.urlopen(url, timeout=60) as answer:
+                data: bytes = answer.read()
+                return data
+        except urllib.error.HTTPError as error:
+            error.close()
     raise CannotBuildError(f"nobody has {urls[0]} any more: lock newer packages with `make lock`")
 
 
