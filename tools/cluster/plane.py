@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from itertools import count
 from pathlib import Path
 from typing import Self
 
@@ -117,8 +118,23 @@ class Cluster:
             return "deletionTimestamp" not in there["metadata"]
 
         until(f"the old namespace {name} to be gone", made, 120)
-        accounts = f"{CORE}/namespaces/{name}/serviceaccounts"
-        until(f"a service account in namespace {name}", lambda: list(self.admin.items(accounts)))
+        self._wait_for_defaults(name)
+
+    def _wait_for_defaults(self, namespace: str) -> None:
+        """Wait for the service account and the CA bundle that pods need.
+
+        Admission refuses them while its cache still has a terminating namespace of the same name. Their controllers
+        retry only when the namespace changes, so we change an annotation.
+        """
+        path = f"{CORE}/namespaces/{namespace}"
+        polls = count(1)
+
+        def exist() -> bool:
+            if (poll := next(polls)) % 50 == 0:
+                self.admin.patch(path, {"metadata": {"annotations": {"poll": str(poll)}}})
+            return all(any(self.admin.items(f"{path}/{kind}")) for kind in ("serviceaccounts", "configmaps"))
+
+        until(f"a service account and a CA bundle in namespace {namespace}", exist)
 
     def deployment(
         self,
