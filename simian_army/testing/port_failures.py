@@ -54,6 +54,7 @@ class CallWatcher:
     - ``failure``: the failure to simulate. ``at``: the zero-based index of the call that fails.
     - ``count_writes``: a function that returns how many writes the platform has performed.
     - ``calls``: the names of the methods called so far.
+    - ``has_lost_a_read``: whether a response was lost for a call that wrote nothing.
     """
 
     count_writes: Callable[[], int]
@@ -61,6 +62,7 @@ class CallWatcher:
     at: int = -1
     calls: list[str] = field(default_factory=list)
     dead: bool = False
+    has_lost_a_read: bool = False
 
     def wrap(self, port: Any) -> Any:
         """Wrap a platform client (``port``), so that this watcher can record its calls and make them fail."""
@@ -92,6 +94,7 @@ class CallWatcher:
         message = f"{name}: the request was sent, but no response arrived in time"
         if self.count_writes() > writes_before:
             return _fail(name, args, Unknown(f"{message}; the change may have been applied"))
+        self.has_lost_a_read = True
         return _fail(name, args, PlatformError(message))
 
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
+from itertools import count, takewhile
 
 from simian_army.core.errors import NOTHING_CHANGED, SimianError
 from simian_army.core.model import Evidence
@@ -12,17 +13,17 @@ from simian_army.testing.diff import changed_paths, path_text, revert_errors
 from simian_army.testing.lifecycle import FaultHarness, Nonconformity, expect
 from simian_army.testing.port_failures import CallWatcher, Failure, ProcessDied, TooManyCalls
 
-_LOST_ANSWERS = (Failure.ANSWER_LOST, Failure.UNREACHABLE, Failure.UNREACHABLE_FROM_NOW_ON)
+_Scenario = Callable[[FaultHarness, CallWatcher], None]
 
 
 def check_crash_points(harness: FaultHarness) -> None:
     """If the process crashes partway through `inject` or `revert`, the fault's mark still identifies any changes left
     behind, and the next revert undoes them.
     """
-    deaths = (Failure.PROCESS_DIES,)  # dying after each call also covers dying before the next
-    list(_fail_at_each_call(harness, deaths, _die_while_injecting))
+    # dying after each call also covers dying before the next
+    _fail_at_each_call(harness, _die_while_injecting, Failure.PROCESS_DIES)
     if harness.kind().reversible:
-        list(_fail_at_each_call(harness, deaths, _die_while_reverting))
+        _fail_at_each_call(harness, _die_while_reverting, Failure.PROCESS_DIES)
 
 
 def check_timeouts(harness: FaultHarness) -> None:
@@ -31,27 +32,34 @@ def check_timeouts(harness: FaultHarness) -> None:
     The fault must raise only `simian_army` errors, must not retry forever, and must still be revertible afterwards. It
     may raise `Refused`, `Conflict`, `Gone` or `Forbidden` only if nothing was changed.
     """
-    list(_fail_at_each_call(harness, _LOST_ANSWERS, _lose_answer_while_preparing))
-    list(_fail_at_each_call(harness, _LOST_ANSWERS, _lose_answer_while_observing))
-    list(_fail_at_each_call(harness, _LOST_ANSWERS, _lose_answer_while_injecting))
+    _time_out_at_each_call(harness, _lose_answer_while_preparing)
+    _time_out_at_each_call(harness, _lose_answer_while_observing)
+    _time_out_at_each_call(harness, _lose_answer_while_injecting)
     if harness.kind().reversible:
-        list(_fail_at_each_call(harness, _LOST_ANSWERS, _lose_answer_while_reverting))
+        _time_out_at_each_call(harness, _lose_answer_while_reverting)
 
 
-def _fail_at_each_call(
-    harness: FaultHarness, failures: tuple[Failure, ...], scenario: Callable[[FaultHarness, CallWatcher], None]
-) -> Iterator[CallWatcher]:
-    """Run the scenario repeatedly, simulating each kind of failure at each platform call in turn."""
-    for failure in failures:
-        at = 0
-        while True:
-            watcher = replace(harness.probe(), failure=failure, at=at)
-            scenario(harness, watcher)
-            harness.clear()
-            if len(watcher.calls) <= at:
-                break
-            yield watcher
-            at += 1
+def _time_out_at_each_call(harness: FaultHarness, scenario: _Scenario) -> None:
+    """Simulate each kind of timeout at each call, except where it would only repeat the previous run."""
+    for lost in _fail_at_each_call(harness, scenario, Failure.ANSWER_LOST):
+        # Without a response, a read looks the same whether or not it reached the platform.
+        unreachable = lost if lost.has_lost_a_read else _fail_at(harness, scenario, Failure.UNREACHABLE, lost.at)
+        has_later_calls = len(unreachable.calls) > lost.at + 1
+        if has_later_calls:
+            _fail_at(harness, scenario, Failure.UNREACHABLE_FROM_NOW_ON, lost.at)
+
+
+def _fail_at_each_call(harness: FaultHarness, scenario: _Scenario, failure: Failure) -> list[CallWatcher]:
+    """Run the scenario repeatedly, simulating the failure at each platform call in turn."""
+    runs = (_fail_at(harness, scenario, failure, at) for at in count())
+    return list(takewhile(lambda watcher: watcher.at < len(watcher.calls), runs))
+
+
+def _fail_at(harness: FaultHarness, scenario: _Scenario, failure: Failure, at: int) -> CallWatcher:
+    watcher = replace(harness.probe(), failure=failure, at=at)
+    scenario(harness, watcher)
+    harness.clear()
+    return watcher
 
 
 def _die_while_injecting(harness: FaultHarness, watcher: CallWatcher) -> None:
