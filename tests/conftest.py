@@ -191,7 +191,7 @@ def real_node() -> Iterator[Node]:
     """A started real node with its own control plane, shared by the whole run: work in a namespace of your own."""
     machine.ready()
     require(*CONTROL_PLANE, build.node)
-    with Node() as node:
+    with Node() as node, node.cpu_priority():  # starved pods fail their probes, and a starved agent loses its lease
         yield node
 
 

@@ -75,8 +75,7 @@ monkeys:
 @pytest.fixture
 def node(real_node):
     real_node.namespace(SPACE, RESTRICTED)
-    with real_node.cpu_priority():
-        yield real_node
+    yield real_node
     real_node.remove_namespace(SPACE)
 
 

@@ -35,6 +35,12 @@ class Release:
     helm: Helm
     volumes: list[str]
 
+    def deploy(self, *apps: str) -> None:
+        """Start applications with two pods each. All of them opt in, except ``shy``."""
+        for app in apps:
+            self.node.workload(SHOP, app, 2, {} if app == "shy" else OPTED_IN)
+        self.node.settle(SHOP)
+
     def add_volume(self) -> None:
         """Create the volume that the next claim gets."""
         self.volumes.append(f"install-node-{uuid4().hex[:8]}")

@@ -40,6 +40,7 @@ MONKEYS = [
 
 def test_a_release_injects_answers_halts_reverts_and_leaves_nothing(release: Release) -> None:
     node = release.node
+    release.deploy("web", "desk", "shy")
     since = release.node.audit_mark()
     before = release.objects()
     web = set(release.pods("web"))
@@ -151,7 +152,7 @@ def test_argo_cd_installs_and_deletes_wave_by_wave(release: Release) -> None:
         node.kubectl("delete", "-f", str(file), "--cascade=foreground")
         assert not release.has_failing_image(), "the agent has reverted it"
     node.kubectl("delete", "storageclass,persistentvolume", LATE)
-    lease = f"{HOME} lease.coordination.k8s.io/simian-army-on-node"
+    lease = f"{HOME} Lease/simian-army-on-node"
     until("all objects but the Lease to be gone", lambda: release.objects() - before <= {lease})
 
 

@@ -26,6 +26,7 @@ MONKEYS = [
 
 
 def test_operator_and_engineer_need_only_kubectl(release: Release, tmp_path: Path) -> None:
+    release.deploy("web", "desk", "shy")
     node = release.node
     release.apply("install", MONKEYS, observe={"summaries": True})
     admin = User(node.kubeconfig, tmp_path)

@@ -25,8 +25,8 @@ RELEASED_KEY = b"only-tests-have-this-key-released"
 def old(tmp_path: Path) -> File:
     """A ledger with more events than are copied at once, two open faults, a stopped group and a halt."""
     place = File(tmp_path / "old.db")
-    filled(place, 1100)
     with opened(place) as ledger:
+        ledger.append(*(note(run=f"r{number}", data={"number": number}) for number in range(1100)))
         ledger.append(note(Phase.HALTED, run="", data={"reason": "a release"}))
         for target in ("uid-1", "uid-2", "uid-3"):
             started = intent(target)

@@ -152,13 +152,11 @@ class Node(Cluster):
 
     def object_names(self, *namespaces: str) -> set[str]:
         """Return the cluster-scoped objects and those in these namespaces, except for transient kinds."""
-        found = set[str]()
-        for place in (("--namespaced=false",), *(("--namespaced=true", "-n", name) for name in namespaces)):
-            kinds = self.kubectl("api-resources", "--verbs=list", "-o", "name", place[0]).split()
-            lasting = ",".join(kind for kind in kinds if kind.partition(".")[0] not in TRANSIENT_KINDS)
-            names = self.kubectl("get", lasting, *place[1:], "--ignore-not-found", "-o", "name")
-            found |= {f"{place[-1]} {name}" for name in names.split()}
-        return found
+        kinds = self.kubectl("api-resources", "--verbs=list", "-o", "name").split()
+        lasting = ",".join(kind for kind in kinds if kind.partition(".")[0] not in TRANSIENT_KINDS)
+        template = r'{range .items[*]}{.metadata.namespace} {.kind}/{.metadata.name}{"\n"}{end}'
+        names = self.kubectl("get", lasting, "--all-namespaces", "-o", f"jsonpath={template}").splitlines()
+        return {name for name in names if name.partition(" ")[0] in ("", *namespaces)}
 
     def workload(
         self,
