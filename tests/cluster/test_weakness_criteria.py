@@ -20,7 +20,7 @@ from tools.weaknesses.reference.facts import (
     StartInOutage,
     Startup,
 )
-from tools.weaknesses.reference.lifecycle import classify_error, is_cut
+from tools.weaknesses.reference.lifecycle import classify_error, is_cut, is_misrouted
 from tools.weaknesses.reference.outages import longest_silence
 
 CLEAN = Ending(30, 0, 5.2)
@@ -119,6 +119,19 @@ def test_shutdown(facts, expected):
 )
 def test_cut_request(sent, expected):
     assert is_cut(sent, stopped_listening=5) == expected
+
+
+@pytest.mark.parametrize(
+    ("sent", "expected"),
+    [
+        pytest.param(Request("/", 2, 5.1, "unanswered"), True, id="unreachable while the pod ran"),
+        pytest.param(Request("/", 7, 10.1, "unanswered"), False, id="unreachable after the pod ended"),
+        pytest.param(Request("/", 2, 22.1, "unanswered"), False, id="timed out"),
+        pytest.param(Request("/", 2, 2.1, "refused"), False, id="refused"),
+    ],
+)
+def test_misrouted_request(sent, expected):
+    assert is_misrouted(sent, reachable_until=6) == expected
 
 
 @pytest.mark.parametrize(

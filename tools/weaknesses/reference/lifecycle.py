@@ -98,6 +98,12 @@ def is_cut(request: Request, stopped_listening: float | None) -> bool:
     return request.end != "answered" and stopped_listening is not None and request.previous >= stopped_listening
 
 
+def is_misrouted(request: Request, reachable_until: float) -> bool:
+    """Return whether a new connection failed with an unreachable host, although the old pod was still reachable."""
+    is_unreachable = request.end == "unanswered" and request.seconds < TIMEOUT
+    return is_unreachable and request.previous is None and request.began < reachable_until
+
+
 def classify_error(request: Request, deleted: float, probes: Collection[str]) -> Literal["error", "rejected", ""]:
     """Return ``error`` if a request in flight got an error status, or ``rejected`` if one that came later did.
 
@@ -161,6 +167,8 @@ def _restart(workload: Workload) -> tuple[Ending, dict[Request, str]]:
     old_failed = len(old.exits) > 1 or any(began < time < deleted and not ready for time, ready in old.readiness)
     if new_failed or old_failed:
         raise UnreliableError(f"a pod of {workload.name} failed its probes under the load")
+    if any(is_misrouted(each, stopped_listening or deleted) for each in requests):
+        raise UnreliableError(f"the node routed a connection to neither pod of {workload.name}")
     errors = [classify_error(each, deleted, workload.probe_paths) for each in requests if each.previous is None]
     ending = replace(ending, errors_in_flight=errors.count("error"), rejected=errors.count("rejected"))
     return ending, {each: "cut" if is_cut(each, stopped_listening) else workload.outcome(each) for each in requests}
