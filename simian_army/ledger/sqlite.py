@@ -60,10 +60,14 @@ class SqliteDatabase(Database):
             return SqliteConnection(connection)
         _keep_private(self._path)
         connection = _open(str(self._path))
-        _use_write_ahead_log(connection)
-        connection.execute(f"PRAGMA busy_timeout={LOCK_TIMEOUT_MS}")
-        connection.execute(f"PRAGMA synchronous={SYNCHRONOUS}")
-        connection.execute(f"PRAGMA cache_size=-{CACHE_KB}")
+        try:
+            _use_write_ahead_log(connection)
+            connection.execute(f"PRAGMA busy_timeout={LOCK_TIMEOUT_MS}")
+            connection.execute(f"PRAGMA synchronous={SYNCHRONOUS}")
+            connection.execute(f"PRAGMA cache_size=-{CACHE_KB}")
+        except sqlite3.Error:  # the file is damaged or locked
+            connection.close()
+            raise
         return SqliteConnection(connection)
 
     @contextmanager

@@ -13,6 +13,7 @@ from datetime import timedelta
 from pathlib import Path
 from random import Random
 
+import psutil
 import psycopg
 import pytest
 from hypothesis import HealthCheck, given, settings
@@ -66,6 +67,14 @@ def test_a_fault_whose_verdicts_were_changed_can_still_be_reverted(tmp_path: Pat
         ledger.append(replace(intent(), data={**intent().data, "verdicts": verdicts, "drawn": ["x"]}))
         ((fault, _),) = ledger.open_faults()
         assert fault.data["verdicts"] == verdicts
+
+
+def test_damaged_file_is_not_left_open(tmp_path: Path) -> None:
+    file = tmp_path / "simian.db"
+    file.write_text("not a database, but long enough to be taken for one")
+    with pytest.raises(LedgerError):
+        SqlLedger.open(f"sqlite:///{file}", KEY)
+    assert str(file) not in [each.path for each in psutil.Process().open_files()]
 
 
 def test_a_query_filters_by_all_that_is_given(place: Place) -> None:
