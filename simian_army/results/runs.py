@@ -219,7 +219,8 @@ def _users(run: RunRecord, found: Result) -> str:
         return f"Not measured: {reasons}." if reasons else NOT_MEASURED
     if not reasons or all(map(_is_covered_by_counters, outcomes)):
         return measured
-    if any(outcome.unmeasured_callers for outcome in outcomes) or any(map(has_counters, run.evidence)):
+    names_unmeasured_callers = any(outcome.unmeasured_callers for outcome in outcomes)
+    if not totals or names_unmeasured_callers or any(map(has_counters, run.evidence)):
         return f"{measured} Some test requests could not be sent: {reasons}."
     return f"{measured} Some clients were not measured: {reasons}."
 

@@ -10,6 +10,7 @@ from simian_army.core.packets import PacketEvidence
 from simian_army.core.pass_criteria import PassCriteria
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.results import OutcomeData
+from simian_army.core.reasons import Code, Reason
 from simian_army.core.retests import RetestEvidence
 from simian_army.core.values import replace
 from simian_army.faults.pass_criteria import POD_LOSS, latency
@@ -206,6 +207,14 @@ def test_owner_learns_nothing_of_other_counters():
 )
 def test_pass_on_some_callers_is_partly_measured(facts, expected):
     assert labels(fault(CART, MAILER, **facts))[:2] == [expected, expected]
+
+
+def test_run_without_any_measurement_says_so_once():
+    run = run_of(judged(fault(user_requests=(counted(gap="little traffic"),))))
+    run.unmeasured.append(Reason(Code.BASELINE_FAILED, "the baseline failed"))
+    users = run_result(run).explanation.users
+    assert users.lower().count("not measured") == 1
+    assert "the baseline failed" in users
 
 
 def test_only_operators_learn_which_caller_was_not_measured():
