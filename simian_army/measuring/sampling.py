@@ -55,7 +55,10 @@ This is also how long HTTP probes send requests at an increased rate after each 
 """
 
 LONGEST_RAMP_UP = 1.0
-"""The most seconds that an injection waits for requests to be in flight. At the default rate, ten are by then."""
+"""The maximum time that an injection waits for test requests to be in flight, in seconds.
+
+At the default rate, this is enough to send ten requests.
+"""
 
 THROTTLED = 60.0
 """The maximum number of extra seconds to keep measuring if a probe is being rate-limited (HTTP 429).
