@@ -10,7 +10,7 @@ MANUAL_PAGE = DOCS / "getting-started/install.md"
 UV = "[uv](https://docs.astral.sh/uv/)"
 CHART = "The agent starts in [dry-run mode](docs/guides/cluster.md#install)"
 FROM_A_CLONE = f"""\
-No version is published yet, so both commands need a clone of this repository. \
+No version is published yet, so run these commands in a clone of this repository. \
 On your machine, with {UV} (or `pip install .`):
 
 ```sh
