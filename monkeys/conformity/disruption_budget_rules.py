@@ -25,7 +25,7 @@ POD_QUERY = "selects"
 
 
 def check_budget(target: Target) -> Problem | None:
-    """Report a workload with several pods but no PodDisruptionBudget, or one that lets every pod go."""
+    """Report a workload with several pods whose PodDisruptionBudget is missing, or allows all of them to be evicted."""
     count = least_pods(target)
     if count is None or count <= 1:
         return None

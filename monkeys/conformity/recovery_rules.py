@@ -79,7 +79,7 @@ _OBSTACLES = {
 
 
 def check_webhook(target: Target) -> Problem | None:
-    """Report a fail-closed webhook for new pods that must admit its own replacements, or has a single pod."""
+    """Report a fail-closed admission webhook that intercepts the creation of its own pods, or runs in a single pod."""
     webhooks = [webhook for webhook in extensions_of(target.facts, WEBHOOKS) or () if webhook.intercepts]
     for webhook in webhooks:
         if _intercepts_own_pods(webhook, target):

@@ -270,7 +270,7 @@ def shared_failure(evidence: FaultEvidence) -> Reason:
 
 
 def proxy_suspected(evidence: FaultEvidence) -> Reason:
-    """A caller was unhealthy without a delay, but only while it used the proxy pods."""
+    """A caller was unhealthy while the proxy pods added no delay, and recovered once the Service was restored."""
     cured = [problem for problem in evidence.restart_problems if problem.is_cured and not problem.is_disturbed]
     if not cured:
         return NO_REASON
@@ -311,7 +311,7 @@ def crash_at_start(evidence: FaultEvidence) -> Reason:
 
 
 def unschedulable(evidence: FaultEvidence) -> Reason:
-    """When a node or zone fault ended, a replacement pod was unschedulable, and no volume or zone spread bound it."""
+    """A node or zone fault ended with a replacement pod unschedulable, not because of its volume or zone spread."""
     pods = list[UnschedulablePod]()
     for workload in evidence.workloads:
         pods += [pod for pod in workload.unschedulable if not pod.is_pinned]
@@ -332,7 +332,7 @@ def unfinished_restarts(evidence: FaultEvidence) -> Reason:
 
 
 def not_felt(evidence: FaultEvidence) -> Reason:
-    """No workload felt a fault that must be felt."""
+    """No workload felt the fault, and this fault cannot pass unless one does."""
     criteria = evidence.criteria
     must_be_felt = criteria.if_unfelt == "inconclusive"
     if criteria.if_unfelt == "inconclusive if measured":
