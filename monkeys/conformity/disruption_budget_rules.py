@@ -38,7 +38,7 @@ def check_budget(target: Target) -> Problem | None:
 
 
 def check_drain(target: Target) -> Problem | None:
-    """Report PodDisruptionBudgets that would block a node drain, including one over an operator's only pod.
+    """Report PodDisruptionBudgets that would block a node drain, even if they cover a single operator-managed pod.
 
     A drain is blocked if several budgets select the same pods, or if a budget allows no evictions even when all pods
     are healthy.

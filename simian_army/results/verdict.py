@@ -270,7 +270,7 @@ def shared_failure(evidence: FaultEvidence) -> Reason:
 
 
 def proxy_suspected(evidence: FaultEvidence) -> Reason:
-    """A caller was unhealthy while the proxy pods added no delay, and recovered once the Service was restored."""
+    """The proxy pods themselves seem to have harmed a caller: it was unhealthy behind them even without a delay."""
     cured = [problem for problem in evidence.restart_problems if problem.is_cured and not problem.is_disturbed]
     if not cured:
         return NO_REASON
@@ -311,7 +311,7 @@ def crash_at_start(evidence: FaultEvidence) -> Reason:
 
 
 def unschedulable(evidence: FaultEvidence) -> Reason:
-    """A node or zone fault ended with a replacement pod unschedulable, not because of its volume or zone spread."""
+    """A replacement pod that was free to move was still unschedulable when a node or zone fault ended."""
     pods = list[UnschedulablePod]()
     for workload in evidence.workloads:
         pods += [pod for pod in workload.unschedulable if not pod.is_pinned]
