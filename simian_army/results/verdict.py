@@ -149,7 +149,7 @@ def crash(evidence: FaultEvidence) -> Iterator[Failure]:
 
 
 def outage(evidence: FaultEvidence) -> Iterator[Failure]:
-    """A probe or route violated the steady state. Bare TCP connections do not count if measured callers pass."""
+    """A probe or route violated the steady state. A failed TCP-only check is ignored if measured callers pass."""
     broken = [probe for probe in evidence.probes if probe.state == "broken"]
     if _have_callers_passed(evidence):
         broken = [probe for probe in broken if not probe.only_connects]
