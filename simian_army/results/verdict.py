@@ -142,7 +142,7 @@ def later_harm(evidence: FaultEvidence) -> Iterator[Failure]:
 
 
 def crash(evidence: FaultEvidence) -> Iterator[Failure]:
-    """A stable pod crashed."""
+    """A pod crashed that had been running reliably before the fault."""
     for workload in evidence.workloads:
         if workload.crashed:
             yield _failure_of(workload.name, evidence.crash_detail)
@@ -327,7 +327,7 @@ def unwatched_replacements(evidence: FaultEvidence) -> Reason:
 
 
 def unfinished_restarts(evidence: FaultEvidence) -> Reason:
-    """Any other health check failed while callers were restarted."""
+    """A health check failed while callers were restarted, but it is unclear whether the restart was the cause."""
     return Reason(Code.RESTART_FAILED, _join(evidence.restart_problems)) if evidence.restart_problems else NO_REASON
 
 
