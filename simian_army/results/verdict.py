@@ -149,7 +149,7 @@ def crash(evidence: FaultEvidence) -> Iterator[Failure]:
 
 
 def outage(evidence: FaultEvidence) -> Iterator[Failure]:
-    """A probe or route violated the steady state. A failed TCP-only check is ignored if measured callers pass."""
+    """A probe or the test requests showed that the steady state was violated. A failed TCP-only check is ignored if measured callers pass."""
     broken = [probe for probe in evidence.probes if probe.state == "broken"]
     if _have_callers_passed(evidence):
         broken = [probe for probe in broken if not probe.only_connects]
@@ -226,7 +226,7 @@ def _is_restart_harm(problem: RestartProblem) -> bool:
 
 
 def user_errors(evidence: FaultEvidence) -> Iterator[Failure]:
-    """Clearly more real requests failed than usual, and no allowance or tolerance could cover them."""
+    """Far more real requests failed than usual, and more than the fault or the workload's owner allows."""
     for service in failing_services(evidence):
         yield _failure_of(service.workload, Reason(Code.STEADY_STATE_BROKEN, describe_counts([service])))
 
@@ -304,7 +304,7 @@ def missing_measurements(evidence: FaultEvidence) -> Reason:
 
 
 def crash_at_start(evidence: FaultEvidence) -> Reason:
-    """A container started during a settings or DNS fault, and crashed. Its owner may intend that."""
+    """A container crashed after starting during a ConfigMap, Secret or DNS fault. It may fail fast by design."""
     crashes = _join(workload.crashed_at_start for workload in evidence.workloads)
     text = f"a container started during the fault and crashed, which its owner may intend: {crashes}"
     return Reason(Code.CRASHED_AT_START, text) if crashes else NO_REASON
