@@ -332,7 +332,7 @@ def unfinished_restarts(evidence: FaultEvidence) -> Reason:
 
 
 def not_felt(evidence: FaultEvidence) -> Reason:
-    """No workload felt the fault, and this fault cannot pass unless one does."""
+    """The fault had no visible effect on any workload. This rule applies only to some kinds of fault."""
     criteria = evidence.criteria
     must_be_felt = criteria.if_unfelt == "inconclusive"
     if criteria.if_unfelt == "inconclusive if measured":
