@@ -304,7 +304,7 @@ def missing_measurements(evidence: FaultEvidence) -> Reason:
 
 
 def crash_at_start(evidence: FaultEvidence) -> Reason:
-    """A container crashed after starting during a ConfigMap, Secret or DNS fault. It may fail fast by design."""
+    """A container started during a ConfigMap, Secret or DNS fault, and then crashed. It may fail fast by design."""
     crashes = _join(workload.crashed_at_start for workload in evidence.workloads)
     text = f"a container started during the fault and crashed, which its owner may intend: {crashes}"
     return Reason(Code.CRASHED_AT_START, text) if crashes else NO_REASON
@@ -332,7 +332,7 @@ def unfinished_restarts(evidence: FaultEvidence) -> Reason:
 
 
 def not_felt(evidence: FaultEvidence) -> Reason:
-    """The fault had no visible effect on any workload. This rule applies only to some kinds of fault."""
+    """The fault was injected, but no workload felt it. Some kinds of fault are exempt from this rule."""
     criteria = evidence.criteria
     must_be_felt = criteria.if_unfelt == "inconclusive"
     if criteria.if_unfelt == "inconclusive if measured":
