@@ -270,7 +270,7 @@ def shared_failure(evidence: FaultEvidence) -> Reason:
 
 
 def proxy_suspected(evidence: FaultEvidence) -> Reason:
-    """A latency fault's proxy pods seem to have harmed a caller, because it was unhealthy even without a delay."""
+    """A caller became unhealthy while its traffic went through a latency fault's proxy pods without any delay."""
     cured = [problem for problem in evidence.restart_problems if problem.is_cured and not problem.is_disturbed]
     if not cured:
         return NO_REASON
