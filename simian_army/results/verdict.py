@@ -270,7 +270,7 @@ def shared_failure(evidence: FaultEvidence) -> Reason:
 
 
 def proxy_suspected(evidence: FaultEvidence) -> Reason:
-    """A caller became unhealthy while its traffic went through a latency fault's proxy pods without any delay."""
+    """A latency fault's proxy pods probably harmed a caller, which became unhealthy before the delay was added."""
     cured = [problem for problem in evidence.restart_problems if problem.is_cured and not problem.is_disturbed]
     if not cured:
         return NO_REASON
@@ -311,7 +311,7 @@ def crash_at_start(evidence: FaultEvidence) -> Reason:
 
 
 def unschedulable(evidence: FaultEvidence) -> Reason:
-    """A replacement pod that was free to move was still unschedulable when a node or zone fault ended."""
+    """A replacement pod was still unschedulable when a node or zone fault ended."""
     pods = list[UnschedulablePod]()
     for workload in evidence.workloads:
         pods += [pod for pod in workload.unschedulable if not pod.is_pinned]
