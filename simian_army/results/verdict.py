@@ -149,9 +149,9 @@ def crash(evidence: FaultEvidence) -> Iterator[Failure]:
 
 
 def outage(evidence: FaultEvidence) -> Iterator[Failure]:
-    """A probe or the test requests showed that the steady state was violated. A failed TCP-only check is ignored if measured callers pass."""
+    """A probe or the test requests showed that the steady state was violated."""
     broken = [probe for probe in evidence.probes if probe.state == "broken"]
-    if _have_callers_passed(evidence):
+    if _have_callers_passed(evidence):  # their requests are better evidence than a TCP-only check
         broken = [probe for probe in broken if not probe.only_connects]
 
     text = f"the steady state was violated: {_join(probe.detail for probe in broken)}"
