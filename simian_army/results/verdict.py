@@ -226,7 +226,7 @@ def _is_restart_harm(problem: RestartProblem) -> bool:
 
 
 def user_errors(evidence: FaultEvidence) -> Iterator[Failure]:
-    """Far more real requests failed than usual, and more than the fault or the workload's owner allows."""
+    """Prometheus counted clearly too many failed requests from real users."""
     for service in failing_services(evidence):
         yield _failure_of(service.workload, Reason(Code.STEADY_STATE_BROKEN, describe_counts([service])))
 
