@@ -50,7 +50,7 @@ def _end_of_outage(last: SentRequest, requests: Sequence[SentRequest], timeout: 
 
     Send times alone would shorten a stall by the timeout, because the requests from its last seconds succeed. Failure
     times alone would add the timeout to an outage in which requests were dropped. Until a request succeeds, the two
-    cannot be told apart, so the last send time is returned as a lower bound.
+    cannot be distinguished, so the last send time is returned as a lower bound.
     """
     waited = timeout if last.error == "timed out" and last.took is None else (last.took or 0) / 1000
     later = [request for request in requests if request.at >= last.at and not request.has_failed]
