@@ -319,7 +319,7 @@ def unschedulable(evidence: FaultEvidence) -> Reason:
 
 
 def unwatched_replacements(evidence: FaultEvidence) -> Reason:
-    """Another process took over a node or zone fault, so its replacement pods were not watched."""
+    """Another `simian` process took over a node or zone fault, so the replacement pods were not watched."""
     if not (evidence.pods_unwatched and "pod removed" in evidence.criteria.affected):
         return NO_REASON
     text = "another process took over the fault, so it is unknown whether the replacement pods were scheduled in time"
