@@ -284,7 +284,7 @@ def preemption(evidence: FaultEvidence) -> Reason:
 
 
 def not_as_planned(evidence: FaultEvidence) -> Reason:
-    """The fault ended early or had no observed effect, or no client used its proxy."""
+    """The fault ended early, the agent could not confirm that it took effect, or no client used its proxy."""
     return evidence.ending_detail if evidence.ending == "not as planned" else NO_REASON
 
 
