@@ -261,7 +261,7 @@ def maybe_not_injected(evidence: FaultEvidence) -> Reason:
 
 
 def shared_failure(evidence: FaultEvidence) -> Reason:
-    """Either of two runs may have caused a failure."""
+    """A workload or probe failed while another run's fault also affected it."""
     texts = [
         f"{failure.name} failed, and either this fault or {failure.other_fault} may have been the cause"
         for failure in evidence.shared_failures
