@@ -270,7 +270,7 @@ def shared_failure(evidence: FaultEvidence) -> Reason:
 
 
 def proxy_suspected(evidence: FaultEvidence) -> Reason:
-    """A latency fault's proxy pods probably harmed a caller, which became unhealthy before the delay was added."""
+    """The proxy pods of a latency fault, rather than its delay, probably made a caller unhealthy."""
     cured = [problem for problem in evidence.restart_problems if problem.is_cured and not problem.is_disturbed]
     if not cured:
         return NO_REASON
