@@ -6,7 +6,7 @@ import math
 
 from msgspec import Struct, field
 
-from simian_army.core.events import HeldFault
+from simian_army.core.events import AuditEvent, HeldFault
 from simian_army.core.model import BROKEN, COMPLETED, Evidence
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.engine.extension import Hooks
@@ -48,6 +48,8 @@ class TwoStepRevert(Struct):
     - ``pauses_after``: the endings that allow a pause.
     - ``restored``: describes the first step in the ledger. ``overdue``: the reason for a release at the deadline.
     - ``effect_until``: the monotonic time at which the first step is due, which is before the fault's deadline.
+    - ``unconfirmed_start``: the event for an effect that was requested, but is not confirmed yet. If harm ends the
+      fault first, the revert records this event, so that the harm does not seem to precede the effect.
     """
 
     pauses_after: frozenset[Code]
@@ -56,6 +58,7 @@ class TwoStepRevert(Struct):
     effect_until: float = math.inf
     is_restored: bool = False
     why_released: Reason = NO_REASON
+    unconfirmed_start: AuditEvent | None = None
 
     @property
     def is_paused(self) -> bool:

@@ -17,7 +17,7 @@ from simian_army.core.values import replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.open_fault import OpenFault, TwoStepRevert
 from simian_army.measuring.exposure import no_traffic
-from simian_army.results.record import doubt
+from simian_army.results.record import HARM, doubt
 from simian_army.results.revert_failures import RevertFailure
 
 BACKOFF = (0.5, 30.0)
@@ -103,6 +103,8 @@ def restore_first(
     try:
         if restore and restore(held.fault, held.mark).holds:
             took = round(context.clock.monotonic() - started, 3)
+            if (start := steps.unconfirmed_start) and open_fault.end_reason.code in HARM:
+                write(start)
             data = EndData(fault=held.fault.kind, why=open_fault.end_reason, detail=steps.restored, took=took)
             write(context.event_factory.create(Phase.RESTORED, held.run, held.fault.target, data))
             steps.is_restored = True

@@ -115,12 +115,15 @@ class CallerRestarts(Struct):
         if until is None:
             return
         self.note_delay()
+        create_event = self.context.event_factory.create
+        data = DelayData(fault=held.fault.kind, until=until, detail=f"until {until:%H:%M:%S} UTC")
+        state.revert.unconfirmed_start = create_event(Phase.DELAYED, held.run, held.fault.target, data)
         state.kind.start_delay(held.fault, until)
         wait_until(self.context.clock, lambda: self._is_ending() or self._is_delaying(), EFFECT_TIMEOUT, every=0.5)
         if self._is_ending():
             return
-        data = DelayData(fault=held.fault.kind, until=until, detail=f"until {until:%H:%M:%S} UTC")
-        self.holder.write(self.context.event_factory.create(Phase.DELAYED, held.run, held.fault.target, data))
+        state.revert.unconfirmed_start = None
+        self.holder.write(create_event(Phase.DELAYED, held.run, held.fault.target, data))
         if evidence := observe_effect(self.context, held, self._is_ending):
             self.holder.note_effect(held, evidence)
 

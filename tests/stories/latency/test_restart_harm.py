@@ -8,6 +8,7 @@ from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.restart_problems import Symptom
 from simian_army.extensions.restarts import state as restart_state
+from simian_army.faults.kubernetes.latency.base import ProxyFault
 from simian_army.measuring import run_measurements
 from simian_army.measuring.run_measurements import RunMeasurements
 from simian_army.safety.probes.callers import CallerTraffic
@@ -60,6 +61,15 @@ def test_caller_that_fails_after_its_first_eviction_fails_the_run(shop, front):
         assert not events(app, Phase.DELAYED)
     assert (verdict.kind, shop.evictions(), front.is_redirected()) == ("failed", 1, False)
     assert any("front" in step.command for step in verdict.explanation.next)
+
+
+def test_delay_that_does_harm_before_it_is_confirmed_is_recorded(shop, front, monkeypatch):
+    monkeypatch.setattr(ProxyFault, "is_delaying", lambda *_: False)
+    front.delayed_status = 503
+    with shop.app() as app:
+        verdict = verdict_of(app, inject(app))
+        phases = [event.phase for event in events(app, Phase.DELAYED, Phase.RESTORED, Phase.REVERTED)]
+    assert (verdict.kind, phases) == ("failed", [Phase.DELAYED, Phase.RESTORED, Phase.REVERTED])
 
 
 def test_caller_that_fails_after_its_last_eviction_fails_the_run(shop, front):
