@@ -9,7 +9,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from http.client import HTTPConnection
 from pathlib import Path
 from types import AsyncGeneratorType
@@ -20,6 +20,7 @@ import pytest
 from simian_army.console.pages import Pages
 from tests.console.visitor import Visitor, visiting
 from tests.stories.shop import CORDON_NODES, Shop
+from tests.stories.team import terminal
 from tools.cluster.waiting import BUSY, until
 from tools.command import run_simian
 
@@ -59,6 +60,10 @@ def watch(visitor: Visitor) -> HTTPConnection:
     return connection
 
 
+def blames_cordon(visitor: Visitor) -> bool:
+    return "Yes. node-cordon" in visitor.get("/was-it-us", workload="shop/web").text
+
+
 @pytest.mark.slow
 def test_the_command_opens_the_browser_and_follows_its_configuration(shop: Shop) -> None:
     browser = shop.folder / "browser"
@@ -78,17 +83,18 @@ def test_the_command_opens_the_browser_and_follows_its_configuration(shop: Shop)
 @pytest.mark.slow
 def test_an_agent_that_stands_by_serves_too_and_open_pages_keep_none_from_ending(shop: Shop) -> None:
     shop.configure(CORDON_NODES, more=FREE_PORTS)
-    with running(shop, shop.folder / "first.log", "run") as leader:
+    with ExitStack() as streams, running(shop, shop.folder / "first.log", "run") as leader:
         until("it to lead", lambda: "in live mode" in leader.get().text, BUSY)
-        with running(shop, shop.folder / "second.log", "run") as standby:
-            streams = [watch(leader), watch(standby)]
-            with subprocess.Popen([sys.executable, "-m", "simian_army", "once", "nodes"], cwd=shop.folder) as once:
-                until("the node to be cordoned", shop.cordoned, BUSY)
-                assert "Yes. node-cordon" in standby.get("/was-it-us", workload="shop/web").text
-                assert "Evidence: uncordoned" in standby.post("/halt").text
-                once.wait(BUSY)
-    for stream in streams:
-        stream.close()
+        with (
+            running(shop, shop.folder / "second.log", "run") as standby,
+            terminal(shop.folder, "once", "nodes") as once,
+        ):
+            streams.enter_context(closing(watch(leader)))
+            streams.enter_context(closing(watch(standby)))
+            # The node is cordoned before the ledger confirms it, and until then the page reports "Unknown".
+            until("the page to confirm the fault", lambda: blames_cordon(standby), BUSY)
+            assert "Evidence: uncordoned" in standby.post("/halt").text
+            once.process.wait(BUSY)
 
 
 def test_it_ends_while_a_page_waits_for_a_reading(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
