@@ -33,6 +33,8 @@ from tests.stories.shop import (
 from tests.stub_server import Reply, Request, StubServer, serving
 from tools.cluster.waiting import until
 
+HOLD = "3s"  # a run is inconclusive if its fault ends before a busy machine has observed it
+
 
 @dataclass
 class HealthPage:
@@ -58,7 +60,7 @@ def server(page: HealthPage) -> Iterator[StubServer]:
         yield server
 
 
-def configure(shop: Shop, *probes: str, hold: str = "1s") -> None:
+def configure(shop: Shop, *probes: str, hold: str = HOLD) -> None:
     """Have the monkey ``nodes`` cordon a node while these probes are measured."""
     steady_state = f"[{', '.join(probes)}]"
     shop.configure(monkey("nodes", "node-cordon", select="{names: [node-a]}", hold=hold, steady_state=steady_state))
@@ -117,7 +119,7 @@ def test_a_game_day_raises_the_rate_for_an_injection_and_after_a_revert(
     day = shop.folder / "day.yaml"
     monkeypatch.setattr(RequestStream, "speed_up", lambda *_: writes.append(len(shop.writes())))
     shop.configure()
-    step = "{fault: node-cordon, target: node node-a, hold: 1s}"
+    step = f"{{fault: node-cordon, target: node node-a, hold: {HOLD}}}"
     day.write_text(f"name: a day\nsteady_state: [{{http: '{server.url}'}}]\nsteps: [{step}]")
     assert gameday(day, config=shop.config) == DONE
     assert (writes[0], writes[-1]) == (0, 2), "before the cordon, and after the uncordon"
