@@ -186,7 +186,7 @@ def late_recovery(evidence: FaultEvidence) -> Iterator[Failure]:
 
 
 def long_unschedulable(evidence: FaultEvidence) -> Iterator[Failure]:
-    """A node or zone fault ended with a replacement pod still unschedulable after 90% of `recovery_limit`."""
+    """When a node or zone fault ended, a replacement pod had been unschedulable for 90% of `recovery_limit`."""
     for workload in evidence.workloads:
         if pods := waited_too_long(workload, evidence.recovery_limit):
             yield _failure_of(workload.name, _describe_unschedulable(pods))
