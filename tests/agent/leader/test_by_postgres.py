@@ -40,8 +40,8 @@ def acquire(lease: RenewedLease) -> None:
 
 def test_a_session_that_the_server_ends_is_noticed_at_the_next_question(postgres: Postgres, leader: Leader) -> None:
     mine = leader(postgres.database())
+    mine.interval = 600  # a renewal would notice the closed session too
     acquire(mine)
-    mine.interval = 600
     assert mine.seconds_left() > 0
     postgres.run("SELECT pg_terminate_backend(pid) FROM pg_locks WHERE locktype = 'advisory'")
     until("the end to be noticed, long before it would have run out", lambda: mine.seconds_left() == 0.0, BUSY, 0.001)
