@@ -157,14 +157,16 @@ def test_clients_fail_only_while_the_service_has_no_pod(shop: Shop) -> None:
     pause(2 * FOLLOWS)
     now = CLOCK.now().timestamp()
 
-    assert median(shop.results("new", now - FOLLOWS, now)) >= 100, "the fault is still active"
-    slow = [result.at for result in errors(shop.results("new", command.since, now))]
+    latest = shop.results("new", now - FOLLOWS, now)
+    proxied = sorted(errors(shop.results("new", command.since, now)), key=lambda result: result.at)
     direct = [result.at for result in errors(shop.results("direct", before=now))]
     shop.stop("direct")
-    assert min(direct) - 1 < min(slow)
-    assert max(slow) < max(direct) + 1
-    command.fleet.simian("revert", "--all")
+    command.fleet.simian("revert", "--all")  # before any assertion, because the next tests need the Service
     command.wait()
+
+    assert median(latest) >= 100, "the fault outlasts the outage"
+    assert min(direct) - 1 < proxied[0].at, proxied[0]
+    assert proxied[-1].at < max(direct) + 1, proxied[-1]
 
 
 def test_a_pod_that_vanishes_without_a_word_delays_only_those_that_are_led_to_it(shop: Shop) -> None:
