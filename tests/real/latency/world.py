@@ -139,6 +139,7 @@ class Shop:
     def slow_down(self, hold: str, **params: object) -> Command:
         """Run ``simian once slow-search --target shop/search``; wait until the Service routes to the proxy pods."""
         until("the previous fault's proxy pods to be deleted", lambda: not self.proxy_pods())
+        self._delete_stale_connections()
         # use a new ledger: after a failed run, a fleet injects nothing until its cause is recorded
         fleet = Fleet(Path(mkdtemp(dir=self.folder)), self.node.kubeconfig)
         fleet.config.write_text(self._config(fleet, hold, params))
@@ -172,6 +173,14 @@ class Shop:
         """Return a container that runs a program, whose path may be relative to this directory."""
         text = (PROGRAMS / program).read_text()
         return {**container("app", "python3", "-u", "-c", text, *words), "image": self.agent_image}
+
+    def _delete_stale_connections(self) -> None:
+        """Delete the conntrack entries of connections to the Service that were not routed to any pod.
+
+        A test that restarts kube-proxy and the kubelets can leave such entries. Each lasts two minutes, and makes a
+        later request from the same source port fail with "no route to host".
+        """
+        self.node.run("sh", "-c", f"conntrack --delete --reply-src {ADDRESS} || true")  # exits with 1 if there are none
 
     def _config(self, fleet: Fleet, hold: str, params: Mapping[str, object]) -> str:
         images = json.dumps({"toxiproxy": TOXIPROXY, "sidecar": self.agent_image})
