@@ -136,5 +136,6 @@ class TestKubernetes(Contract, Processes):
 
 class TestPostgres(Contract, Processes):
     @pytest.fixture
-    def place(self, postgres: Postgres) -> Place:
+    def place(self, postgres: Postgres, monkeypatch: pytest.MonkeyPatch) -> Place:
+        monkeypatch.setattr("simian_army.agent.leader.postgres._CONNECT_TIMEOUT", int(BUSY))
         return Place({"database": postgres.database()})
