@@ -18,7 +18,7 @@ def test_new_connections_are_slow_with_nftables_and_no_request_fails(built_image
     with open_shop(built_image, tmp_path, "nftables") as shop:
         shop.start_clients()
         start = CLOCK.now().timestamp()
-        command = shop.slow_down("20s", latency=300)
+        command = shop.slow_down("30s", latency=300)  # includes proxy pod startup and the revert
         command.wait()
         pause(2.0)
         assert median(shop.results("new", command.since + 4, command.reverts - 0.3)) >= 300

@@ -37,7 +37,7 @@ monkeys:
     on: kubernetes
     select: {{names: [database]}}
     schedule: {{every: 1d}}
-    hold: 25s
+    hold: 45s  # includes proxy pod startup, up to 10 s of cached DNS responses, and 5 s for the revert
     with: {{fault: dependency-latency, params: {{latency: 200}}}}
 """
 
