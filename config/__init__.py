@@ -1,0 +1,1 @@
+"""Read and validate simian.yaml, game day files and Kubernetes manifests."""

@@ -374,7 +374,8 @@ WORKLOAD_KINDS = ("deployment", "statefulset", "daemonset")
 MOST_WORKLOADS = 10
 """The maximum number of workloads recorded for a fault's target.
 
-The limit is needed because a single node may run pods from hundreds of workloads.
+The limit is needed because a single node may run pods from hundreds of workloads. It also limits how many workloads,
+and how many callers, get test requests during one fault.
 """
 
 

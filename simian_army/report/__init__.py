@@ -1,0 +1,1 @@
+"""Render results, coverage and findings as reports, in formats such as HTML, Markdown and JUnit."""

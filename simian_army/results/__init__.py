@@ -1,1 +1,1 @@
-"""Measure the steady state of a run, and decide the run's result, reason and exit code."""
+"""Decide each fault's verdict and cause from its evidence, and derive a run's result and coverage from the ledger."""

@@ -20,6 +20,7 @@ def with_readiness(counted: UserRequests, without_ready_pod: Container[str]) -> 
     """Add a gap if a Service's workload had no ready pod at some time, and yet its counters show no unusual errors.
 
     A proxy may count nothing for a Service without endpoints, and irregular traffic hides the missing requests.
+    This misses an outage of a Service that selects only some of the pods, such as a database's primary.
     """
     may_hide_outage = counted.gap in ("", "little traffic", "missing scrape")
     looks_harmless = may_hide_outage and judge_requests(counted) in ("unchanged", "unproven")

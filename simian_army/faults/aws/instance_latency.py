@@ -109,6 +109,7 @@ class InstanceLatency(AwsFault):
 
     def unavailable_for(self, fault: Fault) -> str:
         """Return what counts as unavailable: the target, if all sources are delayed."""
+        # Delaying all sources also delays the health checks, so the instance may be replaced.
         return TARGET if {"ALL", "0.0.0.0/0"}.intersection(fault.params.get("sources", ())) else NOBODY
 
     def warnings(self, fault: Fault) -> Iterator[str]:

@@ -59,7 +59,10 @@ def has_health_check(task: Json) -> bool:
 
 
 def target_groups_of(service: Json) -> list[list[str]]:
-    """Return the ARNs of the target groups for each Application or Network Load Balancer that a service uses."""
+    """Return the ARNs of the target groups for each Application or Network Load Balancer that a service uses.
+
+    Classic Load Balancers and VPC Lattice are left out, so a recovery does not wait for their health checks.
+    """
     sets = [each for each in service.get("taskSets") or () if each.get("status") == "PRIMARY"]
     groups = list[list[str]]()
     for balancer in (sets[0] if sets else service).get("loadBalancers") or ():

@@ -143,6 +143,7 @@ class SecretFault(KeyFault):
         if restored.holds and _is_original_back(change, self.port.get(fault.target)):
             delete_backup(self.port.secrets(), fault.target, mark)
             return restored
+        # The backup may be the only copy of the original value, as after a password rotation, so it is not deleted.
         backup = _backup_place(fault, mark)
         detail = f"{restored.detail}. The original value is in the Secret {backup}"
         return replace(restored, detail=detail, facts={**restored.facts, marks.RETAINED: [f"secret {backup}"]})

@@ -10,7 +10,10 @@ from simian_army.features.resilience.verdicts.check import Check, Verdict, faile
 
 
 def verdict(shutdown: Shutdown) -> Verdict:
-    """Check that new connections were served for the whole drain."""
+    """Check that new connections were served for the whole drain.
+
+    An overloaded node can hide this weakness, because a late stop signal acts like a preStop sleep.
+    """
     nouns = shutdown.nouns
     hook = shutdown.termination.failed_hook
     if shutdown.dropped:

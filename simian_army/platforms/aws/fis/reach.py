@@ -166,6 +166,7 @@ class _Reach(Value):
             yield (self._member(owners[owner], obj) if owner else self._database("DBInstance", obj)), obj
 
     def _tagged(self, target: TemplateTarget) -> Iterator[Found]:
+        """Yield resources from the tagging API. It returns no attributes, so the template's filters exclude none."""
         kind, resource_type = fis.TAGGED_TYPES[target.resource_type]
         api = ("resourcegroupstaggingapi", "GetResources")
         key = "ResourceTagMappingList"

@@ -2,6 +2,8 @@
 
 A ``SET`` would stay on a connection that PgBouncer then gives to another client. A pooler refuses a startup parameter,
 ignores it, or tracks it for each client. The parameter also survives a pool's ``DISCARD ALL``.
+
+Unlike a real standby, the session still accepts ``pg_notify``.
 """
 
 from __future__ import annotations

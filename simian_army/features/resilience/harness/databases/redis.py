@@ -2,6 +2,8 @@
 
 A write command gets an unknown name, and a script runs as a read-only one. The server's error then takes the reply's
 place, aborts a transaction as on a replica, and only has to be reworded.
+
+Unlike a real replica, this also rejects scripts that use ``PUBLISH`` or ``PFCOUNT``.
 """
 
 from __future__ import annotations

@@ -185,6 +185,7 @@ def _unparsed_with(dependency: Address, loaded: FileVariables) -> Iterator[Mista
 def _proxy_for(mention: _Mention, proxy: Address, variables: Mapping[str, str]) -> Address:
     """Keep the name of this machine, so that a certificate still matches."""
     host = mention.address.host
+    # MySQL's clients take `localhost` for a Unix socket, so they get the proxy's IP address.
     means_unix_socket = host.lower() == "localhost" and _is_mysql(mention, variables)
     return proxy if mention.address.canonical.host != LOOPBACK or means_unix_socket else Address(host, proxy.port)
 
