@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -41,11 +42,15 @@ def test_the_wheel_has_every_module_in_one_package(tmp_path: Path, built: list[s
     (wheel,) = tmp_path.glob("*.whl")
     with zipfile.ZipFile(wheel) as file:
         names = set(file.namelist())
+        texts = {name: file.read(name).decode() for name in names if name.endswith(".md")}
     assert {*map(str, source_files()), "simian_army/py.typed"} <= names
     pages = {str(file.relative_to(HOME)) for file in (HOME / "simian_army/report/templates").iterdir()}
     assert pages <= names
     manual = {f"simian_army/manual/{page.relative_to(HOME / 'docs')}" for page in HOME.glob("docs/**/*.md")}
-    assert {name for name in names if name.endswith(".md")} == manual, "the manual, and no developer notes"
+    assert texts.keys() == manual, "the manual, and no developer notes"
+    for page, text in texts.items():
+        links = re.findall(r"\]\((?!https?:)([^#)]+)", text)
+        assert {os.path.normpath(Path(page).parent / link) for link in links} <= names, page
     assert {str(file.relative_to(HOME)) for file in HOME.glob("simian_army/console/[st]*/*")} <= names
     folders = {name.partition("/")[0] for name in names}
     assert {folder for folder in folders if not folder.endswith(".dist-info")} == {"simian_army"}
