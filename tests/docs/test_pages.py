@@ -23,6 +23,7 @@ import pytest
 from simian_army import FaultKind, Guard, safety
 from simian_army.app.guards import BUILT_IN
 from simian_army.cli.commands import COMMANDS
+from simian_army.cli.plugins import first_paragraph
 from simian_army.config.gameday import KnownNames, StepSection, load_gameday
 from simian_army.config.model import fields_of
 from simian_army.core.by_hand import DEFAULT_HOLD
@@ -132,6 +133,13 @@ def test_messages_alerts_and_values_name_pages_and_sections_that_exist() -> None
     assert ("guides/ledger.md", "leader") in named
     for page, anchor in named:
         assert anchor in {"", *anchors(Path(manual_page(page)).read_text())}, page
+
+
+@pytest.mark.slow
+def test_texts_for_terminals_and_editors_have_no_markdown_links() -> None:
+    summaries = [first_paragraph(plugin.make) for plugin in installed("fault").values()]
+    schema = (ROOT / "helm/simian-army/values.schema.json").read_text().splitlines()
+    assert [text for text in summaries + schema if "](../" in text] == []
 
 
 def test_commands_to_copy_name_their_cluster() -> None:

@@ -57,7 +57,10 @@ _NAMED_SOURCE = re.compile(r"ALL|DYNAMODB|S3|([a-z0-9][a-z0-9-]*\.)+[a-z][a-z0-9
 
 
 class InstanceLatency(AwsFault):
-    """Delay an EC2 instance's packets, [through Systems Manager](../guides/aws.md#latency)."""
+    """Delay an EC2 instance's packets, through Systems Manager.
+
+    See the [requirements and risks](../guides/aws.md#latency).
+    """
 
     _late_ends: dict[str, datetime] = field(default_factory=dict)  # when a late command's delay ends, by the mark's MAC
     name: ClassVar[str] = "instance-latency"

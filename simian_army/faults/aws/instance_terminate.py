@@ -41,11 +41,7 @@ class InstanceTerminate(MomentaryFault):
     afterwards: ClassVar[str] = "if the instance is in an Auto Scaling group, the group launches a replacement"
     params: ClassVar[Params] = {
         "accept": ACCEPT,
-        "abrupt": Param(
-            bool,
-            "[fail the server](../guides/aws.md#terminate-an-instance), without draining or shutting down",
-            default=False,
-        ),
+        "abrupt": Param(bool, "fail the server, without draining or shutting down", default=False),
     }
     permissions: ClassVar[tuple[tuple[str], ...]] = (
         *READ_PERMISSIONS,

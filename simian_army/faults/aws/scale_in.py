@@ -19,7 +19,7 @@ RISK = "scale-in-protection"
 
 ACCEPT = Param(
     list[str],
-    "[protections to override](../guides/aws.md#scale-in-protection) (default: none)",
+    "protections to override (default: none)",
     default=[],
     choices=(RISK,),
 )

@@ -54,7 +54,10 @@ MAX_EPHEMERAL_CONTAINERS = 20
 
 
 class ContainerCrash(KubernetesFault):
-    """Kill a container with SIGKILL, without warning. See [the guide](../guides/inject.md#crash-a-container)."""
+    """Kill a container with SIGKILL, without warning.
+
+    See [Crash a container](../guides/inject.md#crash-a-container).
+    """
 
     port: KubernetesEphemeralPort
     name = "container-crash"

@@ -37,7 +37,10 @@ _READ_API_ADDRESSES = (*allow("get", "services"), *allow("get", "endpointslices.
 
 
 class OutboundBlackhole(PodPacketFault):
-    """Cut one pod off from a dependency's port. This is an experimental [packet fault](../guides/packets.md)."""
+    """Cut one pod off from a dependency's port. This fault is experimental.
+
+    See [Delay or drop packets](../guides/packets.md).
+    """
 
     name = "outbound-blackhole"
     needs_traffic = "the pod uses that port"

@@ -21,7 +21,10 @@ from simian_army.injector.messages import LONGEST_DELAY_MS, LONGEST_SECONDS, Inj
 
 
 class PacketLatency(PacketFault):
-    """Delay a Service's TCP replies. This is an experimental [packet fault](../guides/packets.md)."""
+    """Delay a Service's TCP replies. This fault is experimental.
+
+    See [Delay or drop packets](../guides/packets.md).
+    """
 
     name = "packet-latency"
     target_kind = "service"

@@ -12,7 +12,10 @@ from simian_army.faults.kubernetes.packets.base import PodPacketFault
 
 
 class PodBlackhole(PodPacketFault):
-    """Drop a pod's packets, as if its node had died. This is an experimental [packet fault](../guides/packets.md)."""
+    """Drop a pod's packets, as if its node had died. This fault is experimental.
+
+    See [Delay or drop packets](../guides/packets.md).
+    """
 
     name = "pod-blackhole"
     shortest_hold = timedelta(seconds=30)  # time to start, the allowance, and 10 s for a request to hang

@@ -41,8 +41,7 @@ PARAMS: Mapping[str, Param] = {
     "attended": Param(
         bool,
         "whether a user started the test: true for `simian test`, and false for scheduled tests. If true, the "
-        "test also [finds paths and dependencies](../guides/test-a-service.md#what-is-found-automatically), and "
-        "runs even if it could add errors to the workload's metrics",
+        "test also finds paths and dependencies, and runs even if it could add errors to the workload's metrics",
     ),
 }
 """Each parameter stores the field of ``TestOptions`` that has its name, except for those below."""
