@@ -20,7 +20,7 @@ HISTORY = 3600.0
 """The seconds before a fault that are read for its baseline."""
 
 MOST_SAMPLES = 80_000
-"""The samples that one Service's history may have, which take about 25 MiB while they are decoded.
+"""The samples that one Service's history may have, which bounds the memory and the time for a read.
 
 Linkerd has a series for each pair of client and server pods. Summing them on the server would hide restarts.
 """

@@ -45,9 +45,9 @@ def read_samples(server: ProbeServer, selector: str, period: Period, matchers: S
     form = [("query", f"{selector}[{max(1, math.ceil(period.seconds))}s]"), ("time", f"{period.end:.3f}")]
     found = []
     for series in read_matrix(server, "/api/v1/query", form):
-        samples = tuple(sample for sample in series.samples if math.isfinite(sample[1]))
-        if samples:
-            found.append(Series(series.labels, samples))
+        finite = [sample for sample in series.samples if math.isfinite(sample[1])]
+        if finite:
+            found.append(series if len(finite) == len(series.samples) else Series(series.labels, finite))
     return found
 
 

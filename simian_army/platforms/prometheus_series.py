@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from array import array
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
 
 import msgspec
 from msgspec import Struct
@@ -21,12 +23,32 @@ class Series(Value):
     """One time series. Each sample is a scrape's time and the value, and the oldest comes first."""
 
     labels: Mapping[str, str]
-    samples: tuple[tuple[float, float], ...]
+    samples: Sequence[tuple[float, float]]
+
+
+class _PackedSamples(Sequence[tuple[float, float]]):
+    """Stores a sample in 16 bytes, where a tuple takes over 100. In a mesh, one Service has 200,000 samples."""
+
+    def __init__(self, samples: Sequence[tuple[float, str]]) -> None:
+        self._times = array("d", [time for time, _ in samples])
+        self._values = array("d", [float(value) for _, value in samples])
+
+    def __len__(self) -> int:
+        return len(self._times)
+
+    def __iter__(self) -> Iterator[tuple[float, float]]:
+        return zip(self._times, self._values, strict=True)
+
+    def __getitem__(self, index: int | slice) -> Any:
+        return list(self)[index] if isinstance(index, slice) else (self._times[index], self._values[index])
 
 
 class _Series(Struct):
     metric: dict[str, str] = {}
-    values: list[tuple[float, str]] = []
+    values: msgspec.Raw = msgspec.Raw(b"[]")  # decoded for one series at a time, to save memory
+
+    def decode_samples(self) -> list[tuple[float, str]]:
+        return _samples_decoder.decode(self.values)
 
 
 class _Data(Struct):
@@ -41,6 +63,7 @@ class _Response(Struct):
 
 
 matrix_decoder = create_decoder(_Response)
+_samples_decoder = create_decoder(list[tuple[float, str]])
 
 
 def read_matrix(server: ProbeServer, path: str, form: Pairs) -> list[Series]:
@@ -63,11 +86,7 @@ def read_matrix(server: ProbeServer, path: str, form: Pairs) -> list[Series]:
         raise server.error(response, answer.error)
     if warnings := described_warnings(server, answer.warnings):
         raise PlatformError(warnings)
-    found = []
     try:
-        for series in answer.data.result:
-            found.append(Series(series.metric, tuple((time, float(value)) for time, value in series.values)))
-            series.values.clear()  # otherwise, a large response is in memory twice
-    except ValueError:
+        return [Series(each.metric, _PackedSamples(each.decode_samples())) for each in answer.data.result]
+    except (msgspec.DecodeError, ValueError):
         raise PlatformError("not a Prometheus response: found a non-numeric sample value") from None
-    return found

@@ -109,12 +109,13 @@ def parse_saved_response(file: str, text: str) -> dict[str, list[tuple[float, st
     not_a_range = f"{file} does not contain a Prometheus range query response: save the output of /api/v1/query_range"
     try:
         response = matrix_decoder.decode(text)
+        samples = [series.decode_samples() for series in response.data.result] if response.data else []
     except (msgspec.DecodeError, RecursionError):
         raise UsageError(not_a_range) from None
     if response.status != "success" or response.warnings:
         problem = quoted(response.error or "; ".join(response.warnings or ()))
         raise UsageError(f"{file} contains a failed or partial Prometheus response ({problem}): run the query again")
-    if response.data is None or not all(series.values for series in response.data.result):
+    if response.data is None or not all(samples):
         raise UsageError(not_a_range)
     if not response.data.result:
         raise UsageError(
@@ -122,11 +123,9 @@ def parse_saved_response(file: str, text: str) -> dict[str, list[tuple[float, st
             "If there were no errors to count, export `(errors or vector(0)) / requests`"
         )
     found: dict[str, list[tuple[float, str]]] = {}
-    for series in response.data.result:
+    for series, values in zip(response.data.result, samples, strict=True):
         name = _escaped(series.metric.pop("__name__", "value"))
-        found.setdefault(name + (_text(series.metric) if len(response.data.result) > 1 else ""), []).extend(
-            series.values
-        )
+        found.setdefault(name + (_text(series.metric) if len(response.data.result) > 1 else ""), []).extend(values)
     return found
 
 
