@@ -29,7 +29,7 @@ from simian_army.engine.prepare import with_reach
 from simian_army.engine.screen import OPT_IN
 from simian_army.extensions.restarts.measurable import no_callers_denial, route_denials
 from simian_army.extensions.restarts.plan import eviction_denials, running_callers
-from simian_army.platforms.kubernetes.settings import IN_CLUSTER
+from simian_army.platforms.kubernetes.settings import IN_CLUSTER, SANDBOX
 from simian_army.safety.blast_radius import BlastRadiusGuard, harmed_targets
 
 if TYPE_CHECKING:
@@ -96,7 +96,10 @@ def find_platform_needs(context: CheckContext, monkey: ConfiguredMonkey, kind: s
     """Yield the settings and permissions that a fault lacks in a namespace. Only Kubernetes can be queried for them."""
     if monkey.platform.name == "kubernetes":
         cluster = cast("Kubernetes", monkey.platform)
-        yield from (Need("setting", text) for text in cluster.missing_settings(context.kinds[kind]))
+        settings = list(cluster.missing_settings(context.kinds[kind]))
+        if settings and cluster.settings.context == SANDBOX:  # all of them are for running programs in pods
+            yield Need("impossible", "this fault needs a real cluster, because the sandbox's pods run no containers")
+        yield from (Need("setting", text) for text in settings)
         if text := cluster.describe_missing_permissions(context.kinds[kind], scope):
             yield Need("permission", text)
 
