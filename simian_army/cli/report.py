@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from simian_army.actions.report import events_of
+from simian_army.actions.report import events_of, with_progress
 from simian_army.app.context import Context, open_context, read_config_for_reading
 from simian_army.app.coverage import read_coverage
 from simian_army.app.fleet import build_fleet
@@ -17,7 +17,7 @@ from simian_army.core.printed_commands import simian
 from simian_army.features.gameday.report import read_report
 from simian_army.features.resilience.report.formats import write
 from simian_army.report.formats import Format, format_of
-from simian_army.report.model import PeriodReport
+from simian_army.report.model import PeriodReport, Report
 from simian_army.report.periods import read_period, without_coverage
 from simian_army.terminal import output
 from simian_army.terminal.options import DEFAULT_CONFIG, ConfigFile, moment_of
@@ -61,13 +61,17 @@ def report(
     for other in others:
         output.note(f"For the tests that you ran there with other credentials, use -c {other} instead of --context.")
     with open_context(read_config_for_reading(config)) as context, output.working("reading the ledger ..."):
-        found = _read_period(context, since) if since else read_report(context, events_of(context, run))
+        found = _read_period(context, since) if since else _read_run(context, run)
     text = write(found, form or (format_of(file) if file else Format.MARKDOWN))
     if file:
         output.save(file, text)
     else:
         output.document(text)
     return 0
+
+
+def _read_run(context: Context, run: str) -> Report:
+    return with_progress(context, read_report(context, events_of(context, run)))
 
 
 def _read_period(context: Context, since: str) -> PeriodReport:

@@ -192,7 +192,7 @@ def read_probes(events: Iterable[AuditEvent], measured: Iterable[AuditEvent] = (
                 known = results.get(probe.probe, probe)
                 results[probe.probe] = min(known, probe, key=lambda each: WORST.index(each.result))
     for name, found in by_name.items():
-        unknown = ProbeConclusion(name, "inconclusive", found[-1].detail or "the measurement did not finish")
+        unknown = ProbeConclusion(name, "inconclusive", found[-1].detail or "the measurement has not finished")
         result = results.get(name, unknown)
         yield MeasuredProbe(name, result.result, result.reason, tuple(found), totals.get(name))
 

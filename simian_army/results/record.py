@@ -234,6 +234,7 @@ class RunRecord(Struct):
     - ``withdrawn``: ``(target name, reason)`` for each fault that was denied just before its injection.
     - ``late_decisions``: the guards' decisions on those faults.
     - ``measured``: the raw data of the steady-state measurements. Parse it with ``measurements_in``.
+    - ``last_measured``: when the latest of those was stored.
     - ``unmeasured``: why no test requests were sent to some workloads, even though the ``traffic`` setting is on.
     - ``is_part``: true if the run is a step of a game day that counts test requests across all of its steps.
     - ``reports``: true if the monkey is read-only. ``findings``: the findings reported by the monkey or by rollout
@@ -267,6 +268,7 @@ class RunRecord(Struct):
     restarts: list[RestartData] = field(default_factory=list)
     is_analysed: bool = False
     notes: list[str] = field(default_factory=list)
+    last_measured: datetime | None = None
 
     @property
     def injected(self) -> list[FaultRecord]:
@@ -371,6 +373,7 @@ class RunRecord(Struct):
             self.unmeasured.append(why)
         else:
             self.measured.append(event.data)
+            self.last_measured = event.at
 
     def _add_to_fault(self, event: AuditEvent) -> None:
         name = target_name(event)

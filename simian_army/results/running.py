@@ -15,6 +15,9 @@ BEGINNING = timedelta(minutes=5)
 Until then, it may still be checking its targets and measuring the steady state.
 """
 
+STILL_MEASURING = timedelta(minutes=1)
+"""A run counts as measuring for this long after it last stored samples, which it does every ten seconds."""
+
 HELD = "held"
 """The label shown while a run waits for an active fault to reach its deadline."""
 
@@ -69,9 +72,17 @@ def current_wait(run: RunRecord, now: datetime) -> Wait | None:
             (fault.obstacle for fault in recovering if fault.obstacle and fault.ending.recovered is None), ""
         )
         return Wait(_describe_aftermath(run, recovering), until, at_most=True, obstacle=obstacle)
-    if run.measured and not run.conclusions and any(_recovers_until(fault) > now for fault in run.injected):
-        return Wait("measuring the steady state after the fault")
-    return None
+    return Wait("measuring the steady state after the fault") if _is_measuring(run, now) else None
+
+
+def _is_measuring(run: RunRecord, now: datetime) -> bool:
+    """Return True if a run's probes, or its game day's, have yet to finish. They can outlast the recovery limit."""
+    recent = [fault for fault in run.injected if _recovers_until(fault) > now]
+    if any(fault.judgement.awaits_probes and not fault.harm for fault in recent):
+        return True
+    if run.conclusions or not (run.measured and run.injected):
+        return False
+    return bool(recent) or (run.last_measured is not None and now - run.last_measured < STILL_MEASURING)
 
 
 def _wait_for_end(open_faults: Sequence[FaultRecord], now: datetime) -> Wait | None:

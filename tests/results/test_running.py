@@ -4,6 +4,7 @@ from datetime import timedelta
 
 from simian_army.core.events import EventFactory, Phase, Run
 from simian_army.core.payloads.faults import EndData
+from simian_army.core.payloads.results import OutcomeData
 from simian_army.results.record import FaultRecord, RunRecord
 from simian_army.results.running import current_wait
 from simian_army.testing import FakeClock
@@ -32,3 +33,20 @@ def test_reverted_fault_waits_for_a_recovery_only_if_something_blocks_it():
 def test_progress_says_why_a_run_on_aws_takes_longer():
     recovered = Phase.CLOSED, EndData(recovered=0.3)
     assert "minutes for CloudWatch" in progress(recovered, reads_counters=True, platform="aws")
+
+
+def test_run_outlasts_its_recovery_limit_while_it_stores_samples():
+    run = RunRecord(faults={"uid": FaultRecord("uid", str(POD), "x", NOW, NOW, 0, recovery_limit=timedelta(minutes=5))})
+    later = NOW + timedelta(minutes=8)
+    run.add(EventFactory(FakeClock(later), "ann").create(Phase.MEASURED, Run("r1", "pods", NOW, "")))
+
+    assert current_wait(run, later + timedelta(seconds=10))
+    assert not current_wait(run, later + timedelta(minutes=2))
+
+
+def test_step_is_running_until_its_game_day_has_added_the_probes():
+    outcome = OutcomeData(outcome="inconclusive", awaits_probes=True)
+    judged = EventFactory(FakeClock(NOW), "ann").create(Phase.JUDGED, Run("r1", "pods", NOW, ""), POD, outcome)
+    fault = FaultRecord("uid", str(POD), "x", NOW, NOW, 0, judged=judged, recovery_limit=timedelta(minutes=5))
+
+    assert current_wait(RunRecord(faults={"uid": fault}), NOW)
