@@ -100,7 +100,7 @@ class RoleChange(Value, omit_defaults=True):
 class Release(Value, omit_defaults=True):
     """Another user or controller changed a workload's pod template during a fault.
 
-    ``started_at`` is the Unix time at which the first pod with the new template started; None if none did.
+    ``started_at`` is the Unix time at which the rollout first started or removed a pod; None if it did neither.
     """
 
     started_at: float | None = None

@@ -63,7 +63,7 @@ PREEMPTIONS_EVERY = 5.0
 SAMPLE = 20
 """How many of a workload's pods are matched against Services. They nearly all have the same labels."""
 
-INTERRUPTED = "pods: the process that was monitoring them exited before the run finished"
+INTERRUPTED = "pods: a restart or a configuration reload interrupted their monitoring"
 
 Key: TypeAlias = tuple[str, str]
 
@@ -239,7 +239,13 @@ class PodWatch(Struct):
             is_waiting = not is_read or any(now - since < MAX_WAIT for since in leaving)
             if endpoints_of(watched.held.fault.target) and watched.histories:
                 is_waiting = is_waiting or now - watched.judged < AFTER_FAILOVER
-            return is_waiting and not any(crash.fails for crash in self._crashes(watched))
+            return is_waiting and not self.has_crashes(key)
+
+    def has_crashes(self, key: Key) -> bool:
+        """Return True if a crash already fails the fault with this key."""
+        with self._lock:
+            watched = self._faults.get(key)
+            return watched is not None and any(crash.fails for crash in self._crashes(watched))
 
     def is_diagnosing(self, key: Key, late: Collection[str]) -> bool:
         """Record the problems of the workloads that crashed or are ``late``. Return True while their Events are due."""
@@ -517,8 +523,19 @@ class PodWatch(Struct):
     def _find_release(self, watched: WatchedFault, group: str) -> Release | None:
         fault = watched.held.fault
         checked = [pod for pod in (fault.target, *fault.others) if pod.kind == "pod" and pod.group == group]
-        is_ours = any(group in other.rolled_out for other in self._overlapping(watched))
-        return find_release(watched.histories[group], watched.since, checked, is_changed_by_us=is_ours)
+        overlapping = self._overlapping(watched)
+        is_ours = any(group in other.rolled_out for other in overlapping)
+        removed = {pod.id for other in overlapping for pod in self._removed_by(other, group)}
+        return find_release(watched.histories[group], watched.since, checked, removed, is_changed_by_us=is_ours)
+
+    def _removed_by(self, watched: WatchedFault, group: str) -> list[Target]:
+        """Return the pods that a fault removed. A scale-down sets only their number, so it gets the first to leave."""
+        fault = watched.held.fault
+        pods = sorted(watched.removed_pods(group), key=lambda pod: pod.leaving or watched.injected)
+        most_unavailable = self.context.kinds.options[fault.kind].most_unavailable
+        if pods and most_unavailable:
+            pods = pods[: most_unavailable(fault)]
+        return [*watched.restarted, *(pod.latest.target for pod in pods)]
 
     def _with_start(self, watched: WatchedFault, pod: PodHistory, crash: PodEvent) -> PodEvent:
         """Mark the crash of a container that met the fault at its start, unless the pod had already failed the run."""

@@ -19,6 +19,7 @@ from simian_army.results.outcomes import outcome_kind
 from simian_army.results.record import read_record
 from simian_army.results.running import current_wait
 from simian_army.results.runs import result_of
+from tests.stories.pooled_caller import wait_for
 from tests.stories.shop import OPT_IN, events, meanwhile, monkey, result, run_monkey, skip_time, workload
 from tests.stub_server import Reply, serving
 from tools.cluster.waiting import BUSY, until
@@ -112,6 +113,28 @@ def test_release_that_never_starts_is_named(shop):
 
         assert (judged.outcome, judged.coded_detail.code) == ("inconclusive", Code.RELEASED)
         assert not app.context.ledger.stopped_groups()
+
+
+@pytest.mark.parametrize(("first", "code"), [("release", Code.RELEASED), ("outage", Code.STEADY_STATE_BROKEN)])
+def test_release_that_stops_the_old_pods_first_excuses_only_a_later_outage(shop, monkeypatch, first, code):
+    monkeypatch.setattr(sampling, "EVERY", 0.1)
+    monkeypatch.setattr(sampling, "AFTER", 0.2)
+    probe = f"[{{workload: shop/api, ready: {3 if first == 'release' else 4}}}]"
+    shop.configure(
+        monkey("held", "scale-down, params: {to: 3}", select="{names: [api]}", hold="1h", steady_state=probe)
+    )
+    shop.server.manager.startup = 3600
+    with shop.app() as app:
+        run = run_monkey(app, "held").run.id
+        wait_for_pods(app, "the pods to be watched", lambda pod: pod.is_serving)
+        if first == "outage":
+            wait_for(app, "the revert", lambda: events(app, Phase.REVERTED))
+        skip_time(shop, app, 5)
+        release(shop, app)  # the embedded controller removes all old pods immediately
+        wait_for(app, "the revert", lambda: events(app, Phase.REVERTED))
+        skip_time(shop, app, 301)
+
+        assert outcome(app, run).coded_detail.code is code
 
 
 @pytest.mark.parametrize("is_released", [False, True])
@@ -211,3 +234,28 @@ def test_progress_shows_what_blocks_the_recovery(shop):
 
         assert "fits on no node" in until("the obstacle to be reported", obstacle)
         assert not events(app, Phase.JUDGED)
+
+
+def test_report_calls_a_run_inconclusive_only_once_no_process_continues_it(shop):
+    with shop.app() as app:
+        run = evict_without_room(shop, app)
+        report = run_simian("report", run, cwd=shop.folder).stdout
+        assert "**Running.**" in report
+        assert "inconclusive" not in report.lower()
+
+    assert "**Inconclusive.**" in run_simian("report", run, cwd=shop.folder).stdout
+
+
+def test_halt_while_a_polled_probe_may_still_recover_cannot_pass(shop, monkeypatch):
+    monkeypatch.setattr(sampling, "EVERY", 0.1)
+    probe = "[{workload: shop/web, ready: 4, recovers_within: 5m}]"
+    shop.configure(monkey("evict", "pod-evict", select="{labels: app=api}", steady_state=probe))
+    with shop.app() as app:
+        run = run_monkey(app, "evict").run.id
+        shop.change("Deployment", "web", {"spec": {"replicas": 1}})
+        wait_for(app, "the recovery", app.fault_holder.evidence.measurements.kept)
+        run_simian("halt", "--reason", "an incident", cwd=shop.folder)
+
+        judged = outcome(app, run)
+
+    assert (judged.outcome, judged.evidence.still_failing) == ("inconclusive", [""])
