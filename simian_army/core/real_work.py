@@ -82,7 +82,7 @@ class WorkerProgress(Value, omit_defaults=True):
 
     ``busy`` is the number of surviving pods whose counter rose at every scrape before the fault. ``stalled`` names
     those whose counter did not rise again within ``recovery_limit``. ``harm_began`` is the Unix time of the first
-    scrape that showed the stall.
+    scrape that showed the stall. ``is_unresolved`` is True if the measuring ended before that limit, during a stall.
     """
 
     workload: str
@@ -92,3 +92,4 @@ class WorkerProgress(Value, omit_defaults=True):
     stalled: tuple[str, ...] = ()
     harm_began: float | None = None
     spans_clusters: bool = False
+    is_unresolved: bool = False

@@ -39,9 +39,11 @@ def reports_preemption(event: AuditEvent) -> bool:
 
 
 def continuing_outages(event: AuditEvent) -> list[str]:
-    """Return the ``FaultEvidence.still_failing`` of an outcome; empty for any other event."""
+    """Return an outcome's ``FaultEvidence.still_failing`` and stalled workers; empty for any other event."""
     evidence = OutcomeData.of(event).evidence if event.phase is Phase.JUDGED else None
-    return evidence.still_failing if evidence and OutcomeData.of(event).outcome != CLEAN else []
+    if evidence is None or OutcomeData.of(event).outcome == CLEAN:
+        return []
+    return evidence.still_failing + [worker.workload for worker in evidence.progress if worker.stalled]
 
 
 def is_bad_outcome(event: AuditEvent) -> bool:

@@ -98,7 +98,9 @@ def judge_progress(  # noqa: PLR0911 - an ordered list of cases
         next_scrape = min(last_scrapes.values(), default=now) + interval
         # Otherwise, a pod that is no longer scraped would cause a query every second.
         expected = next_scrape if now < next_scrape + limits.sample_delay else now + interval
-        return ScrapePending(min(expected, deadline), deadline)
+        is_stalling = any(later.get(pod) for pod in waiting)
+        interim = replace(progress, gap="missing scrape", is_unresolved=True) if is_stalling else None
+        return ScrapePending(min(expected, deadline), deadline, interim)
 
     if working and not survivors:  # every busy pod was removed, and fewer may be able to do their work
         return replace(progress, gap="no survivor", busy=len(busy))

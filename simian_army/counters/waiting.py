@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simian_army.core.real_work import UserRequests
+from simian_army.core.real_work import UserRequests, WorkerProgress
 from simian_army.core.values import Value
 
 SAMPLE_DELAY = 4.0
@@ -30,4 +30,4 @@ class ScrapePending(Value):
 
     expected: float
     until: float
-    interim: UserRequests | None = None
+    interim: UserRequests | WorkerProgress | None = None

@@ -175,15 +175,18 @@ class _Outcome(Value):
         """Make an outage that has not ended the headline, and ending it the first step."""
         evidence = self._visible_evidence
         failing = evidence.still_failing
-        if not failing or kind not in ("failed", "inconclusive") or evidence.ending == "not reverted":
+        # If a stall fails the run, it already has its own headline and advice.
+        stalled = [worker.workload for worker in stalled_workers(evidence)] if kind == "inconclusive" else []
+        if not (failing or stalled) or kind not in ("failed", "inconclusive") or evidence.ending == "not reverted":
             return explanation
 
-        names = list(dict.fromkeys(filter(None, failing)))
+        names = list(dict.fromkeys(filter(None, failing or stalled)))
         subject = f"Requests to {name_list(names)} are" if names else "A health check is"
+        outage = f"{subject} still failing" if failing else f"Work in {name_list(names)} has not resumed"
         is_repeated = kind == "failed" and next(iter(self._harmed())) in (_Harm.REQUESTS, _Harm.HEALTH_CHECK)
         return replace(
             explanation,
-            headline=f"{subject} still failing after {self._fault.seen_by(name_list(names))}",
+            headline=f"{outage} after {self._fault.seen_by(name_list(names))}",
             notes=explanation.notes if is_repeated else (sentence(explanation.headline), *explanation.notes),
             next=(to_end_outage(names), *explanation.next),
         )

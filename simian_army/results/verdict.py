@@ -350,6 +350,8 @@ def unconfirmed_recovery(evidence: FaultEvidence) -> Reason:
 def missing_measurements(evidence: FaultEvidence) -> Reason:
     """A probe had no data, or the measurement was interrupted."""
     details = [probe.detail for probe in evidence.probes if probe.state == "inconclusive"]
+    stalling = [worker.workload for worker in evidence.progress if worker.is_unresolved]
+    details += [f"the measuring ended before {name} was seen to make progress again" for name in stalling]
     if not (details or evidence.measurement_gap):
         return NO_REASON
     text = _join([*details, evidence.measurement_gap])
@@ -395,7 +397,7 @@ def unwatched_replacements(evidence: FaultEvidence) -> Reason:
     """Another `simian` process took over a node or zone fault, so the replacement pods were not watched."""
     if not (evidence.pods_unwatched and "pod removed" in evidence.criteria.affected):
         return NO_REASON
-    text = "another process took over the fault, so it is unknown whether the replacement pods were scheduled in time"
+    text = "after a restart or a configuration reload, it is unknown whether the new pods were scheduled in time"
     return Reason(Code.TAKEN_OVER, text)
 
 

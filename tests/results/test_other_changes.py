@@ -13,6 +13,7 @@ from simian_army.core.targets import OWNER
 from simian_army.core.values import replace
 from simian_army.faults.pass_criteria import NODE_LOSS
 from simian_army.monitoring.notifications.channel import Notifications, Subscription
+from simian_army.results.outcome_explanations import explain_outcome
 from simian_army.results.outcomes import outcome_data
 from simian_army.results.verdict import decide
 from simian_army.testing.fakes import FakeClock
@@ -101,3 +102,23 @@ def test_continuing_outage_after_a_release_is_notified(owners, count, is_still_f
     Notifications("test", [subscription]).handle(with_caller_owners(judged, {CART: ["team-cart"]}))
 
     assert len(sent) == (count if is_still_failing else 0)
+
+
+@pytest.mark.parametrize(
+    "facts",
+    [
+        evidence(probes=(route("", state="broken", harm_began=101, is_still_failing=True),)),
+        evidence(user_requests=(counted(errors=200, harm_began=101, outage="continuing"),)),
+        HARM["progress"](101),
+    ],
+    ids=["configured probe", "real requests", "progress"],
+)
+def test_every_source_reports_an_outage_that_continues_after_a_release(facts):
+    pod = Target("kubernetes", "pod", "uid", "web-1", "shop", WEB, None, {})
+    judged = EventFactory(FakeClock(), "ann").create(Phase.JUDGED, NO_RUN, pod, outcome_data(released(facts)))
+    sent = []
+
+    Notifications("test", [Subscription(SimpleNamespace(put=sent.append), frozenset(Phase), ())]).handle(judged)
+
+    assert len(sent) == 1
+    assert explain_outcome(judged).next[0].text.startswith("End the outage")

@@ -246,6 +246,7 @@ def test_lost_requests_come_with_their_duration_and_the_values_that_applied():
 
 OUTAGE = {"user_requests": (counted(MAILER, errors=200),)}
 SERVER_ERRORS = {"user_requests": (counted(MAILER, "server", errors=200),)}
+FEW_ERRORS = {"user_requests": (counted(MAILER, errors=15, fewest_to_fail=20),)}
 STALL = {"progress": (STALLED,)}
 
 
@@ -257,6 +258,8 @@ STALL = {"progress": (STALLED,)}
         (OUTAGE, {"user_requests": (counted(MAILER, gap="little traffic"),)}, "not measured"),
         (OUTAGE, {"user_requests": (counted(MAILER, "server"),)}, "not measured"),
         (OUTAGE, {"probes": (route(MAILER),)}, "not measured"),
+        ({"user_requests": (counted(MAILER, errors=200, fewest_to_fail=20),)}, FEW_ERRORS, "not passed"),
+        pytest.param(OUTAGE, FEW_ERRORS, "closed", id="failure from an earlier release"),
         (SERVER_ERRORS, {"user_requests": (counted(MAILER, "server"),)}, "closed"),
         (STALL, {"progress": (worker(MAILER),)}, "closed"),
         (STALL, {"progress": (worker(MAILER, gap="idle"),), "probes": (route(MAILER),)}, "not measured"),

@@ -70,6 +70,8 @@ class Collectors:
         return not self.group_recovery.unjudged(run)
 
     def _note_failure(self, key: tuple[str, str], workload: str) -> None:
+        run_id, _ = key
+        self.measurements.note_failure(run_id)
         self.verdicts.note_failure(key, workload)
 
     def _note_obstacle(self, held: HeldFault, obstacle: str) -> None:

@@ -212,7 +212,10 @@ class PendingVerdicts(Struct):
             return False
 
         # This comes last, so that the counted window includes the termination of evicted pods.
-        has_failed = bool(late) or ended.evidence.ending == "for harm" or self.measurements.has_failed(ended.run.id)
+        has_pod_failure = bool(late) or self.pods.has_crashes(ended.key)
+        has_failed = (
+            has_pod_failure or ended.evidence.ending == "for harm" or self.measurements.has_failed(ended.run.id)
+        )
         is_reading = self.real_work.must_wait(ended, self.pods.callers(ended.key), has_failed=has_failed)
         if self.real_work.has_failed(ended):
             self.measurements.note_failure(ended.run.id)

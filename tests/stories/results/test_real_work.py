@@ -461,6 +461,39 @@ def test_worker_must_continue(shop, prometheus, stalls):
     assert set(progress.stalled) == set(shop.pods("mailer") if stalls else ())
 
 
+def stall_worker(shop, prometheus, app):
+    """Evict a pod, and return the run once it has seen that ``mailer`` stopped working."""
+    shop.annotate("Deployment", "mailer", PROGRESS, "jobs_total")
+    run, prometheus.stalls_at = inject(app)
+    wait_for(app, "the stall", lambda: any(each.counts and each.counts[0].is_unresolved for each in collections(app)))
+    return run
+
+
+def test_halt_during_a_stall_cannot_pass(shop, prometheus):
+    configure(shop, prometheus, counts_requests=False)
+    with shop.app() as app:
+        run = stall_worker(shop, prometheus, app)
+        assert run_simian("halt", "--reason", "an incident", cwd=shop.folder).returncode == 0
+        assert verdict_of(app, run).kind == "inconclusive"
+
+
+def test_crash_after_the_recovery_shortens_every_measurement(shop, prometheus, monkeypatch):
+    monkeypatch.setattr(sampling, "AFTER", 0.2)
+    monkeypatch.setattr(sampling, "EVERY", 0.1)
+    probe = "[{workload: shop/web, ready: 4, recovers_within: 5m}]"
+    evict = monkey("evict", "pod-evict", select="{labels: app=api}", steady_state=probe)
+    configure(shop, prometheus, counts_requests=False, monkeys=[evict])
+    stable = set(shop.pods("api"))
+    with shop.app() as app:
+        run = stall_worker(shop, prometheus, app)
+        shop.change("Deployment", "web", {"spec": {"replicas": 1}})
+        crash = {"name": "api", "restartCount": 1, "lastState": {"terminated": {"exitCode": 1}}}
+        shop.change("Pod", min(stable & set(shop.pods("api"))), {"status": {"containerStatuses": [crash]}}, "/status")
+        wait_for(app, "the cutoff", lambda: all(each.cutoff < math.inf for each in collections(app)))
+        skip_time(shop, app, 30)
+        assert outcome_of(app, run).coded_detail.code is Code.POD_CRASHED
+
+
 @pytest.mark.parametrize("hangs", [False, True])
 def test_other_evidence_decides_if_prometheus_is_down(shop, prometheus, hangs):
     prometheus.status = 503
