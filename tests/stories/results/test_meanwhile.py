@@ -13,6 +13,7 @@ from simian_army.core.errors import Forbidden
 from simian_army.core.events import Phase
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.reasons import Code
+from simian_army.faults.kubernetes.scale_down import ScaleDown
 from simian_army.measuring import sampling
 from simian_army.platforms.kubernetes import warning_events
 from simian_army.results.outcomes import outcome_kind
@@ -124,9 +125,15 @@ def test_release_that_stops_the_old_pods_first_excuses_only_a_later_outage(shop,
         monkey("held", "scale-down, params: {to: 3}", select="{names: [api]}", hold="1h", steady_state=probe)
     )
     shop.server.manager.startup = 3600
+    inject = ScaleDown.inject
+
+    def inject_once_watched(*args):
+        wait_for_pods(app, "the pods to be watched", lambda pod: pod.is_serving)
+        return inject(*args)
+
+    monkeypatch.setattr(ScaleDown, "inject", inject_once_watched)
     with shop.app() as app:
         run = run_monkey(app, "held").run.id
-        wait_for_pods(app, "the pods to be watched", lambda pod: pod.is_serving)
         if first == "outage":
             wait_for(app, "the revert", lambda: events(app, Phase.REVERTED))
         skip_time(shop, app, 5)
