@@ -9,6 +9,7 @@ from random import Random
 from typing import TypeAlias, TypeVar
 
 from simian_army import Json, Target
+from simian_army.core.grouping import group_by
 from simian_army.core.targets import SortedTargets
 
 Mode: TypeAlias = Mapping[str, int] | str
@@ -47,9 +48,7 @@ def shuffled(targets: Iterable[Target], rng: Random) -> Iterator[Target]:
 
 def shuffled_by_group(targets: Iterable[Target], rng: Random) -> list[Target]:
     """Return the targets in random order, such that every group appears once before any group appears twice."""
-    groups: dict[str, list[Target]] = {}
-    for target in shuffled(targets, rng):
-        groups.setdefault(group_of(target), []).append(target)
+    groups = group_by(shuffled(targets, rng), group_of)
     names = list(_shuffled(list(groups), rng))
     rounds = zip_longest(*(groups[name] for name in names))
     return [target for target in chain.from_iterable(rounds) if target is not None]

@@ -11,6 +11,7 @@ from typing import Any
 
 from simian_army.core.errors import PluginError
 from simian_army.core.fault_options import NOTHING_TO_REVERT, STAYS, FaultOptions, add_new_names
+from simian_army.core.grouping import group_by
 from simian_army.core.optional_methods import HasDefaultFaults, default_fault_of
 from simian_army.core.params import Params
 from simian_army.core.protocols import FaultKind, Monkey, missing_members
@@ -216,10 +217,8 @@ def entry_points() -> Sequence[EntryPoint]:
 
 
 def _by_name(points: Iterable[EntryPoint]) -> Mapping[str, Sequence[EntryPoint]]:
-    offered: dict[str, list[EntryPoint]] = {}
-    for point in sorted(points, key=lambda point: (point.name, point.value)):
-        offered.setdefault(point.name, []).append(point)
-    return offered
+    ordered = sorted(points, key=lambda point: (point.name, point.value))
+    return group_by(ordered, lambda point: point.name)
 
 
 class _InstalledPlugins(Mapping[str, Plugin]):

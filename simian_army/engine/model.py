@@ -11,6 +11,7 @@ from simian_army.core.approvals import PendingApproval
 from simian_army.core.errors import Forbidden
 from simian_army.core.events import Run
 from simian_army.core.fault_events import decision_rows, finding_data
+from simian_army.core.grouping import group_by
 from simian_army.core.model import Decision, Fault, Finding, Fix, Identity, Target
 from simian_army.core.needs import Need
 from simian_army.core.payloads.runs import DeniedRow, IneligibleRow, SelectedRow, SummaryData, WarningRow
@@ -115,10 +116,7 @@ class Candidates(Value):
 
     def peers(self) -> Mapping[str, Sequence[Target]]:
         """Return the monkey's targets by group. Targets without a group count as one group."""
-        groups: dict[str, list[Target]] = {}
-        for target in self.around or self.found:
-            groups.setdefault(target.group, []).append(target)
-        return groups
+        return group_by(self.around or self.found, lambda target: target.group)
 
     def scope_counts(self) -> Mapping[tuple[str, str], int]:
         """Return how many targets were found, by kind and scope."""

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from simian_army.core.denial_keys import explain
+from simian_army.core.grouping import group_by
 from simian_army.core.kubernetes.capacity import PREEMPTS
 from simian_army.core.model import Decision, Fix, Target
 from simian_army.core.partial_drains import PartialDrain
@@ -55,9 +56,7 @@ def choose_evictions(guards: Sequence[Guard], scene: Scene, zones: int) -> Scene
     cordon = _cordon_only(scene, zones)
     pods = [*_pods(scene), *(scene.partial.staying if scene.partial else ())]
     harmed = sorted(filter(is_harmed, pods), key=lambda pod: (group_label(pod), pod.name))
-    workloads = defaultdict[str, list[Target]](list)
-    for pod in harmed:
-        workloads[group_label(pod)].append(pod)
+    workloads = group_by(harmed, group_label)
 
     trial = _Trial.of(guards, cordon, harmed)
     evicted = list[Target]()

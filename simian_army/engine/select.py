@@ -18,6 +18,7 @@ from typing import NamedTuple
 from msgspec import field
 
 from simian_army.core.events import Run
+from simian_army.core.grouping import group_by
 from simian_army.core.model import Fault, Finding, Pace, Target
 from simian_army.core.protocols import AnnouncedScope, ConfiguredMonkey
 from simian_army.core.targets import selection_group_of
@@ -225,7 +226,7 @@ def _select_by_group(monkey: ConfiguredMonkey, run: Run, candidates: Candidates,
     spared = Counter(candidates.spared)  # the number of skipped targets, by guard and reason
     rates = dict[str, float]()  # the expected number of faults per group, for forecasts
     selected = dict[str, list[Target]]()
-    for group, members in _by_group(candidates.eligible).items():
+    for group, members in group_by(candidates.eligible, selection_group_of).items():
         pace = pace_of(monkey, members)
         if not isinstance(pace, Pace):  # it is then the reason why the group is never targeted, or None
             spared[GUARD, pace or "no fault frequency is set"] += len(members)
@@ -273,10 +274,3 @@ def _wanted(monkey: ConfiguredMonkey, candidates: Candidates, members: Sequence[
     if is_named_by_user and monkey.plugin.needs.faults:
         return max(wanted, 1)
     return wanted
-
-
-def _by_group(targets: Sequence[Target]) -> dict[str, list[Target]]:
-    groups: dict[str, list[Target]] = {}
-    for target in targets:
-        groups.setdefault(selection_group_of(target), []).append(target)
-    return groups

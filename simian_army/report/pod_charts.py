@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from xml.etree.ElementTree import Element
 
+from simian_army.core.grouping import group_by
 from simian_army.core.kubernetes.pods import PodChange, PodEvent
 from simian_army.report.charts import HEIGHT, Axis, box, drawing, event_lines
 from simian_army.report.model import InjectedFault
@@ -16,12 +17,9 @@ _STATE_AFTER = {PodChange.EVICTED: "stopping", PodChange.REPLACEMENT_READY: "rea
 
 def events_by_pod(faults: Sequence[InjectedFault]) -> dict[str, list[PodEvent]]:
     """Return each pod's events, oldest first."""
-    by_pod: dict[str, list[PodEvent]] = {}
-    for event in sorted(
-        {event for fault in faults for event in fault.pods}, key=lambda event: (event.at, event.change)
-    ):
-        by_pod.setdefault(event.pod, []).append(event)
-    return by_pod
+    distinct = {event for fault in faults for event in fault.pods}
+    ordered = sorted(distinct, key=lambda event: (event.at, event.change))
+    return group_by(ordered, lambda event: event.pod)
 
 
 def pod_text(events: Sequence[PodEvent], injected: float) -> str:

@@ -12,6 +12,7 @@ from datetime import datetime
 from typing import TypeAlias
 
 from simian_army.core.events import AuditEvent, EventFactory, Phase, Run, target_name
+from simian_army.core.grouping import group_by
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.findings import FindingData
 from simian_army.core.payloads.results import AnalysisData, OutcomeData
@@ -80,9 +81,8 @@ def read_causes(ledger: SqlLedger) -> CausesByRun:
     Raises:
         LedgerError: the ledger cannot be read.
     """
-    by_run = defaultdict[str, list[AuditEvent]](list)
-    for event in (*ledger.query(phase=Phase.ANALYSED), *ledger.with_key(f"{DONE}/")):
-        by_run[event.run].append(event)
+    analysis_events = (*ledger.query(phase=Phase.ANALYSED), *ledger.with_key(f"{DONE}/"))
+    by_run = group_by(analysis_events, lambda event: event.run)
     return {run: causes_in(sorted(events, key=lambda event: event.seq)) for run, events in by_run.items()}
 
 

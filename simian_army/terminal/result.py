@@ -9,10 +9,11 @@ from typing import Any
 from simian_army.app.context import Context
 from simian_army.core.attempts import Attempt
 from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.grouping import group_by
 from simian_army.core.printed_commands import simian
 from simian_army.core.values import Value
 from simian_army.results.explanation import Explanation
-from simian_army.results.measurements import STAGES, Measurement, measurements_in, to_data, values_in
+from simian_army.results.measurements import STAGES, measurements_in, to_data, values_in
 from simian_army.results.model import STUCK, Result, ResultKind, sentence
 from simian_army.results.record import ROLLOUT, RunRecord, detail_of, read_record
 from simian_army.results.running import running_text
@@ -135,9 +136,7 @@ def print_steady_state(run: RunRecord) -> None:
     if conclusion is None:
         return
 
-    measured: dict[str, list[Measurement]] = {}
-    for measurement in measurements_in(run.measured):
-        measured.setdefault(measurement.probe, []).append(measurement)
+    measured = group_by(measurements_in(run.measured), lambda measurement: measurement.probe)
     rows = [
         (*(values_in(found, stage) for stage in STAGES), found[-1].limit, probe) for probe, found in measured.items()
     ]

@@ -20,6 +20,7 @@ from simian_army.app.schedule_warnings import schedule_warnings
 from simian_army.config.plugin_checks import fault_names
 from simian_army.core.errors import CalendarError, SimianError
 from simian_army.core.fixes import AT_LEAST_ONE
+from simian_army.core.grouping import group_by
 from simian_army.core.kubernetes.workload_facts import SOURCES
 from simian_army.core.model import ASKED, Evidence, Target
 from simian_army.core.patterns import Scopes, is_any_of, matches_patterns
@@ -249,9 +250,7 @@ class _Highest(Random):
 
 
 def _largest_group(found: Sequence[Target]) -> list[Target]:
-    groups: dict[str, list[Target]] = {}
-    for target in found:
-        groups.setdefault(target.group or target.id, []).append(target)
+    groups = group_by(found, lambda target: target.group or target.id)
     return max(groups.values(), key=len)
 
 

@@ -12,6 +12,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from simian_army.core.errors import Forbidden, PlatformError
+from simian_army.core.grouping import group_by
 from simian_army.core.model import Json, Selector, Target
 from simian_army.core.subjects import REVISION
 from simian_army.core.values import Value
@@ -130,9 +131,7 @@ def _may_have_dropped(workload: Target, past: PastTest) -> bool:
 
 def _read_templates(cluster: Kubernetes, workloads: Sequence[Target]) -> Iterator[Target]:
     """List these workloads again with their pod templates, which are too large to keep for every workload."""
-    by_kind = defaultdict[str, list[Target]](list)
-    for workload in workloads:
-        by_kind[workload.kind].append(workload)
+    by_kind = group_by(workloads, lambda workload: workload.kind)
     for kind, wanted in by_kind.items():
         scopes = tuple(sorted({workload.scope for workload in wanted}))
         groups = {workload.group for workload in wanted}

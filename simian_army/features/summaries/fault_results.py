@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from simian_army.core.causes import CauseCode
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.fault_evidence import WorkloadResult
+from simian_army.core.grouping import group_by
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.reasons import Code
@@ -41,9 +41,7 @@ def reached_workloads(run: RunRecord, events: Sequence[AuditEvent], *, is_runnin
 
     Resilience tests are not faults, and a caller's restarts are counted in the entry of the latency fault.
     """
-    events_by_target = defaultdict[str, list[AuditEvent]](list)
-    for event in events:
-        events_by_target[event.target].append(event)
+    events_by_target = group_by(events, lambda event: event.target)
     for event in events:
         fault = run.faults.get(event.target)
         if event.phase is Phase.INTENDED and fault and not (fault.is_test or fault.is_restart):

@@ -12,6 +12,7 @@ from msgspec import Struct, field
 from simian_army.core.clock import Clock
 from simian_army.core.errors import Forbidden, Gone, LedgerError, Refused
 from simian_army.core.events import AuditEvent
+from simian_army.core.grouping import group_by
 from simian_army.core.log import warn
 from simian_army.core.ports.kubernetes import ObjectEvent
 from simian_army.monitoring.kubernetes_events.message import FindWorkloads, events_of_failures, events_of_run
@@ -79,9 +80,7 @@ class EventWriter(Struct):
 
     def _tell(self, new: Sequence[AuditEvent]) -> None:
         """Write Kubernetes Events for new ledger events, stopping at the first request that gets no response."""
-        runs: dict[str, list[AuditEvent]] = {}
-        for event in new:
-            runs.setdefault(event.run, []).append(event)
+        runs = group_by(new, lambda event: event.run)
         for run, news in runs.items():
             known = list(self.read_run(run))
             numbers = {event.seq for event in known}

@@ -8,6 +8,7 @@ from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from itertools import chain
 
+from simian_army.core.grouping import group_by
 from simian_army.core.kubernetes.pods import pod_group
 from simian_army.core.model import Json, Selector, Target
 from simian_army.core.reasons import Code, Reason
@@ -63,9 +64,7 @@ def read_counted_workloads(cluster: Kubernetes, names: Collection[str]) -> dict[
     Raises:
         PlatformError: the cluster could not be read.
     """
-    by_namespace = defaultdict[str, list[str]](list)
-    for name in names:
-        by_namespace[group_as_target(name).scope].append(name)
+    by_namespace = group_by(names, lambda name: group_as_target(name).scope)
     found = run_in_parallel(partial(_read_namespace, cluster), list(by_namespace.values()))
     return {workload.name: workload for workload in chain(*found)}
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Protocol
 
+from simian_army.core.grouping import group_by
 from simian_army.core.kubernetes.workload_facts import SCALED_OBJECT, SERVICES
 from simian_army.core.model import Json, Selector, Target
 from simian_army.core.targets import FILE, LINE
@@ -152,9 +153,7 @@ def _clusters(objects: Sequence[Placed], depth: int) -> list[list[Placed]]:
 
     Subfolders are handled recursively. ``depth`` is the number of components in the folder's path.
     """
-    children: defaultdict[str, list[Placed]] = defaultdict(list)
-    for each in objects:
-        children[each.place[depth]].append(each)
+    children = group_by(objects, lambda each: each.place[depth])
     copies = Counter(identity for found in children.values() for identity in _identities(found))
     parts: list[list[list[Placed]]] = []
     folders: list[list[Placed]] = []

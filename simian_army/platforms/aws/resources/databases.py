@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from simian_army.core.errors import Gone
+from simian_army.core.grouping import group_by
 from simian_army.core.model import Health, Json, Selector, Target
 from simian_army.core.targets import ENDPOINTS, HOSTS, PLACES
 from simian_army.platforms.aws import facts
@@ -72,9 +73,8 @@ class Databases(Resources):
     def find(self, region_client: RegionClient, selector: Selector) -> Iterator[Target]:
         del selector
         clusters = region_client.each("rds", "DescribeDBClusters", "DBClusters")
-        by_cluster: dict[str, list[Obj]] = {}
-        for each in region_client.each("rds", "DescribeDBInstances", "DBInstances"):
-            by_cluster.setdefault(each.get("DBClusterIdentifier") or "", []).append(each)
+        instances = region_client.each("rds", "DescribeDBInstances", "DBInstances")
+        by_cluster = group_by(instances, lambda each: each.get("DBClusterIdentifier") or "")
         for cluster in clusters:
             yield self.target(region_client, _completed(cluster, by_cluster.get(cluster["DBClusterIdentifier"], [])))
         for each in by_cluster.get("", ()):

@@ -21,6 +21,7 @@ from dotenv.parser import parse_stream
 from dotenv.variables import Variable, parse_variables
 
 from simian_army.core.errors import ConfigError, Mistake
+from simian_army.core.grouping import group_by
 from simian_army.core.text import decode
 from simian_army.core.values import Value
 
@@ -106,7 +107,7 @@ def read_env_files(
     candidates, unreadable = _read_existing(folder, (*likely, *_other_files(folder, words, exported)))
     settled: dict[str, list[Definition]] = {}
     for file in chosen:
-        settled |= _by_name(_read(folder, str(file)))
+        settled |= group_by(_read(folder, str(file)), lambda line: line.name)
     definitions = candidates | settled
     order = list(dict.fromkeys((*likely, *map(str, chosen))))
     lines = [line for line in chain.from_iterable(definitions.values()) if line.file in order]
@@ -191,13 +192,6 @@ def _named_in_unparsed(file: str, first: int, text: str) -> Iterator[Definition]
     for number, line in enumerate(text.split("\n"), first):
         if match := _LEADING_NAME.match(line):
             yield Definition(file, number, match[1], line, is_parsed=False)
-
-
-def _by_name(lines: Sequence[Definition]) -> dict[str, list[Definition]]:
-    grouped: dict[str, list[Definition]] = {}
-    for line in lines:
-        grouped.setdefault(line.name, []).append(line)
-    return grouped
 
 
 def _unparsed(definitions: Mapping[str, Sequence[Definition]]) -> dict[str, Mistake]:
