@@ -15,7 +15,7 @@ from simian_army.core.errors import Gone
 from simian_army.core.text import limited
 from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.client import KubernetesClient
-from simian_army.platforms.kubernetes.errors import strange
+from simian_army.platforms.kubernetes.errors import decode_response
 from simian_army.platforms.kubernetes.kinds import find_kind
 from simian_army.platforms.kubernetes.request import Call
 
@@ -56,10 +56,7 @@ def read_metadata(client: KubernetesClient, call: Call) -> AnnotatedObject | Non
         body = client.act(call)
     except Gone:
         return None
-    try:
-        return _objects.decode(body).metadata
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise strange(client.host, call, body, str(error)) from error
+    return decode_response(client.host, call, body, _objects).metadata
 
 
 def text_under(metadata: AnnotatedObject, key: str) -> str | None:

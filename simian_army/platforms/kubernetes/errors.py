@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 
-from simian_army.core.conversion import decode
+from simian_army.core.conversion import Decoder, create_decoder, decode
 from simian_army.core.errors import (
     Conflict,
     EvictionRefused,
@@ -35,6 +35,10 @@ _DENIED_BY_WEBHOOK = re.compile(r'admission webhook "[^"]*" denied the request')
 
 _ANONYMOUS = 'User "system:anonymous"'
 
+T = TypeVar("T")
+
+_objects = create_decoder(dict[str, Any])
+
 
 class NotSentError(OSError):
     """A request failed before it was sent, so the server has received nothing."""
@@ -50,10 +54,19 @@ def decode_object(host: str, call: Call, body: bytes) -> dict[str, Any]:
     Raises:
         PlatformError: the body is not a JSON object.
     """
+    return decode_response(host, call, body, _objects)
+
+
+def decode_response(host: str, call: Call, body: bytes | msgspec.Raw, decoder: Decoder[T]) -> T:
+    """Decode a response body as the decoder's type.
+
+    Raises:
+        PlatformError: the body is not JSON of that type.
+    """
     try:
-        return decode(body, dict[str, Any])
+        return decoder.decode(body)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise strange(host, call, body, str(error)) from error
+        raise strange(host, call, bytes(body), str(error)) from error
 
 
 def strange(host: str, call: Call, body: bytes, why: str) -> PlatformError:

@@ -6,8 +6,7 @@ from collections.abc import Collection, Mapping
 from functools import partial
 from typing import Literal
 
-import msgspec
-from msgspec import Struct, field
+from msgspec import Struct
 
 from simian_army.core.clock import Clock
 from simian_army.core.conversion import create_decoder
@@ -18,8 +17,9 @@ from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.annotations import AnnotatedObject, last_writer, read_metadata, text_under
 from simian_army.platforms.kubernetes.auth import login
 from simian_army.platforms.kubernetes.client import KubernetesClient
-from simian_army.platforms.kubernetes.errors import strange
+from simian_army.platforms.kubernetes.errors import decode_response
 from simian_army.platforms.kubernetes.kinds import CONFIGMAP, NAMESPACE
+from simian_army.platforms.kubernetes.metadata import Cursor
 from simian_army.platforms.kubernetes.request import FEW, Call
 from simian_army.platforms.kubernetes.settings import KUBE_SYSTEM, ClusterSettings
 
@@ -31,13 +31,9 @@ class _Item(Struct):
     metadata: AnnotatedObject
 
 
-class _Cursor(Struct):
-    next: str | None = field(default=None, name="continue")
-
-
 class _List(Struct):
     kind: Literal["PartialObjectMetadataList"]
-    metadata: _Cursor
+    metadata: Cursor
     items: list[_Item] | None = None
 
 
@@ -143,10 +139,7 @@ class HaltAnnotations(Value):
             query = (limit, ("continue", token)) if token else (limit,)
             call = Call("list", NAMESPACE, query=query, partial=True)
             body = self.client.act(call)
-            try:
-                page = _lists.decode(body)
-            except (msgspec.DecodeError, UnicodeDecodeError) as error:
-                raise strange(self.client.host, call, body, str(error)) from error
+            page = decode_response(self.client.host, call, body, _lists)
             halts = ((item.metadata.name, self._parse_halt(item.metadata)) for item in page.items or ())
             found |= {name: halt for name, halt in halts if halt}
             if not page.metadata.next:

@@ -16,7 +16,7 @@ from simian_army.core.resilience.names import POD_PREFIX
 from simian_army.core.spare import SPARE_ON
 from simian_army.core.targets import OPT_OUT, annotation_key
 from simian_army.core.text import MAX_NAME, limited, limited_texts
-from simian_army.platforms.kubernetes.errors import strange
+from simian_army.platforms.kubernetes.errors import decode_response, strange
 from simian_army.platforms.kubernetes.request import Call
 
 Name = Annotated[str, msgspec.Meta(min_length=1)]
@@ -268,10 +268,7 @@ def _list_decoder(whole: Decoder[Any]) -> Decoder[Any]:
 
 def _parse_each(host: str, call: Call, body: bytes, forms: MetadataParser, whole: Decoder[Any]) -> Page:
     """Parse the items one by one, which is slower, but lets a malformed item be skipped."""
-    try:
-        raw_list = _raw_list.decode(body)
-    except _PARSE_ERRORS as error:
-        raise strange(host, call, body, str(error)) from error
+    raw_list = decode_response(host, call, body, _raw_list)
     expect_list(host, call, body, raw_list.kind)
     entries: list[Entry] = []
     unreadable: list[str] = []

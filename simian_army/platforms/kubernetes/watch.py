@@ -22,7 +22,7 @@ from simian_army.core.errors import PlatformError
 from simian_army.core.log import info
 from simian_army.core.threads import in_background
 from simian_army.core.values import Value, replace
-from simian_army.platforms.kubernetes.errors import strange
+from simian_army.platforms.kubernetes.errors import decode_response
 from simian_army.platforms.kubernetes.kinds import KINDS, MAKERS, NAMESPACE, POD
 from simian_army.platforms.kubernetes.listing import ObjectLists
 from simian_army.platforms.kubernetes.metadata import WHOLE, Entry, SharedLabels
@@ -100,7 +100,8 @@ class WatchEvent(Value):
 def current_version(lists: ObjectLists, call: Call) -> int:
     """Return the cluster's current resourceVersion."""
     request = Call("list", call.kind, call.scope, query=(("limit", "1"),))
-    return int(_decode(lists, request, _versioned, lists.client.read(request)).metadata.resource_version)
+    body = lists.client.read(request)
+    return int(decode_response(lists.client.host, request, body, _versioned).metadata.resource_version)
 
 
 def stream_changes(
@@ -129,23 +130,16 @@ def _watch_call(call: Call, version: int, seconds: int) -> Call:
 
 
 def _parse_change(lists: ObjectLists, call: Call, line: bytes, whole: Decoder[Any] = WHOLE) -> WatchEvent:
-    event = _decode(lists, call, _event, line)
+    event = decode_response(lists.client.host, call, line, _event)
     if event.type == "ERROR":  # usually 410: the watch history has expired
         raise PlatformError(f"{call}: the API server ended the watch: {bytes(event.object).decode()}")
-    version = int(_decode(lists, call, _versioned, event.object).metadata.resource_version)
+    version = int(decode_response(lists.client.host, call, event.object, _versioned).metadata.resource_version)
     if event.type == "BOOKMARK":
         return WatchEvent(version)
-    entry = lists.forms.with_annotations(_decode(lists, call, lists.forms.one, event.object))
+    entry = lists.forms.with_annotations(decode_response(lists.client.host, call, event.object, lists.forms.one))
     if not call.partial:
-        entry = Entry(entry.metadata, _decode(lists, call, whole, event.object))
+        entry = Entry(entry.metadata, decode_response(lists.client.host, call, event.object, whole))
     return WatchEvent(version, entry, event.type == "DELETED")
-
-
-def _decode(lists: ObjectLists, call: Call, decoder: Decoder[T], body: bytes | msgspec.Raw) -> T:
-    try:
-        return decoder.decode(body)
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise strange(lists.client.host, call, bytes(body), str(error)) from error
 
 
 @dataclass(slots=True)

@@ -7,7 +7,6 @@ import threading
 from collections.abc import Iterator, Mapping, Sequence
 from urllib.parse import urlsplit
 
-import msgspec
 from msgspec import Struct, field
 
 from simian_army.core.clock import Clock
@@ -16,11 +15,11 @@ from simian_army.core.errors import Gone, PlatformError
 from simian_army.core.ports.kubernetes import ExtensionService
 from simian_army.core.threads import in_background
 from simian_army.platforms.kubernetes.client import KubernetesClient
-from simian_army.platforms.kubernetes.errors import Expired, strange
+from simian_army.platforms.kubernetes.errors import Expired, decode_response
 from simian_army.platforms.kubernetes.facts import at
 from simian_army.platforms.kubernetes.kinds import SERVICE, WEBHOOKS, Kind
 from simian_army.platforms.kubernetes.listing import run_in_parallel
-from simian_army.platforms.kubernetes.metadata import Cursor
+from simian_army.platforms.kubernetes.metadata import Cursor, expect_list
 from simian_army.platforms.kubernetes.request import Call
 
 KEPT = 30.0
@@ -149,12 +148,8 @@ class WebhookServices(Struct):
         while True:
             call = Call("list", kind, query=(limit, ("continue", token)) if token else (limit,))
             body = self.client.act(call)
-            try:
-                page = _pages.decode(body)
-            except (msgspec.DecodeError, UnicodeDecodeError) as error:
-                raise strange(self.client.host, call, body, str(error)) from error
-            if not page.kind.endswith("List"):
-                raise strange(self.client.host, call, body, f"its kind is {page.kind!r}")
+            page = decode_response(self.client.host, call, body, _pages)
+            expect_list(self.client.host, call, body, page.kind)
             found += page.items or ()
             if not page.metadata.next or page.metadata.next == token:
                 return found
