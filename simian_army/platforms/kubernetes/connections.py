@@ -11,6 +11,7 @@ from tempfile import NamedTemporaryFile
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
+from simian_army.core.text import split_url
 from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.request import Header
 
@@ -98,11 +99,8 @@ def open_session(access: Access) -> Session:
 
 
 def _is_server_url(url: str) -> bool:
-    try:
-        parts = urlsplit(url)
-        return parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
-    except ValueError:  # for example, the port is not a number
-        return False
+    parts = split_url(url)
+    return parts.scheme in ("http", "https") and bool(parts.hostname)
 
 
 def _fingerprint(tls: ssl.SSLContext) -> str:

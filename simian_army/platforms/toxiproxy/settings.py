@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from urllib.parse import urlsplit
-
 from simian_army.core.errors import ConfigError, Mistake
+from simian_army.core.text import split_url
 from simian_army.core.values import Value
 
 
@@ -37,9 +36,6 @@ class ToxiproxySettings(Value):
 
 
 def _is_server(url: str) -> bool:
-    try:
-        parts = urlsplit(url)
-        is_valid = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
-    except ValueError:
-        return False
+    parts = split_url(url)
+    is_valid = parts.scheme in ("http", "https") and bool(parts.hostname)
     return is_valid and not (parts.path or parts.query or parts.fragment or parts.username or parts.password)
