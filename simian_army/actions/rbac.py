@@ -53,7 +53,7 @@ def manifests(loaded: LoadedConfig, request: RbacRequest, accounts: Sequence[Acc
     needs = permission_needs(loaded, request)
     defaults = cluster_settings(loaded, home=request.home).own_defaults
     objects = [obj for account in accounts for obj in account_objects(account, permissions_for(account.program, needs))]
-    if needs.game_days:
+    if needs.settings.game_days:
         prefix = "-".join(filter(None, (request.home, "simian-army-gamedays")))
         objects += [definition(), *(cluster_role(f"{prefix}-{role}", rules) for role, rules in team_rules().items())]
     return [dict(defaults.add_to(obj)) for obj in objects]

@@ -158,7 +158,7 @@ class Checks(Value):
                 continue
             known.append(selector)
         unserved = set(self._unserved_groups())
-        reads_rollouts = wants.rollouts or any(selector.kind == "rollout" for selector in known)
+        reads_rollouts = wants.settings.rollouts or any(selector.kind == "rollout" for selector in known)
         if reads_rollouts and not self._is_installed(ARGO_ROLLOUT):  # Argo CD has the same group
             unserved.add(ARGO_ROLLOUT.group)
         wants = replace(wants, finds=tuple(known))

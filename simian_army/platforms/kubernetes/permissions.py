@@ -21,8 +21,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Literal, NamedTuple, TypeAlias
 
-from msgspec import field
-
 from simian_army.core.fault_options import BLAST_RADIUS, TARGET, FaultOptions, Permission
 from simian_army.core.kubernetes import workload_facts
 from simian_army.core.kubernetes.workload_facts import (
@@ -54,7 +52,7 @@ from simian_army.platforms.kubernetes.kinds import (
     WEBHOOKS,
     find_kind,
 )
-from simian_army.platforms.kubernetes.settings import ClusterSettings, OwnNames, summary_name
+from simian_army.platforms.kubernetes.settings import ClusterSettings, summary_name
 
 EXEC = (("pods", "exec"), ("pods", "ephemeralcontainers"))
 """The RBAC resources and subresources that allow any command in a pod. They are granted only with ``exec: true``."""
@@ -69,64 +67,32 @@ _LIST_PODS: Permission = ("list", "", "pods", "")
 
 
 class PermissionNeeds(Value):
-    """The settings that determine which RBAC permissions are needed in a cluster.
+    """The inputs that determine which RBAC permissions are needed in a cluster.
 
-    - ``namespaces``: the configured namespace patterns.
     - ``kinds``: the faults that the monkeys may inject; ``finds``: the selectors that they use to find targets.
-    - ``floors``: whether guards read PodDisruptionBudgets (``pdb``) and autoscalers (``hpa``).
-    - ``webhooks``: whether guards read which Services the API server itself calls.
-    - ``pressure``: whether guards read node conditions.
-    - ``rollouts``: whether the agent monitors rollouts (the "immune system" feature); ``rollback``: whether it may roll
-      them back.
     - ``references``: whether a rollback first checks that the old revision's ConfigMaps still exist. The rollback
       continues if this permission is missing.
-    - ``revisions``: whether earlier revisions of workloads are read.
-    - ``reports``: whether findings are written as PolicyReport objects.
-    - ``summaries``: whether a summary is published in each namespace.
-    - ``policies``: whether guards read the policy reports of other tools.
-    - ``game_days``: whether GameDay resources are read.
-    - ``exec``: whether faults may run commands in containers.
-    - ``callers``: whether workloads that call affected Services are watched; ``search_configmaps``: whether ConfigMaps
-      are also searched to find callers. Only faults that check their callers need these permissions.
-    - ``read_all_namespaces``: whether pods are read in all namespaces, even if no fault reaches that far.
+    - ``callers``: whether workloads that call affected Services are watched. Only faults that check their callers need
+      these permissions.
     - ``optional``: whether the faults' optional permissions, and the one for EndpointSlices, are included.
-    - ``injector``: the namespace of the injector pods; empty if they are disabled.
-    - ``own``: the names of Simian Army's own objects.
-    - ``owners``: the API group and resource name of each custom resource that owns workloads.
     """
 
-    namespaces: tuple[str, ...]
+    settings: ClusterSettings
     kinds: tuple[object, ...] = ()
     finds: tuple[Selector, ...] = ()
-    floors: tuple[str, ...] = ()
-    webhooks: bool = False
-    pressure: bool = False
-    rollouts: bool = False
-    rollback: bool = False
     references: bool = True
-    reports: bool = False
-    summaries: bool = False
-    revisions: bool = False
-    policies: bool = False
-    game_days: bool = False
-    exec: bool = False
     callers: bool = True
-    search_configmaps: bool = False
     optional: bool = True
-    own: OwnNames = field(default_factory=OwnNames)
-    owners: tuple[tuple[str, str], ...] = ()
-    injector: str = ""
-    read_all_namespaces: bool = False
 
     @property
     def exact(self) -> tuple[str, ...] | None:
         """The configured namespaces as literal names; None if they are selected with wildcards."""
-        return Scopes((self.namespaces,)).exact()
+        return Scopes((self.settings.namespaces,)).exact()
 
     @property
     def wide(self) -> bool:
         """True if pods are read across all namespaces."""
-        return self.exact is None or self.read_all_namespaces or any(map(reaches, self.kinds))
+        return self.exact is None or self.settings.read_all_namespaces or any(map(reaches, self.kinds))
 
     @property
     def confined(self) -> tuple[str, ...] | None:
@@ -137,27 +103,7 @@ class PermissionNeeds(Value):
 def needs_of(settings: ClusterSettings, kinds: Sequence[object], finds: Sequence[Selector] = ()) -> PermissionNeeds:
     """Collect the inputs for computing RBAC permissions: the settings, the fault kinds and the target selectors."""
     ours = tuple(kind for kind in kinds if FaultOptions.of(kind).platform == PLATFORM)
-    return PermissionNeeds(
-        namespaces=settings.namespaces,
-        kinds=ours,
-        finds=tuple(finds),
-        floors=settings.floors,
-        webhooks=settings.webhooks,
-        pressure=settings.pressure,
-        rollouts=settings.rollouts,
-        rollback=settings.rollback,
-        reports=settings.reports,
-        summaries=settings.summaries,
-        revisions=settings.revisions,
-        policies=settings.policies,
-        game_days=settings.game_days,
-        exec=settings.exec,
-        search_configmaps=bool(settings.search_configmaps),
-        own=settings.own,
-        injector=settings.injector.namespace,
-        owners=settings.owners,
-        read_all_namespaces=settings.read_all_namespaces,
-    )
+    return PermissionNeeds(settings, ours, tuple(finds))
 
 
 def harms(kind: object) -> bool:
@@ -382,7 +328,7 @@ def permissions_for(program: Program, needs: PermissionNeeds) -> tuple[Grant, ..
 
 
 def _from_table(program: Program, needs: PermissionNeeds) -> Iterator[Grant]:
-    for row in (*TABLE, *_owner_rows(needs.owners)):
+    for row in (*TABLE, *_owner_rows(needs.settings.owners)):
         if program in row.programs and _applies(row.when, needs):
             yield from (
                 Grant(scope, row.group, resource, verb, name)
@@ -406,7 +352,7 @@ def _for_faults(program: Program, needs: PermissionNeeds) -> Iterator[Grant]:
         for where, permission in fault_permissions(program, kind)
         if needs.optional or permission not in FaultOptions.of(kind).granted_optionally()
     ):
-        if needs.exec or (resource, sub) not in EXEC:
+        if needs.settings.exec or (resource, sub) not in EXEC:
             yield from (Grant(scope, group, with_subresource(resource, sub), verb) for scope in _scopes(where, needs))
 
 
@@ -445,6 +391,7 @@ def _for_searches(program: Program, needs: PermissionNeeds) -> Iterator[Grant]:
 
 
 def _applies(when: str, needs: PermissionNeeds) -> bool:
+    settings = needs.settings
     harmful = any(map(harms, needs.kinds))
     facts = frozenset(fact for search in needs.finds for fact in search.facts)
     read = {condition: not facts.isdisjoint(names) for condition, names in READ_FOR.items()}
@@ -453,39 +400,40 @@ def _applies(when: str, needs: PermissionNeeds) -> bool:
         **read,
         "": True,
         "wide": needs.wide,
-        "limits": read["limits"] and HPA in needs.floors,
-        "pdb": harmful and PDB in needs.floors,
-        "hpa": harmful and HPA in needs.floors,
-        "webhooks": needs.webhooks and bool(needs.kinds),
+        "limits": read["limits"] and HPA in settings.floors,
+        "pdb": harmful and PDB in settings.floors,
+        "hpa": harmful and HPA in settings.floors,
+        "webhooks": settings.webhooks and bool(needs.kinds),
         "callers": needs.callers and bool(needs.kinds),
         "causes": needs.optional and bool(needs.kinds),
         "endpoints": needs.optional and (bool(needs.kinds) or read["served"]),
-        "configMaps": needs.callers and needs.search_configmaps and bool(needs.kinds),
-        "pressure": needs.pressure,
-        "rollouts": needs.rollouts,
+        "configMaps": needs.callers and bool(settings.search_configmaps) and bool(needs.kinds),
+        "pressure": settings.pressure,
+        "rollouts": settings.rollouts,
         "selectsRollouts": any(find_kind(selector.kind) == ARGO_ROLLOUT for selector in tested),
-        "rollback": needs.rollback,
-        "references": needs.rollback and needs.references,
-        "reports": needs.reports,
-        "summaries": needs.summaries,
-        "revisions": needs.revisions,
-        "policies": needs.policies,
-        "gameDays": needs.game_days,
+        "rollback": settings.rollback,
+        "references": settings.rollback and needs.references,
+        "reports": settings.reports,
+        "summaries": settings.summaries,
+        "revisions": settings.revisions,
+        "policies": settings.policies,
+        "gameDays": settings.game_days,
     }[when]
 
 
 def _scopes(where: str, needs: PermissionNeeds) -> Sequence[str]:
     if where == "injector":
-        return (needs.injector,) if needs.injector else ()
+        namespace = needs.settings.injector.namespace
+        return (namespace,) if namespace else ()
     if where in ("lease", "halt", "records", "home"):
-        return tuple(filter(None, (getattr(needs.own, where),)))
+        return tuple(filter(None, (getattr(needs.settings.own, where),)))
     stopped = any(reaches(kind) and harms(kind) for kind in needs.kinds)
     whole_cluster = {"around": needs.wide, "stopped": stopped, "cluster": True}.get(where, False)
     return ("",) if whole_cluster or needs.exact is None else needs.exact
 
 
 def _names(which: str, needs: PermissionNeeds) -> Sequence[str]:
-    own = needs.own
+    own = needs.settings.own
     names: Mapping[str, Sequence[str]] = {
         "": ("",),
         "namespaces": ("",) if needs.wide else (needs.exact or ()),

@@ -18,6 +18,7 @@ from simian_army.features.resilience.replicas.kubernetes.scheduling import PREFE
 from simian_army.features.resilience.replicas.kubernetes.surroundings import SECURITY_GROUPS
 from simian_army.features.resilience.replicas.kubernetes.telemetry import DATADOG_TAGS
 from simian_army.platforms.kubernetes.permissions import PermissionNeeds, permissions_for
+from simian_army.platforms.kubernetes.settings import ClusterSettings
 from tests.features.resilience.objects import obj, replica, service, web, workload
 
 SELECTS_WEB = {"matchLabels": {"app": "web"}}
@@ -469,7 +470,7 @@ def test_precautions_without_permission_are_named():
 
 
 def test_rbac_offers_the_optional_reads_without_requiring_them():
-    needs = PermissionNeeds(("shop",), (ResilienceTests,))
+    needs = PermissionNeeds(ClusterSettings(namespaces=("shop",)), (ResilienceTests,))
     extra = {*permissions_for("agent", needs)} - {*permissions_for("agent", replace(needs, optional=False))}
     assert {(grant.scope, grant.verb, grant.resource) for grant in extra} == {
         *(

@@ -15,7 +15,7 @@ from simian_army.faults.kubernetes.pod_evict import PodEvict
 from simian_army.faults.kubernetes.scale_down import ScaleDown
 from simian_army.faults.kubernetes.secret_fault.secret_fault import SecretFault
 from simian_army.platforms.kubernetes.permissions import PROGRAMS, Grant, PermissionNeeds, permissions_for
-from simian_army.platforms.kubernetes.settings import OwnNames
+from simian_army.platforms.kubernetes.settings import ClusterSettings, OwnNames
 
 OWN = OwnNames("shop-eu", "home", "home", "home", "home", "simian-army-halt", ("agent", "watchdog"))
 KINDS: tuple[Any, ...] = tuple(
@@ -24,7 +24,7 @@ KINDS: tuple[Any, ...] = tuple(
 
 
 def needs(*kinds: object, namespaces: tuple[str, ...] = ("shop",), **more: Any) -> PermissionNeeds:
-    return PermissionNeeds(namespaces, kinds, own=OWN, **more)
+    return PermissionNeeds(ClusterSettings(namespaces=namespaces, own=OWN, **more), kinds)
 
 
 def verbs(grants: tuple[Grant, ...], resource: str, namespace: str) -> set[str]:
@@ -143,5 +143,5 @@ def test_simian_leave_may_change_only_our_own_objects() -> None:
     own = {("configmaps", "simian-army-halt"), ("deployments", "agent"), ("deployments", "watchdog")}
     assert patched == own
     assert Grant("home", "coordination.k8s.io", "leases", "delete", "simian-army-shop-eu") in grants
-    outside = permissions_for("agent", PermissionNeeds(("shop",), (PodEvict,)))
+    outside = permissions_for("agent", PermissionNeeds(ClusterSettings(namespaces=("shop",)), (PodEvict,)))
     assert {grant.resource for grant in outside}.isdisjoint({"leases", "configmaps", "secrets"})
