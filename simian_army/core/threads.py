@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from contextvars import copy_context
 from functools import partial
 from queue import Empty, SimpleQueue
-from typing import Any, Protocol, TypeVar, cast
+from typing import Any, Protocol, TypeVar
 
 from msgspec import Struct, field
 
@@ -36,14 +36,7 @@ def in_background(work: Callable[[], T]) -> Future[T]:
     """Run ``work`` in a daemon thread with the caller's context variables, and return a future for its result."""
     result: Future[T] = Future()
     result.set_running_or_notify_cancel()  # so that a caller who stops waiting cannot cancel it
-
-    def run() -> None:
-        try:
-            result.set_result(work())
-        except BaseException as error:  # noqa: BLE001 - the future passes it to the caller
-            result.set_exception(error)
-
-    start_thread(partial(copy_context().run, run))
+    start_thread(partial(copy_context().run, _resolve, result, work))
     return result
 
 
@@ -80,9 +73,9 @@ class TimeLimited:
         self.limit = limit or LIMIT
         self._turn = threading.Lock()
         self._thread_lock = threading.Lock()
-        self._calls: SimpleQueue[_Call] = SimpleQueue()
+        self._calls: SimpleQueue[Callable[[], None]] = SimpleQueue()
         self._has_thread = False
-        self._latest: _Call | None = None
+        self._latest: Future[Any] | None = None
 
     def do(self, work: Callable[[], T]) -> T:
         """Call ``work`` and return its result.
@@ -96,21 +89,23 @@ class TimeLimited:
             raise Late(f"timed out after {self.limit:g} s waiting for earlier calls to the plug-in to finish")
         try:
             # Python cannot kill a thread, so a hung call still occupies it. Fail fast instead of queueing behind it.
-            if self._latest and not self._latest.done.is_set():
+            if self._latest and not self._latest.done():
                 raise Late(f"a previous call timed out after {self.limit:g} s and is still running")
-            call = self._latest = _Call(work)
-            self._start(call)
-            if not call.done.wait(self.limit):
+            result: Future[T] = Future()
+            self._latest = result
+            self._start(partial(_resolve, result, work))
+            if not wait([result], self.limit).done:
                 raise Late(f"no response within {self.limit:g} s")
         finally:
             self._turn.release()
-        if call.error is None:
-            return cast(T, call.result)
-        if isinstance(call.error, Exception):
-            raise call.error
-        raise PluginError(f"the plug-in raised {type(call.error).__name__}") from call.error
+        error = result.exception()
+        if error is None:
+            return result.result()
+        if isinstance(error, Exception):
+            raise error
+        raise PluginError(f"the plug-in raised {type(error).__name__}") from error
 
-    def _start(self, call: _Call) -> None:
+    def _start(self, call: Callable[[], None]) -> None:
         with self._thread_lock:
             self._calls.put(call)
             if not self._has_thread:
@@ -120,7 +115,8 @@ class TimeLimited:
     def _work(self) -> None:
         while True:
             try:
-                self._calls.get(timeout=IDLE).run()
+                call = self._calls.get(timeout=IDLE)
+                call()
             except Empty:
                 if self._may_stop():
                     return
@@ -133,19 +129,11 @@ class TimeLimited:
             return True
 
 
-class _Call(Struct):
-    work: Callable[[], object]
-    done: threading.Event = field(default_factory=threading.Event)
-    result: object = None
-    error: BaseException | None = None
-
-    def run(self) -> None:
-        try:
-            self.result = self.work()
-        except BaseException as error:  # noqa: BLE001 - the caller raises it again; even sys.exit() must not end the thread
-            self.error = error
-        finally:
-            self.done.set()
+def _resolve(result: Future[T], work: Callable[[], T]) -> None:
+    try:
+        result.set_result(work())
+    except BaseException as error:  # noqa: BLE001 - the future passes it on; even sys.exit() must not end the thread
+        result.set_exception(error)
 
 
 EVERY = 60.0
