@@ -1,4 +1,4 @@
-"""Distinguish a pod's application container from its sidecars."""
+"""Distinguish a pod's application container from its sidecars, and restrict our own containers."""
 
 from __future__ import annotations
 
@@ -14,6 +14,15 @@ MESH_PROXIES = ("istio-proxy", "linkerd-proxy", "kuma-sidecar", "consul-dataplan
 
 KNOWN_SIDECARS = (*MESH_PROXIES, "cloud-sql-proxy", "cloudsql-proxy", "daprd", "gke-gcsfuse-sidecar", "vault-agent")
 """Names such as ``envoy`` or ``nginx`` are left out, because those containers may be the application."""
+
+
+def restricted_context() -> dict[str, Any]:
+    """Return the ``securityContext`` settings that all our unprivileged containers share."""
+    return {
+        "allowPrivilegeEscalation": False,
+        "readOnlyRootFilesystem": True,
+        "capabilities": {"drop": ["ALL"]},
+    }
 
 
 def native_sidecars(pod: Json) -> list[dict[str, Any]]:

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 
 from simian_army.core.errors import Refused
 from simian_army.core.fault_options import NOBODY
+from simian_army.core.kubernetes.containers import restricted_context
 from simian_army.core.model import Evidence, Fault, Json, Mark, Selector
 from simian_army.core.params import Param, read_params
 from simian_army.core.pass_criteria import PassCriteria
@@ -205,11 +206,7 @@ def _pod_spec(fault: Fault, hog: Hog, node: str, image: str, user: int) -> Json:
         **({"readinessProbe": probe} if hog.is_full else {}),
         "resources": {"limits": dict(hog.limits), "requests": dict(hog.limits)},
         "volumeMounts": list(hog.mounts),
-        "securityContext": {
-            "allowPrivilegeEscalation": False,
-            "readOnlyRootFilesystem": True,
-            "capabilities": {"drop": ["ALL"]},
-        },
+        "securityContext": restricted_context(),
     }
     return {
         "nodeName": node,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from simian_army.core.kubernetes.containers import long_running_containers
+from simian_army.core.kubernetes.containers import long_running_containers, restricted_context
 from simian_army.core.kubernetes.crash_program import COMMAND
 from simian_army.core.model import Json
 from simian_army.core.values import Value
@@ -55,9 +55,7 @@ def crash_container(pod: Json, plan: CrashPlan, image: str, now: datetime, retry
         "runAsUser": run_as.user,
         "runAsGroup": run_as.group,
         "runAsNonRoot": run_as.user != 0,
-        "allowPrivilegeEscalation": False,
-        "readOnlyRootFilesystem": True,
-        "capabilities": {"drop": ["ALL"]},
+        **restricted_context(),
         "seccompProfile": {"type": "RuntimeDefault"},
     }
     return {

@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 
 from simian_army.core.conversion import create_decoder
+from simian_army.core.kubernetes.containers import restricted_context
 from simian_army.core.model import Json
 from simian_army.core.ports.kubernetes import ProxyPodSettings
 from simian_army.core.targets import OPT_OUT
@@ -51,13 +52,6 @@ _NOT_WINDOWS = {
     ]
 }
 """Our images need Linux, but a Windows backend's tolerations would admit the proxy pods to its nodes."""
-
-_RESTRICTED = {
-    "allowPrivilegeEscalation": False,
-    "readOnlyRootFilesystem": True,
-    "capabilities": {"drop": ["ALL"]},
-}
-
 
 _specs = create_decoder(ProxySpec)
 
@@ -203,7 +197,7 @@ def _forwarder(image: str, spec: ProxySpec) -> dict[str, Any]:
             "failureThreshold": 60,
         },
         "resources": _resources("50m", "32Mi", "1", "256Mi"),
-        "securityContext": _RESTRICTED,
+        "securityContext": restricted_context(),
         "volumeMounts": [{"name": "memory", "mountPath": FOLDER}],
     }
 
@@ -214,7 +208,7 @@ def _toxiproxy(image: str) -> dict[str, Any]:
         "image": image,
         "args": ["-host=127.0.0.1"],  # only the controller may use its API
         "resources": _resources("50m", "32Mi", "1", "256Mi"),
-        "securityContext": _RESTRICTED,
+        "securityContext": restricted_context(),
     }
 
 
@@ -231,7 +225,7 @@ def _controller(image: str, plan: ProxyPodPlan) -> dict[str, Any]:
             "timeoutSeconds": 5,
         },
         "resources": _resources("50m", "48Mi", "500m", "128Mi"),
-        "securityContext": _RESTRICTED,
+        "securityContext": restricted_context(),
         "volumeMounts": [
             {"name": "orders", "mountPath": ANNOTATIONS_FILE.rpartition("/")[0], "readOnly": True},
             {"name": "memory", "mountPath": FOLDER},

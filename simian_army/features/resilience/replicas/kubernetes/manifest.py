@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from typing import Any
 
+from simian_army.core.kubernetes.containers import restricted_context
 from simian_army.core.model import Json
 from simian_army.core.resilience.names import SIDECAR, STEP
 from simian_army.core.resilience.settings import ResilienceSettings
@@ -191,9 +192,7 @@ class PodDesign(Value):
             "securityContext": {
                 "runAsNonRoot": True,
                 "runAsUser": self.user,
-                "allowPrivilegeEscalation": False,
-                "readOnlyRootFilesystem": True,
-                "capabilities": {"drop": ["ALL"]},
+                **restricted_context(),
                 # An SCC sets the profile itself, or else, like anyuid, may forbid every profile.
                 **({} if self.likeness.scc else {"seccompProfile": {"type": "RuntimeDefault"}}),
             },
