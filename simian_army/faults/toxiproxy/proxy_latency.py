@@ -14,6 +14,7 @@ from simian_army.core.ports.toxiproxy import (
     ToxiproxyPort,
     amounts_from_params,
     check_toxics,
+    differences,
     toxic_warnings,
     toxics_from_params,
 )
@@ -25,7 +26,6 @@ OURS = "simian-"
 
 _NOT_THERE = "nothing to undo: the proxy has no toxics from this run"
 _REMOVED = "toxics removed (verified)"
-_TOLERANCE = 1e-6  # the server stores a toxicity in 32 bits
 
 
 class ProxyLatency(Value):
@@ -100,7 +100,7 @@ class ProxyLatency(Value):
             return Evidence(holds=False, detail="the fault's toxics are missing")
         described = "; ".join(map(_describe, ours))
         wanted = toxics_from_params(fault)
-        if not all(any(_same(toxic, one) for toxic in ours) for one in wanted):
+        if any(all(differences(one, toxic) for toxic in ours) for one in wanted):
             return Evidence(holds=False, detail=f"the fault's toxics were modified: {described}")
         if not proxy["enabled"]:
             return Evidence(holds=False, detail="the proxy was disabled during the fault")
@@ -122,12 +122,6 @@ class ProxyLatency(Value):
             else _proof(fault, _REMOVED if removal.removed else _NOT_THERE, removal.proxy)
             for (fault, _), removal in zip(held, removals, strict=True)
         ]
-
-
-def _same(toxic: Json, wanted: Json) -> bool:
-    same = all(toxic.get(name) == wanted[name] for name in ("type", "stream", "attributes"))
-    toxicity = toxic.get("toxicity")
-    return same and isinstance(toxicity, int | float) and abs(toxicity - wanted["toxicity"]) < _TOLERANCE
 
 
 def _names(proxy: Json) -> list[str]:
