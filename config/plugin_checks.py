@@ -19,7 +19,7 @@ from simian_army.core.plugins import Plugin, installed, pick
 from simian_army.core.protocols import Monkey, missing_members
 from simian_army.core.proxy_faults import RESTART_FAULT
 from simian_army.core.resilience.names import TEST_POD
-from simian_army.core.text import similar_faults, suggest
+from simian_army.core.text import similar_faults, suggest, suggest_or_list
 
 Problem: TypeAlias = tuple[str, str, str]
 """A problem with a plug-in's parameters, as (key under ``with``, message, suggestion)."""
@@ -208,8 +208,7 @@ def markable_kinds(settings: Settings, platform: str) -> tuple[str, ...]:
 
 
 def _not_installed(key: str, kind: str, name: str) -> Problem:
-    plugins = installed(kind)
-    hint = suggest(name, plugins) or f"available: {', '.join(plugins) or 'none'}"
+    hint = suggest_or_list(name, installed(kind))
     return key, f"unknown {kind} {name!r}", hint
 
 

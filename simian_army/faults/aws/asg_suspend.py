@@ -18,6 +18,7 @@ from simian_army.faults.aws.common import (
     expect_free,
     under_mark,
 )
+from simian_army.platforms.aws import facts
 
 PROCESSES = (
     "AZRebalance",
@@ -67,7 +68,7 @@ class AsgSuspend(AwsFault):
         wanted = sorted(set(read_params(fault, self.params)["processes"]))
         if not wanted:
             raise Refused(f"{fault.kind}: `processes` is empty; list at least one process")
-        before = _suspended(expect_free(self.port, fault))
+        before = facts.suspended(expect_free(self.port, fault))
         ours = [name for name in wanted if name not in before]
         if not ours:
             raise Refused(
@@ -83,7 +84,7 @@ class AsgSuspend(AwsFault):
         obj = self.port.get(fault.target)
         if obj is None:
             return Evidence(holds=False, detail="the Auto Scaling group no longer exists")
-        suspended = _suspended(obj)
+        suspended = facts.suspended(obj)
         marked = bool(self.port.describe_marks(obj))
         detail = f"suspended: {', '.join(suspended) or 'nothing'}; {'marked' if marked else 'not marked'}"
         is_changed = set(_ours(fault)) <= set(suspended)
@@ -104,7 +105,7 @@ class AsgSuspend(AwsFault):
     def _step(self, fault: Fault, mark: Mark, obj: Json, steps: list[str]) -> Evidence | None:
         """Perform the next step of the revert, noting it in ``steps``. Return the result, or None if not finished."""
         marked_by_us = self.port.has_mark(obj, mark)
-        suspended = _suspended(obj)
+        suspended = facts.suspended(obj)
         if not marked_by_us and self.port.describe_marks(obj):
             return Evidence(
                 holds=True,
@@ -132,7 +133,3 @@ def _ours(fault: Fault) -> list[str]:
     """Return the Auto Scaling processes that this fault suspended. Invalid names in its undo data are ignored."""
     listed = (fault.undo or {}).get("processes")
     return [name for name in listed if name in PROCESSES] if isinstance(listed, list) else []
-
-
-def _suspended(obj: Json) -> list[str]:
-    return sorted(str(process["ProcessName"]) for process in obj.get("SuspendedProcesses") or ())

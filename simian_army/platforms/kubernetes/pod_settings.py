@@ -9,6 +9,7 @@ from typing import Literal, NamedTuple
 
 from simian_army.core.model import NOTHING, Json
 from simian_army.platforms.kubernetes.facts import at, items_at
+from simian_army.platforms.kubernetes.pod_states import containers_of
 
 _LONG_OPTION = re.compile(r"--[-\w.]+")
 
@@ -27,7 +28,7 @@ class PodSetting(NamedTuple):
 
 def pod_settings(pod: Json, config_maps: Mapping[str, Json] = NOTHING) -> Iterator[PodSetting]:
     """Yield the settings of a pod or pod template. ``config_maps`` maps names to data. Secrets are never read."""
-    for container in _containers(pod):
+    for container in containers_of(pod):
         for variable in items_at(container, "env"):
             name = str(variable.get("name"))
             if isinstance(value := variable.get("value"), str):
@@ -54,10 +55,6 @@ class _ConfigMapUse(NamedTuple):
     variable: str = ""
 
 
-def _containers(pod: Json) -> Sequence[Json]:
-    return (*items_at(pod, "spec.containers"), *items_at(pod, "spec.initContainers"))
-
-
 def _arguments(container: Json) -> Iterator[str]:
     """Yield the words of a container's command line. The value in ``--host db`` becomes ``--host=db``."""
     words = (*(container.get("command") or ()), *(container.get("args") or ()))
@@ -66,7 +63,7 @@ def _arguments(container: Json) -> Iterator[str]:
 
 
 def _config_map_uses(pod: Json) -> Iterator[_ConfigMapUse]:
-    for container in _containers(pod):
+    for container in containers_of(pod):
         yield from _uses_in_environment(container)
     for volume in items_at(pod, "spec.volumes"):
         for source in (volume, *items_at(volume, "projected.sources")):
