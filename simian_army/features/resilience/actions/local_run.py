@@ -10,7 +10,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from simian_army.core.clock import Clock
-from simian_army.core.resilience.model import OpeningNote, ResilienceReport
+from simian_army.core.errors import Refused, UsageError
+from simian_army.core.resilience.model import Detail, OpeningNote, ResilienceReport
 from simian_army.core.resilience.names import SCOPE
 from simian_army.core.threads import stop_on_signals
 from simian_army.core.values import Value, replace
@@ -20,10 +21,12 @@ from simian_army.features.resilience.actions.local_report import build_report
 from simian_army.features.resilience.actions.process import prepare_process
 from simian_army.features.resilience.actions.project import read_project
 from simian_army.features.resilience.actions.resolution import resolve
-from simian_army.features.resilience.actions.selection import apply_selection, check_experiments
 from simian_army.features.resilience.actions.worker import as_worker, read_jobs
+from simian_army.features.resilience.estimates import expected_seconds
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.replicas.local.replica import Host
+from simian_army.features.resilience.running.parallel import MAX_REPLICAS
+from simian_army.features.resilience.selection import check_events, select_experiments
 from simian_army.features.resilience.subject import Subject, run_tests
 from simian_army.report.model import Report
 from simian_army.results.model import Result, result
@@ -50,13 +53,13 @@ def run_locally(
         UsageError: an option is invalid, or the service cannot be tested as it is set up.
     """
     options = resolve(options)
-    check_experiments(options)
+    _check_experiments(options)
     started = clock.now()
     jobs = read_jobs(options, clock, notify)
     check_login(options)
     prepare = prepare_compose if options.compose else prepare_process
     with _log_file() as log, prepare(options, Host(clock, log, notify)) as whole:
-        subject = apply_selection(as_worker(whole, jobs) if jobs else whole, options)
+        subject = _apply_selection(as_worker(whole, jobs) if jobs else whole, options)
         tests = subject.report
         project = read_project(subject.directory or Path.cwd(), subject.project)
         found = _DRY_RUN
@@ -90,3 +93,34 @@ def _run(
         return tests, found
     why = "the command was interrupted" if stop.is_set() else "resilience.timeout expired"
     return tests, result("inconclusive", f"the tests were stopped before they finished: {why}", "cut short")
+
+
+def _check_experiments(options: TestOptions) -> None:
+    """Raise ``UsageError`` if ``--experiment`` names something that this kind of service does not have."""
+    try:
+        check_events(options.experiment, is_worker=bool(options.job))
+    except Refused as error:
+        raise UsageError(str(error)) from error
+
+
+def _apply_selection(subject: Subject, options: TestOptions) -> Subject:
+    """Return the subject with only the selected experiments, or raise ``UsageError``."""
+    plan, report = select_experiments(subject.plan, subject.report, options.experiment)
+    if options.parallel != 1:
+        _check_parallel(subject, options)
+        report = report.with_notes(
+            Detail(f"Up to {options.parallel} replicas run at a time, each with its own test traffic.")
+        )
+    report = replace(report, selected=options.selected, expected=expected_seconds(plan, options.parallel))
+    return replace(subject, plan=plan, report=report, replicas=options.parallel)
+
+
+def _check_parallel(subject: Subject, options: TestOptions) -> None:
+    if not 1 <= options.parallel <= MAX_REPLICAS:
+        raise UsageError(f"--parallel {options.parallel} is out of range; use a number from 1 to {MAX_REPLICAS}")
+    if subject.plan.has_writes:
+        raise UsageError(
+            "--parallel cannot test writes, since a frozen transaction could block other replicas; omit it"
+        )
+    if subject.parallel_problem:
+        raise UsageError(f"--parallel cannot be used: {subject.parallel_problem}")
