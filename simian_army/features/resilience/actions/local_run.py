@@ -17,9 +17,8 @@ from simian_army.core.threads import stop_on_signals
 from simian_army.core.values import Value, replace
 from simian_army.features.resilience.actions.compose import prepare_compose
 from simian_army.features.resilience.actions.helper_commands import check_login
-from simian_army.features.resilience.actions.local_report import build_report
+from simian_army.features.resilience.actions.local_report import build_report, read_project
 from simian_army.features.resilience.actions.process import prepare_process
-from simian_army.features.resilience.actions.project import read_project
 from simian_army.features.resilience.actions.resolution import resolve
 from simian_army.features.resilience.actions.worker import as_worker, read_jobs
 from simian_army.features.resilience.estimates import expected_seconds

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from simian_army.features.resilience.actions.project import read_project
+from simian_army.features.resilience.actions.local_report import read_project
 from simian_army.report.model import Project
 
 
