@@ -4,26 +4,31 @@ from __future__ import annotations
 
 import os
 import signal
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from random import SystemRandom
 from shutil import which
 
-from simian_army.core.errors import UsageError
+from simian_army.core.errors import ConfigError, UsageError
+from simian_army.core.printed_commands import as_called
 from simian_army.core.resilience.discovery import Need
 from simian_army.core.resilience.names import KIND
-from simian_army.core.text import quoted, whole_number
-from simian_army.features.resilience.actions.connections import describe_connections
+from simian_army.core.text import join_first, quoted, whole_number
+from simian_army.core.values import replace
 from simian_army.features.resilience.actions.options import check_options, check_probes
+from simian_army.features.resilience.actions.repeats import typed_variables
 from simian_army.features.resilience.actions.settings import read_exemptions, read_settings
 from simian_army.features.resilience.harness.prober import Probe
+from simian_army.features.resilience.planning.command_line import format_command
+from simian_army.features.resilience.planning.discovery import Peer
 from simian_army.features.resilience.planning.options import TestOptions
-from simian_army.features.resilience.planning.plan import UNKNOWN_PORT
+from simian_army.features.resilience.planning.plan import MAX_DEPENDENCIES, UNKNOWN_PORT, Dependency
 from simian_army.features.resilience.replicas.local import ports
-from simian_army.features.resilience.replicas.local.addresses import LOOPBACK, Address, Command
+from simian_army.features.resilience.replicas.local.addresses import LOOPBACK, Address, Command, addresses_in, redirect
 from simian_army.features.resilience.replicas.local.env_files import read_env_files
 from simian_army.features.resilience.replicas.local.launchers import DOCKER_WARNING, is_docker
+from simian_army.features.resilience.replicas.local.mistakes import peers_of
 from simian_army.features.resilience.replicas.local.planning import Choices, plan_tests
 from simian_army.features.resilience.replicas.local.process import raise_file_limit
 from simian_army.features.resilience.replicas.local.processes import ProcessFactory
@@ -58,6 +63,26 @@ def prepare_process(options: TestOptions, host: Host) -> Iterator[Subject]:
         yield Subject(planned.plan, planned.report, factory.open, factory.parallel_problem)
     for message in describe_connections(factory.contacted, choices.dependencies, service.command, options):
         host.notify(message)
+
+
+def describe_connections(
+    peers: Iterable[Peer], named: Collection[Address], command: Command, options: TestOptions
+) -> Iterator[str]:
+    """Yield the messages about the servers that the user has not ``named``. They repeat the command's arguments."""
+    known = [*named, *addresses_in(command)]
+    addresses = dict.fromkeys(_address_of(peer, known) for peer in sorted(peers))
+    others = [each for each in addresses if each not in named]
+    testable = [each for each in others if _is_replaceable(each, command)]
+    if testable:
+        added = [str(each) for each in testable[: MAX_DEPENDENCIES - len(named)]]
+        suggestion = replace(options, dependency=(*options.dependency, *added), only=(), experiment=())
+        line = typed_variables(options, command.environment) + as_called(format_command(suggestion))
+        yield f"Not tested: the connections to {_labels(testable)}. To test them, run `{line}`"
+    if fixed := [each for each in others if each not in testable]:
+        yield (
+            f"Not tested: the connections to {_labels(fixed)}. To test a server, pass its address to the service in a "
+            f"variable or an argument, and name it, as in --dependency {fixed[0]}"
+        )
 
 
 def _service(options: TestOptions) -> Service:
@@ -114,3 +139,23 @@ def _signal(name: str) -> signal.Signals:
     if found is None or found in (signal.SIGKILL, signal.SIGSTOP):
         raise UsageError(f"--stop-signal {quoted(name)} is not a signal that a process can handle, such as SIGQUIT")
     return found
+
+
+def _address_of(peer: Peer, known: Sequence[Address]) -> Address:
+    """Return a server's address as the options or the service's settings spell it."""
+    for each in known:
+        if each.port == peer.port and peer in peers_of(each):
+            return each
+    host = "localhost" if peer.address == LOOPBACK else str(peer).rpartition(":")[0]
+    return Address(host, peer.port)
+
+
+def _is_replaceable(address: Address, command: Command) -> bool:
+    try:
+        return bool(redirect(command, address, address).places)
+    except ConfigError:  # the .env files are ambiguous
+        return False
+
+
+def _labels(addresses: Sequence[Address]) -> str:
+    return join_first([Dependency(str(each), ports=(each.port,)).label for each in addresses], MAX_DEPENDENCIES)

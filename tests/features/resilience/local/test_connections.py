@@ -1,6 +1,6 @@
 """The command that is suggested for the servers to which a process has connected."""
 
-from simian_army.features.resilience.actions.connections import describe_connections
+from simian_army.features.resilience.actions.process import describe_connections
 from simian_army.features.resilience.planning.discovery import Peer
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.features.resilience.replicas.local.addresses import Command
