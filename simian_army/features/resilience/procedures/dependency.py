@@ -14,16 +14,15 @@ from simian_army.core.resilience.experiments import Experiment
 from simian_army.core.resilience.settings import OUTAGE
 from simian_army.core.values import replace
 from simian_army.features.resilience.fixes import Fix, NoLivenessProbes
-from simian_army.features.resilience.harness.messages import REFUSE
-from simian_army.features.resilience.observations.outage import Outage, Relapse, Trait
+from simian_army.features.resilience.harness.messages import FORWARD, REFUSE, Step
+from simian_army.features.resilience.observations.outage import Outage, ProbeRestart, Relapse, Trait
 from simian_army.features.resilience.observations.timeline import Period
 from simian_army.features.resilience.observations.traffic import Route, finished
 from simian_army.features.resilience.observations.usage import Usage
 from simian_army.features.resilience.planning.plan import Dependency, Plan
 from simian_army.features.resilience.procedures.context import ExperimentContext, traffic
 from simian_army.features.resilience.procedures.failure import ExperimentAttempt, Failure, Unhealthy
-from simian_army.features.resilience.procedures.periods import SETTLE, hold, watch
-from simian_army.features.resilience.procedures.probe_controls import explain_restart, turns_unready_without_requests
+from simian_army.features.resilience.procedures.periods import SETTLE, Condition, hold, watch
 from simian_army.features.resilience.procedures.survey import survey
 from simian_army.features.resilience.replica import NotApplicable, NotTested, Replica
 
@@ -97,7 +96,7 @@ class DependencyProcedure(Struct):
         # A probe may fail on purpose once the server is read-only, so that a restart replaces the connections.
         if restart and restart.cause == "probe" and failure.traits & Trait.RUNNING and not self.changes:
             period = replace(outage.period, ended=outage.last_period.ended, restart=restart)
-            first = replace(outage, probe_restart=explain_restart(attempt, period, restart.container))
+            first = replace(outage, probe_restart=_explain_restart(attempt, period, restart.container))
             yield first
             self.changes = (NoLivenessProbes(),)
             attempt, outage = yield from self._attempt(experiment, known, first)
@@ -113,7 +112,7 @@ class DependencyProcedure(Struct):
             elif "readiness-follows-dependency" not in known:
                 yield outage
                 outage = replace(
-                    outage, unready_without_requests=turns_unready_without_requests(attempt, outage.period)
+                    outage, unready_without_requests=_turns_unready_without_requests(attempt, outage.period)
                 )
         yield outage
 
@@ -226,3 +225,43 @@ def needs_refusal(failure: Failure, usage: Usage, plan: Plan) -> bool:
 def _describe(failure: Failure, experiment: Experiment, dependency: str) -> str:
     route = f" under requests to {experiment.routes[0]}" if failure.is_per_route and experiment.routes else ""
     return f"{dependency} {failure.activity}{route}"
+
+
+def _explain_restart(attempt: ExperimentAttempt, period: Period, container: str) -> ProbeRestart:
+    """Find out whether the failure alone causes a restart, or the load alone, or only both together."""
+    if not period.has_occupied_workers:
+        return ProbeRestart(container, period)
+    attempt.context.announce("finding out why the liveness probe failed")
+    seconds = max(attempt.probe_window, period.seconds)
+    replica = attempt.context.serve(attempt.usage.name)
+    with replica.waiting("a probe to fail under load alone", seconds):
+        load = hold(replica, attempt.step._replace(mode=FORWARD), seconds)
+    if load.restart:
+        replica = attempt.context.serve(attempt.usage.name)
+    quiet = _fail_without_requests(attempt, replica, seconds)
+    return ProbeRestart(container, period, without_requests=bool(quiet.restart), when_healthy=bool(load.restart))
+
+
+def _turns_unready_without_requests(attempt: ExperimentAttempt, period: Period) -> bool:
+    """Return whether the failure makes a fresh replica unready while no request occupies its workers."""
+    attempt.context.announce("finding out why the readiness probe failed")
+    seconds = attempt.probe_window + period.unready_after
+    replica = attempt.context.serve(attempt.usage.name, *attempt.changes)
+    quiet = _fail_without_requests(attempt, replica, seconds, lambda each: each.unready)
+    if quiet.restart:
+        raise NotTested(f"a second {attempt.context.nouns.replica} was restarted by a probe; run the test again")
+    return bool(quiet.unready)
+
+
+def _fail_without_requests(
+    attempt: ExperimentAttempt, replica: Replica, seconds: float, is_known: Condition | None = None
+) -> Period:
+    hold(replica, Step(), attempt.settings.request_timeout, lambda _: not replica.tick.waiting)
+    with replica.waiting("a probe to fail without requests", seconds):
+        period = hold(replica, Step(mode=attempt.failure.mode), seconds, is_known)
+    if period.restart and period.restart.cause != "probe":
+        raise NotTested(
+            f"a probe failed, and a second {attempt.context.nouns.replica} exited (code {period.restart.exit_code}) "
+            f"after {attempt.usage.label} began to {attempt.failure.verb}; look for a crash in the service's logs"
+        )
+    return period
