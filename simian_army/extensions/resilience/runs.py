@@ -14,27 +14,65 @@ from contextlib import suppress
 
 from msgspec import Struct, field
 
+from simian_army.core.backends import Ledger
 from simian_army.core.errors import SimianError, Yielded
-from simian_army.core.events import AuditEvent, HeldFault, Phase
+from simian_army.core.events import AuditEvent, HeldFault, Phase, target_name
 from simian_army.core.fault_events import subjects_data
 from simian_army.core.origin import cluster_of
+from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.findings import ChangeData
 from simian_army.core.payloads.results import ResilienceData
 from simian_army.core.reasons import Code, Reason
 from simian_army.core.resilience.model import ResilienceReport
 from simian_army.core.resilience.overlaps import ActiveFault
 from simian_army.core.resilience.request_plots import Plot
+from simian_army.core.subjects import is_other_cluster
 from simian_army.core.targets import owners_of
 from simian_army.core.threads import start_thread
 from simian_army.core.values import replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.model import CheckedFault
 from simian_army.extensions.attached import Attached
-from simian_army.extensions.resilience.fault_feed import FaultFeed
 from simian_army.results.resilience.history import WorkloadTests, read_tests
 
 FINISHED = Reason(Code.COMPLETED, "the tests have finished")
 OUT_OF_TIME = Reason(Code.TIME_OVER, "the tests have reached their time limit")
+
+
+class FaultFeed(Struct):
+    """Reads the faults in the ``cluster`` with this UID, and on other platforms.
+
+    A fault lasts from its intent until its recovery is judged.
+    """
+
+    ledger: Ledger
+    cluster: str
+    _read_to: int | None = None
+    _active: Sequence[AuditEvent] = ()
+
+    def read(self) -> list[ActiveFault]:
+        """Return the faults that have been active at any time since the previous successful call.
+
+        Raises:
+            LedgerError: the ledger cannot be read.
+        """
+        ledger = self.ledger
+        newest = ledger.last_seq()  # first, so that a fault that begins meanwhile is reported twice rather than never
+        active = [intent for intent, _ in (*ledger.open_faults(), *ledger.without_outcome())]
+        begun = () if self._read_to is None else ledger.query(phase=Phase.INTENDED, after=self._read_to)
+        # Merge the faults that were active at the previous call, have begun since, or are active now.
+        intents = {intent.seq: intent for intent in (*self._active, *begun, *active)}
+        self._read_to = newest
+        self._active = active
+        faults = map(self._fault_of, intents.values())
+        return [fault for fault in faults if fault]
+
+    def _fault_of(self, intent: AuditEvent) -> ActiveFault | None:
+        data = IntentData.of(intent)
+        if data.is_test or is_other_cluster(data.cluster, self.cluster):
+            return None
+        affects = (intent.target, data.group, *data.reached)
+        return ActiveFault(data.fault, target_name(intent), intent.run, affects, data.platform)
 
 
 class ResilienceRun(Struct):
