@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, TypedDict
 
 from msgspec import Struct, field
@@ -14,9 +14,8 @@ from simian_army.core.errors import Forbidden, PlatformError
 from simian_army.core.model import Json
 from simian_army.core.patterns import Scopes
 from simian_army.platforms.kubernetes.call_evidence import find_calls, find_cloud_calls
-from simian_army.platforms.kubernetes.facts import at
+from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.finder import Finder, make_target
-from simian_army.platforms.kubernetes.ingress_hosts import ingress_hosts
 from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT, CONFIGMAP, KINDS, RESOURCES, Kind
 from simian_army.platforms.kubernetes.metadata import Entry, Meta
 from simian_army.platforms.kubernetes.pod_settings import pod_settings, used_config_maps
@@ -30,6 +29,9 @@ INGRESS = RESOURCES["ingresses.networking.k8s.io"]
 NO_CONFIG_MAPS = "ConfigMaps were not searched for callers; set platforms.kubernetes.search_configmaps to true"
 NO_INGRESSES = "callers that use an Ingress host may be missing; grant permission to list ingresses"
 NO_ROLLOUTS = "callers that are Argo Rollouts may be missing; grant permission to get and list rollouts.argoproj.io"
+
+ACME_CHALLENGE = "/.well-known/acme-challenge/"
+"""cert-manager routes this path to a Service of its own while it renews a host's certificate."""
 
 
 class _Content(TypedDict, total=False):
@@ -90,6 +92,18 @@ def resolve_groups(finder: Finder, workloads: Collection[IndexedWorkload]) -> No
     owners.learn(workload.meta for workload in owned)
     for workload in owned:
         workload.group = make_target(workload.kind.name.lower(), workload.meta, owners.family(workload.meta)).group
+
+
+def ingress_hosts(ingresses: Iterable[tuple[str, Json]]) -> dict[str, ServiceName]:
+    """Return the hosts that are routed to only one Service, given each Ingress with its namespace."""
+    backends = defaultdict[str, set[ServiceName]](set)
+    for namespace, ingress in ingresses:
+        for rule in items_at(ingress, "spec.rules"):
+            if host := rule.get("host"):
+                # A `resource` backend has no Service, but still counts as another destination.
+                names = (at(backend, "service.name") or "" for backend in _backends(ingress, rule))
+                backends[host].update(ServiceName(namespace, name) for name in names)
+    return {host: services.pop() for host, services in backends.items() if len(services) == 1}
 
 
 class _IndexReader(Struct):
@@ -178,3 +192,17 @@ class _IndexReader(Struct):
 
 def _full_name(kind: Kind, meta: Meta) -> str:
     return f"{meta.namespace}/{kind.name}/{meta.name}"
+
+
+def _backends(ingress: Json, rule: Json) -> Iterator[Json]:
+    paths = items_at(rule, "http.paths")
+    for path in paths:
+        if not str(path.get("path")).startswith(ACME_CHALLENGE):
+            yield path.get("backend") or {}
+    default = at(ingress, "spec.defaultBackend")
+    if default and not any(map(_matches_everything, paths)):
+        yield default
+
+
+def _matches_everything(path: Json) -> bool:
+    return path.get("path", "/") in ("/", "/*") and path.get("pathType") != "Exact"
