@@ -22,8 +22,7 @@ from simian_army.report.model import (
     Section,
     Status,
 )
-from simian_army.report.pod_charts import events_by_pod, pod_chart, pod_text
-from simian_army.report.request_charts import failure_chart, seconds_of, time_chart
+from simian_army.report.run_charts import events_by_pod, failure_chart, pod_chart, pod_text, seconds_of, time_chart
 from simian_army.report.step_charts import day_axis, day_probes, step_chart, steps_of
 from simian_army.report.templating import render
 from simian_army.results.coverage import Coverage
