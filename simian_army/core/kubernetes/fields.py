@@ -1,4 +1,4 @@
-"""Read nested fields of Kubernetes objects, which may be missing or have an unexpected type."""
+"""Read nested fields of Kubernetes objects and other JSON, which may be missing or have an unexpected type."""
 
 from __future__ import annotations
 

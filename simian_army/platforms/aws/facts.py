@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec import field
 
+from simian_army.core.kubernetes.fields import at, items_at
 from simian_army.core.model import Json
 from simian_army.core.subjects import IMAGES, REVISION
 from simian_army.core.text import limited_texts, whole_number
@@ -120,27 +121,29 @@ def in_service(obj: Json) -> list[str]:
     """Return the IDs of the healthy, in-service instances in an Auto Scaling group."""
     return [
         str(member.get("InstanceId"))
-        for member in _members(obj)
+        for member in items_at(obj, "Instances")
         if member.get("LifecycleState") == IN_SERVICE and str(member.get("HealthStatus")).lower() == "healthy"
     ]
 
 
 def terminating(obj: Json) -> list[str]:
     """Return the IDs of the instances that an Auto Scaling group has taken out of service in order to terminate."""
-    states = {str(member.get("InstanceId")): str(member.get("LifecycleState")) for member in _members(obj)}
+    states = {str(member.get("InstanceId")): str(member.get("LifecycleState")) for member in items_at(obj, "Instances")}
     return [name for name, state in states.items() if state.startswith("Terminat")]
 
 
 def protected_from_scale_in(obj: Json) -> list[str]:
     """Return the IDs of the instances in an Auto Scaling group that have scale-in protection."""
-    return [str(member.get("InstanceId")) for member in _members(obj) if member.get("ProtectedFromScaleIn")]
+    return [
+        str(member.get("InstanceId")) for member in items_at(obj, "Instances") if member.get("ProtectedFromScaleIn")
+    ]
 
 
 def weights(obj: Json) -> dict[str, int]:
     """Return the weight of each healthy, in-service instance in an Auto Scaling group. The default weight is 1."""
     numbers = {
         str(member.get("InstanceId")): whole_number(str(member.get("WeightedCapacity") or 1))
-        for member in _members(obj)
+        for member in items_at(obj, "Instances")
     }
     return {name: 1 if (number := numbers[name]) is None else number for name in in_service(obj)}
 
@@ -150,16 +153,13 @@ def changing_members(obj: Json) -> list[str]:
 
     Return a sorted list of messages such as ``i-0a1b is Pending:Wait``.
     """
-    members = [(member.get("InstanceId"), member.get("LifecycleState")) for member in _members(obj)]
+    members = [(member.get("InstanceId"), member.get("LifecycleState")) for member in items_at(obj, "Instances")]
     return sorted(f"{name} is {state}" for name, state in members if state != IN_SERVICE)
 
 
 def suspended(obj: Json) -> list[str]:
     """Return the sorted names of an Auto Scaling group's suspended processes, such as ``Launch``."""
-    processes = obj.get("SuspendedProcesses")
-    if not isinstance(processes, list):
-        return []
-    names = [process.get("ProcessName") for process in processes if isinstance(process, dict)]
+    names = [process.get("ProcessName") for process in items_at(obj, "SuspendedProcesses")]
     return sorted(name for name in names if isinstance(name, str))
 
 
@@ -175,19 +175,6 @@ def born(text: Any) -> datetime:
     if moment is None or moment.tzinfo is None:
         raise ValueError(f"{text!r} is not a valid timestamp")
     return moment.astimezone(UTC)
-
-
-def at(obj: Json, path: str) -> Any:
-    """Return the value at a dotted path; None if there is none."""
-    value: Any = obj
-    for part in path.split("."):
-        value = value.get(part) if isinstance(value, dict) else None
-    return value
-
-
-def _members(obj: Json) -> list[dict[str, Any]]:
-    found = obj.get("Instances")
-    return [member for member in found if isinstance(member, dict)] if isinstance(found, list) else []
 
 
 def _parse(raw: Any, name: str, created: str, required: tuple[str, ...]) -> dict[str, Any]:

@@ -13,6 +13,7 @@ from simian_army.core import marks
 from simian_army.core.clock import Clock, SystemClock, is_fresh, read_clocks
 from simian_army.core.cloud_problems import CloudProblems
 from simian_army.core.errors import Gone, PlatformError, SimianError, Unknown
+from simian_army.core.kubernetes.fields import at
 from simian_army.core.log import warn
 from simian_army.core.model import Evidence, Health, Identity, Json, Mark, Selector, Target
 from simian_army.core.older_names import with_older_names
@@ -189,7 +190,7 @@ class Aws(Value):
     def stop(self, target: Target) -> str:
         region_client, arn = self._locate(target)
         stopping = region_client.act("ec2", "StopInstances", InstanceIds=[arn.name]).get("StoppingInstances")
-        before = facts.at(stopping[0], "PreviousState.Name") if isinstance(stopping, list) and stopping else None
+        before = at(stopping[0], "PreviousState.Name") if isinstance(stopping, list) and stopping else None
         if not isinstance(before, str):
             raise Unknown(f"{target}: ec2:StopInstances returned no previous state; the instance may be stopping")
         self._wait_until(target, lambda obj: facts.state(obj) != "running")
@@ -217,7 +218,7 @@ class Aws(Value):
         answer = region_client.read(
             "ec2", "DescribeInstanceAttribute", InstanceId=arn.name, Attribute="disableApiTermination"
         )
-        return facts.at(answer, "DisableApiTermination.Value") is not False
+        return at(answer, "DisableApiTermination.Value") is not False
 
     def ecs_hosts(self, instances: Sequence[Target]) -> Mapping[str, str]:
         return find_ecs_hosts(self.region(instances[0]), instances) if instances else {}

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
 from simian_army.core.errors import Refused
+from simian_army.core.kubernetes.fields import at
 from simian_army.core.model import Json, Target
 from simian_army.core.ports.aws import AwsRegion
 from simian_army.core.values import Value
@@ -79,7 +80,7 @@ def _nodes(region: AwsRegion, target: Target, cluster: Json) -> Members:
 
 
 def _targets(region: AwsRegion, target: Target, balancer: Json) -> Iterator[Members]:
-    if (state := facts.at(balancer, "State.Code")) != "active":
+    if (state := at(balancer, "State.Code")) != "active":
         raise Refused(f"{target}: the load balancer's state is {state}; wait until it is active")
     if balancer.get("Type") == "application":
         _expect_no_balancer_in_front(region, target)
@@ -112,7 +113,7 @@ def _expect_no_balancer_in_front(region: AwsRegion, target: Target) -> None:
 
 def _zones_of_targets(region: AwsRegion, group: Json, targets: Sequence[Json]) -> list[str | None]:
     if group.get("TargetType") == "ip":
-        return [facts.at(target, "Target.AvailabilityZone") for target in targets]
+        return [at(target, "Target.AvailabilityZone") for target in targets]
     zones = _zones_of_instances(region, "instance-id", sorted(set(map(id_of, targets))))
     return [zones.get(id_of(target)) for target in targets]
 
@@ -131,7 +132,5 @@ def _zones_of_instances(region: AwsRegion, field: str, values: Sequence[str]) ->
         for reservation in region.each(
             "ec2", "DescribeInstances", "Reservations", Filters=wanted, **facts.INCLUDE_MANAGED
         ):
-            zones |= {
-                each["InstanceId"]: facts.at(each, "Placement.AvailabilityZone") for each in reservation["Instances"]
-            }
+            zones |= {each["InstanceId"]: at(each, "Placement.AvailabilityZone") for each in reservation["Instances"]}
     return zones

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, TypeAlias
 
 from simian_army.core.errors import Gone, PlatformError
+from simian_army.core.kubernetes.fields import at
 from simian_army.core.model import Json, Level, Selector, Target
 from simian_army.core.ports.aws import addresses_of_aws
 from simian_army.core.targets import HOSTS, STAYS_UP
@@ -199,7 +200,7 @@ class _Reach(Value):
             wanted = {"Filters": [{"Name": "subnet-id", "Values": names}], **INCLUDE_MANAGED}
             for obj in self.client.each("ec2", "DescribeNetworkInterfaces", "NetworkInterfaces", **wanted):
                 uses[obj["SubnetId"]].append(obj)
-        ids = sorted({facts.at(obj, "Attachment.InstanceId") or "" for each in uses.values() for obj in each} - {""})
+        ids = sorted({at(obj, "Attachment.InstanceId") or "" for each in uses.values() for obj in each} - {""})
         read = [each for part in parts(ids) for each in self._read_instances([{"Name": "instance-id", "Values": part}])]
         instances = {each.name: each for each, _ in read}
         return [(each, list(self._riders(uses[each.name], instances))) for each, _ in found]
@@ -210,7 +211,7 @@ class _Reach(Value):
 
     def _riders(self, uses: Iterable[Obj], instances: Mapping[str, Target]) -> Iterator[Target]:
         for obj in uses:
-            name = facts.at(obj, "Attachment.InstanceId")
+            name = at(obj, "Attachment.InstanceId")
             if name and name not in instances:  # owned by another account, so it cannot opt in
                 yield self._of_ec2("instance", name, [])
             elif name and instances[name].facts["state"] in EXISTING:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from simian_army.core.errors import Gone
 from simian_army.core.grouping import group_by
+from simian_army.core.kubernetes.fields import at
 from simian_army.core.model import Health, Json, Selector, Target
 from simian_army.core.targets import ENDPOINTS, HOSTS, PLACES
 from simian_army.platforms.aws import facts
@@ -147,7 +148,7 @@ def hosts_of(*described: Json) -> list[str]:
     found = (
         host
         for each in described
-        for host in (each.get("Endpoint"), facts.at(each, "Endpoint.Address"), *(each.get("CustomEndpoints") or ()))
+        for host in (each.get("Endpoint"), at(each, "Endpoint.Address"), *(each.get("CustomEndpoints") or ()))
     )
     return list(dict.fromkeys(host.lower() for host in found if isinstance(host, str)))
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from simian_army.core.errors import Gone
+from simian_army.core.kubernetes.fields import at
 from simian_army.core.model import Health, Json, Selector, Target
 from simian_army.core.patterns import matches_patterns
 from simian_army.core.ports.aws import AwsRegion
@@ -146,12 +147,12 @@ def targets_of(region: AwsRegion, group: Json) -> list[Obj]:
 
 def id_of(target: Json) -> str:
     """Return the ID of a load balancer target, which is an instance ID, an IP address or an ARN."""
-    return str(facts.at(target, "Target.Id"))
+    return str(at(target, "Target.Id"))
 
 
 def state_of(target: Json) -> str:
     """Return a load balancer target's health state, such as ``healthy`` or ``draining``."""
-    return str(facts.at(target, "TargetHealth.State"))
+    return str(at(target, "TargetHealth.State"))
 
 
 def is_ailing(target: Json) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from simian_army.core.kubernetes.fields import at
 from simian_army.core.model import Level, Selector, Target
 from simian_army.platforms.aws import ecs, facts
 from simian_army.platforms.aws.facts import Obj
@@ -44,7 +45,7 @@ class Services(Resources):
 
     def _target(self, cluster: ecs.Cluster, top: Level, obj: Obj) -> Target:
         networks = obj.get("taskSets") or [obj]
-        subnets = (facts.at(each, "networkConfiguration.awsvpcConfiguration.subnets") or () for each in networks)
+        subnets = (at(each, "networkConfiguration.awsvpcConfiguration.subnets") or () for each in networks)
         return Target(
             platform="aws",
             kind=self.kind,
@@ -58,6 +59,6 @@ class Services(Resources):
             facts={
                 **ecs.service_facts(obj),
                 "subnets": sorted({subnet for some in subnets for subnet in some}),
-                "maximumPercent": facts.at(obj, "deploymentConfiguration.maximumPercent"),
+                "maximumPercent": at(obj, "deploymentConfiguration.maximumPercent"),
             },
         )
