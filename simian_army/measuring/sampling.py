@@ -118,6 +118,7 @@ class SteadyStateRecord(Struct):
         problem = self.add_sample("before", targets)
         if problem or not isinstance(self.measure, SendsRequests):
             return problem
+        run_all_probes = self.measure
         self.measure, sources = self.measure.split()
         clock = self.event_factory.clock
         streams = [self.stream_type(source, clock) for source in sources]
@@ -131,9 +132,12 @@ class SteadyStateRecord(Struct):
                     "the request rate was lowered because requests were already failing before the fault: "
                     f"{stream.last_failure}"
                 )
-        if any(stream.slowed for stream in streams):
-            clock.wait(threading.Event(), EVERY)  # let the server work off its backlog
-        return NO_REASON
+        if not any(stream.slowed for stream in streams):
+            return NO_REASON
+
+        clock.wait(threading.Event(), EVERY)  # let the server work off its backlog
+        details = [each.detail for each in run_all_probes(targets) if each.sample.fine is False and not each.tolerated]
+        return Reason(Code.STEADY_STATE_BROKEN, ALREADY_FAILING.format("; ".join(details))) if details else NO_REASON
 
     def add_traffic(self, target: Target, sources: Iterable[RequestSource]) -> list[Reason]:
         """Start sending requests to the Services that a fault affects.
@@ -430,7 +434,8 @@ class SteadyStateRecord(Struct):
         slowest = max((times.p50 for stream in list(self.streams.values()) if (times := stream.baseline)), default=0.0)
         seconds = min(slowest / 1000, LONGEST_RAMP_UP)
         self.speed_up(seconds + AFTER)
-        self.event_factory.clock.wait(threading.Event(), seconds)
+        for _ in range(10):  # a stalled process sends nothing, so a stall must not use up the whole wait
+            self.event_factory.clock.wait(threading.Event(), seconds / 10)
 
     def follow_slow_routes(self) -> None:
         """Keep measuring each route that is still slow, while clients may not have noticed a fault's revert."""
