@@ -47,9 +47,10 @@ from simian_army.results.failures import FailureLog
 from simian_army.results.faults import fault_result
 from simian_army.results.model import Result, ResultKind, sentence
 from simian_army.results.outcomes import workload_results
-from simian_army.results.record import RunRecord, read_record
+from simian_army.results.record import FaultRecord, RunRecord, read_record
 from simian_army.results.resilience.closing import Unsettled, experiments_of, settle
 from simian_army.results.resilience.result import report_result
+from simian_army.results.running import current_wait
 
 NOT_YET = "not yet"
 
@@ -163,7 +164,7 @@ def read_period(  # noqa: PLR0913 - the last two are optional
     came_back = (*same_causes(causes, since), *same_failures(ledger, causes, since, until, cluster))
     tested: dict[str, WorkloadTests] = {}
     by_week = Counter[tuple[date, str]]()
-    for found in merge(_fault_results(ledger, since), _test_results(ledger, since), key=attrgetter("at")):
+    for found in merge(_fault_results(ledger, since, until), _test_results(ledger, since), key=attrgetter("at")):
         workload = tested.setdefault(name_with_cluster(found.name, found.cluster, cluster), WorkloadTests(found))
         workload.add(found, tuple(causes.get(found.run, ())))
         by_week[_monday(found.at), found.result.kind] += 1
@@ -233,8 +234,8 @@ def _status(report: PeriodReport, *, is_complete: bool) -> Status:
     return "inconclusive" if report.status == "passed" and not is_complete else report.status
 
 
-def _fault_results(ledger: SqlLedger, since: datetime) -> Iterator[TestedFault]:
-    """Yield each fault that began at or after ``since``, together with its result, oldest first."""
+def _fault_results(ledger: SqlLedger, since: datetime, now: datetime) -> Iterator[TestedFault]:
+    """Yield each fault that began at or after ``since``, with its result, oldest first. Skip running faults."""
     attempts = [attempt for attempt in ledger.attempts(since) if attempt.at >= since and not attempt.is_restart]
     failures = defaultdict[str, FailureLog](partial(FailureLog.of, ledger))  # by cluster
     for first in range(0, len(attempts), AT_ONCE):
@@ -242,7 +243,7 @@ def _fault_results(ledger: SqlLedger, since: datetime) -> Iterator[TestedFault]:
         runs, intents = _read_runs(ledger, {attempt.run for attempt in some})
         for attempt in some:
             fault = runs[attempt.run].faults.get(attempt.target)  # a harmful rollout has no fault
-            if fault and fault.end_phase != Phase.DENIED:
+            if fault and fault.end_phase != Phase.DENIED and not _awaits_result(fault, runs[attempt.run], now):
                 intent = intents[attempt.run, attempt.target]
                 name = attempt.group or attempt.name or attempt.target
                 about = attempt.run, attempt.at, attempt.kind, name, attempt.cluster
@@ -251,6 +252,10 @@ def _fault_results(ledger: SqlLedger, since: datetime) -> Iterator[TestedFault]:
                     failures[attempt.cluster].add(fault.judged, workload_results(fault.judged))
                 still_open = () if tested.result.kind == "failed" else failures[attempt.cluster]
                 yield replace(tested, still_open=frozenset(failure.judged.run for failure in still_open))
+
+
+def _awaits_result(fault: FaultRecord, run: RunRecord, now: datetime) -> bool:
+    return not fault.over and current_wait(run, now) is not None and fault_result(fault).kind != "failed"
 
 
 def _test_results(ledger: SqlLedger, since: datetime) -> Iterator[TestedFault]:

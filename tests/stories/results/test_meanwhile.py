@@ -249,6 +249,7 @@ def test_report_calls_a_run_inconclusive_only_once_no_process_continues_it(shop)
         report = run_simian("report", run, cwd=shop.folder).stdout
         assert "**Running.**" in report
         assert "inconclusive" not in report.lower()
+        assert "pod-evict: inconclusive" not in run_simian("report", "--since", "1h", cwd=shop.folder).stdout
 
     assert "**Inconclusive.**" in run_simian("report", run, cwd=shop.folder).stdout
 
