@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
 
 EVERY = 2.0
-"""Seconds between checks of the configuration file for changes."""
+"""Seconds between checks of the configuration file for changes. An edit may restrict faults, so it must apply soon."""
 
 
 @dataclass(slots=True)

@@ -151,6 +151,7 @@ def _check_zones(target: Target, patterns: tuple[str, ...]) -> Decision:
     if not zones:
         state = "the target's zone is unknown" if zones is None else "the target has no zone"
         return Decision(ZONE, allowed=False, reason=f"{state}, so the target is not in {segment}", fix=FIX)
+    # An Auto Scaling group can span several zones. All of them must match, because a fault may affect any of them.
     outside = [zone for zone in zones if not matches_patterns(zone, patterns)]
     if outside:
         subject = f"zone {outside[0]} is" if len(outside) == 1 else f"zones {', '.join(outside)} are"

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.annotations import ApprovalAnnotations
 
 POLL_INTERVAL = 2.0
-"""Seconds between checks for approvals."""
+"""Seconds between checks for approvals. A user is waiting for the fault, but each check reads the ledger."""
 
 GUARD = "approval"
 """The guard name to record when a fault is denied because it was not approved in time.

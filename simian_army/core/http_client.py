@@ -34,6 +34,8 @@ from simian_army.core.text import DEFAULT_PORTS, one_line, split_url
 from simian_army.core.values import Value
 
 MAX_REDIRECTS = 10
+"""The limit ends a redirect loop. A real download needs only a few redirects."""
+
 REDIRECTS = (301, 302, 303, 307, 308)
 
 _CHUNK = 1 << 16

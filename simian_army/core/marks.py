@@ -50,7 +50,11 @@ The mark is the label and annotation that a fault puts on the objects it changes
 """
 
 MAX_BYTES = 8192
-"""The maximum size of a serialised mark."""
+"""The maximum size of a serialised mark.
+
+A mark shares Kubernetes' limit of 256 KiB with its target's other annotations. Tenants can write that annotation too,
+so longer text is not even parsed.
+"""
 
 _FIELDS = {"fleet": str, "run": str, "kind": str, "deadline": str, "undo": dict, "mac": str}
 

@@ -16,7 +16,10 @@ SHOWN = 60
 """The maximum number of characters shown from untrusted text."""
 
 MAX_LENGTH = 10_000
-"""The maximum number of characters in an input such as a query, selector, cron expression, label or annotation."""
+"""The maximum number of characters in an input such as a query, selector, cron expression, label or annotation.
+
+Tenants write some of these inputs, so the time that it takes to parse one must be bounded.
+"""
 
 MAX_NAME = 253
 """The maximum length of a Kubernetes object's name."""

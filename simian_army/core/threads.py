@@ -19,7 +19,10 @@ from simian_army.core.clock import Clock
 from simian_army.core.errors import PluginError
 
 LIMIT = 5.0
-"""The default timeout for a call made through ``TimeLimited``, in seconds."""
+"""The default timeout for a call made through ``TimeLimited``, in seconds.
+
+A third-party guard has time for a network request, but one that hangs holds up a run only briefly.
+"""
 
 IDLE = 10.0
 """Seconds after which an idle thread exits."""

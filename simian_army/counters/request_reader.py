@@ -17,7 +17,10 @@ from simian_army.platforms.probe_server import ProbeServer
 from simian_army.platforms.prometheus_series import Series
 
 HISTORY = 3600.0
-"""The seconds before a fault that are read for its baseline."""
+"""The seconds before a fault that are read for its baseline.
+
+A much shorter history would miss errors that recur every few minutes, and a longer one has more samples to read.
+"""
 
 MOST_SAMPLES = 80_000
 """The samples that one Service's history may have, which bounds the memory and the time for a read.

@@ -23,7 +23,11 @@ BEGUN = timedelta(seconds=1)
 """The simulated delay between a run's scheduled time and its faults. Real faults also take a moment to start."""
 
 WHOLE = timedelta(minutes=1)
-"""How long the forecast assumes that a group, such as a workload, takes to recover from a fault."""
+"""How long the forecast assumes that a group, such as a workload, takes to recover from a fault.
+
+The real time is not known in advance. If recovery were instant, the forecast would show faults that the guards deny
+while a group is still recovering.
+"""
 
 
 class SimulatedFault(Struct):

@@ -16,7 +16,11 @@ NAMESPACES = "/netns"
 """Where the injector pod mounts the node's folder of network namespaces."""
 
 LEASE = 5.0
-"""The kernel ends the fault this many seconds after the injector last renewed it."""
+"""The kernel ends the fault this many seconds after the injector last renewed it.
+
+The lease is renewed every second, so a brief stall does not end the fault. With a longer lease, the fault would
+outlast a frozen injector for longer.
+"""
 
 LONGEST_SECONDS = 3000
 """The longest fault. It leaves time to start and to clean up, since the admission policy limits a pod to an hour."""

@@ -28,7 +28,11 @@ from simian_army.measuring import sampling
 from simian_army.results.measurements import JUDGE, Answer, ProbeConclusion, Sample, Stage, SteadyStateResult
 
 BEFORE = 60
-"""The number of pre-fault samples used to check that the affected and control groups normally behave alike."""
+"""The number of pre-fault samples used to check that the affected and control groups normally behave alike.
+
+They also show how strongly neighbouring samples are correlated, which a short series cannot. More samples would need a
+longer history from the same pods or instances.
+"""
 
 RESULTS: dict[Verdict, SteadyStateResult] = {"pass": "held", "fail": "broken", "inconclusive": "inconclusive"}
 

@@ -26,7 +26,11 @@ A comparison can also stop because data is missing or the control group is degra
 
 
 FATAL = 3.0
-"""If a metric worsens by more than this factor, the comparison fails regardless of the other metrics."""
+"""If a metric worsens by more than this factor, the comparison fails regardless of the other metrics.
+
+Among many metrics, one severe regression hardly lowers the score. A factor close to the usual thresholds would make the
+score pointless, because any failing metric would then decide alone.
+"""
 
 
 class Metric(Value):

@@ -34,7 +34,11 @@ from simian_army.ledger.postgres_tls import connect_with_intermediate_cas
 from simian_army.ledger.url import DatabaseUrl
 
 TIMEOUT = 4.5
-"""The timeout for a database call, in seconds. A bulk read times out only if the server is silent for this long."""
+"""The timeout for a database call, in seconds. A bulk read times out only if the server is silent for this long.
+
+Without it, a call to an unreachable server could block until TCP gives up, which takes minutes. A much shorter timeout
+would make a busy database look unavailable, and no fault starts without the ledger.
+"""
 
 _CHECK_INTERVAL = 0.1  # seconds between two checks of the time limit while the server is silent
 _CONNECT_OPTIONS = {

@@ -18,7 +18,7 @@ from simian_army.core.text import one_line
 from simian_army.core.values import Value
 
 LIMIT = 1 << 20
-"""The default maximum size of a response body, in bytes."""
+"""The default maximum size of a response body, in bytes. The body is held in memory, and a probe needs little data."""
 
 SHOWN = 200
 """The maximum number of characters of a server's response to show in a message."""

@@ -47,7 +47,11 @@ TESTS = (STARTUP, SHUTDOWN, DEPENDENCY)
 """The coverage columns for the tests that `simian test` runs. They come before the columns for faults."""
 
 MAX_AGE = timedelta(days=30)
-"""The age at which a result becomes outdated."""
+"""The age at which a result becomes outdated.
+
+A workload's dependencies and traffic change even if its revision does not, so a pass cannot count forever. A month
+spans several runs of a weekly monkey, so one missed run does not outdate a result.
+"""
 
 ROLLOUT_FAULTS = frozenset({"rollout-restart"})
 """The fault kinds whose injection gives the workload a new revision.

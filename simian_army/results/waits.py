@@ -133,6 +133,8 @@ def _wait(state: State, intent: AuditEvent) -> ReleaseWait:
 
 def _of_record(held: HeldFault) -> ReleaseWait:
     fault = held.fault
+    # Unlike the ledger, the watchdog's records omit workloads that need no recovery, such as those on a cordoned node.
+    # A cordon therefore blocks their releases only if it is in the ledger.
     groups = _distinct(fault.target.group, *fault.groups)
     return ReleaseWait("recorded", held.run.id, fault.kind, fault.target, groups, held.end)
 

@@ -38,7 +38,10 @@ from simian_army.judge.two_releases import Compared
 from simian_army.judge.words import WORST_FIRST
 
 AT_ONCE = 4
-"""The maximum number of concurrent requests per comparison. Identical requests share one result."""
+"""The maximum number of concurrent requests per comparison. Identical requests share one result.
+
+Each distinct request takes a thread and queries the metrics server, so a burst could overload that server or the agent.
+"""
 
 LISTED = 20
 """The maximum number of metrics in a response. The metrics with the worst results are listed first."""

@@ -32,10 +32,16 @@ MAX_CONNECTIONS = 128
 """The connection limit. When it is exceeded, the client with the most connections loses its oldest one."""
 
 MAX_REQUEST = 16 << 10
-"""The request size limit in bytes. It applies separately to the headers and the body."""
+"""The request size limit in bytes. It applies separately to the headers and the body.
+
+Webhook payloads and the console's forms are small, and every open connection may hold this much in memory.
+"""
 
 SEND_WITHIN = 6.0
-"""The time limit in seconds for a client to send its headers. The same limit then applies to the body."""
+"""The time limit in seconds for a client to send its headers. The same limit then applies to the body.
+
+A working client sends its request immediately. Idle or slow ones would otherwise use up ``MAX_CONNECTIONS``.
+"""
 
 HEADERS = [("Connection", "close"), ("Cache-Control", "no-store"), ("X-Content-Type-Options", "nosniff")]
 """The headers sent with every response.

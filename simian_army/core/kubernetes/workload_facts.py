@@ -88,7 +88,11 @@ HISTORY = "history"
 """The key in ``Target.facts`` for a workload's fault ``History``. The engine fills it in from the ledger."""
 
 HISTORY_DAYS = 180
-"""How many days to look back in the ledger for a workload's faults and resilience tests."""
+"""How many days to look back in the ledger for a workload's faults and resilience tests.
+
+A conformity run reads the whole period, so a longer one is slower. With a much shorter one, a rarely tested workload
+would have too few recovery times to show a trend.
+"""
 
 SOURCES = {
     BUDGETS: "PodDisruptionBudgets",

@@ -6,7 +6,8 @@ from collections.abc import Iterable
 
 from simian_army.core.values import Value
 
-# The most buckets for a route, routes in a plot, and plots in a report.
+# The most buckets for a route, routes in a plot, and plots in a report. Plots are stored in the ledger, which is
+# permanent, so their size must not grow with the length of a test or with its routes and dependencies.
 MAX_BUCKETS = 60
 MAX_ROUTES = 6
 MAX_PLOTS = 48

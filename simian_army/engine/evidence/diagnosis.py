@@ -18,7 +18,10 @@ MAX_PODS = 3
 """How many pods, and how many containers of each, are stored for one workload. Its pods usually fail alike."""
 
 TIME_LIMIT = 5.0
-"""The seconds for which a failure's outcome waits for Events."""
+"""The seconds for which a failure's outcome waits for Events.
+
+Events help to explain the failure, but a slow API server must not keep it from being reported.
+"""
 
 UNREAD = "the Kubernetes Events that may explain the failure"
 

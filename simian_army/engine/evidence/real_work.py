@@ -38,7 +38,10 @@ from simian_army.results.real_work_notes import describe_counts
 from simian_army.results.record import read_record
 
 FIRST_READS = 10.0
-"""The seconds for finding a fault's Services and reading each one once, however many there are."""
+"""The seconds for finding a fault's Services and reading each one once, however many there are.
+
+A fault can affect many Services, so separate time limits could add up to minutes if Prometheus is slow.
+"""
 
 LAST_READ = 6.0
 """The seconds for the read that follows the wait for a scrape. The read's own timeout is at most 5 s."""
@@ -52,7 +55,10 @@ RETRY_AFTER = 5.0
 LOOK_EVERY = 0.2  # seconds between checks of whether a read is due
 
 AT_ONCE = 8
-"""The most reads that all faults together send to Prometheus at the same time."""
+"""The most reads that all faults together send to Prometheus at the same time.
+
+A read covers up to an hour of raw samples, so reading all of a zone's Services together could overload the server.
+"""
 
 UNREAD = "real requests and workers' progress: the run finished before they could be read"
 """Names no error, because a GameDay object's result must reveal nothing about other namespaces."""

@@ -25,7 +25,7 @@ SHELL = ("/bin/sh", "-c")
 SPARE_SECONDS = 5
 """How many seconds the hog pod may keep running after the fault's planned end.
 
-Kubernetes then stops the pod, even if the agent is down.
+Kubernetes then stops the pod, even if the agent is down. The margin lets a running agent remove the pod first.
 """
 
 SHELL_MEMORY = 32

@@ -145,6 +145,7 @@ def _proof(fault: Fault, result: str, proxy: Json | None) -> Evidence:
 
 
 def _gone(fault: Fault) -> Evidence:
+    """Report the fault as ended. Toxiproxy stores its proxies and toxics in memory, so a restart removes them."""
     detail = (
         "nothing to revert: the proxy no longer exists. It may have been lost in a toxiproxy restart; if so, clients "
         "cannot connect until the proxy is recreated"

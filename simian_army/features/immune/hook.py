@@ -19,7 +19,11 @@ from simian_army.platforms.probe_server import ProbeServer
 EVENT_TYPE = "simian-army-revert"
 
 RETRY_DELAYS = (1.0, 5.0)
-"""The delay before each retry of the webhook request, in seconds."""
+"""The delay before each retry of the webhook request, in seconds.
+
+The retries cover only a brief error. The failed release is still running, so users must soon learn that they have to
+roll it back manually.
+"""
 
 _BUSY = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
 

@@ -22,7 +22,11 @@ from simian_army.safety.opt_in import find_opt_out
 from simian_army.safety.protected import protection
 
 GROUPS_EVERY = 300.0
-"""How long to cache the set of workloads that a monkey may target, in seconds."""
+"""How long to cache the set of workloads that a monkey may target, in seconds.
+
+A refresh lists and screens all of the monkey's targets, which is too much work for every check. As a result, the
+monkey's steady state may take this long to apply to a new workload.
+"""
 
 _CANNOT_START = ("CrashLoopBackOff", "ImagePullBackOff", "InvalidImageName", "CreateContainerConfigError")
 

@@ -81,6 +81,7 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
         is_known = any((entry.new, entry.old) == (new, old) for entry in history.entries)
         return Names(new, old, (AGAIN,) if is_known else ())
     last = history.entries[-1] if history.entries else None
+    # Flagger's hooks, for example, do not report whether a release was promoted, so assume that one that passed was.
     has_stayed = last is not None and (last.verdict == "pass" or last.new in (*history.good, previous))
     new = release or _numbered(history, last if is_repeated or not has_stayed else None)
     notes = () if release else (_why_numbered(groups[0], new, last, is_repeated=is_repeated),)

@@ -21,7 +21,10 @@ Samples: TypeAlias = Iterable[tuple[float, float]]
 ROUNDING = 1e-6
 
 MOST = 5000
-"""The maximum number of metrics in one comparison."""
+"""The maximum number of metrics in one comparison.
+
+Each metric is held in memory and tested separately, so a query with a high-cardinality label is rejected instead.
+"""
 
 _BY = re.compile(r"\bby\s*\(([^)]*)\)")
 

@@ -26,8 +26,8 @@ from simian_army.results.outcome_explanations import explain_for_owner, kind_for
 from simian_army.results.record import MAY_NAME_BYSTANDERS
 
 MAX_WAITING = 100  # notifications; later ones are dropped, because the first are the most informative
-RETRY_DELAYS = (1.0, 5.0, 25.0)  # seconds before each retry
-GRACE = 5.0  # seconds to flush a notifier's queue on exit
+RETRY_DELAYS = (1.0, 5.0, 25.0)  # seconds before each retry; more retries would hold up the rest of the queue
+GRACE = 5.0  # seconds to flush a notifier's queue on exit; a hung notifier must not keep the process running
 IDLE_WAIT = 60.0  # seconds after which an idle thread checks its queue again
 
 FOR_CALLERS = frozenset({Phase.INTENDED, Phase.INJECTED, Phase.REVERTED, Phase.CLOSED, Phase.STUCK, Phase.UNKNOWN})

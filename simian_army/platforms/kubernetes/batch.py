@@ -28,7 +28,10 @@ SENDING = 10.0
 """The time limit for sending a batch of patches, in seconds. Unsent patches are left for the caller's next attempt."""
 
 EVICTING = 120.0
-"""The time limit for sending a batch of evictions, in seconds. Any remaining pods are not evicted."""
+"""The time limit for sending a batch of evictions, in seconds. Any remaining pods are not evicted.
+
+The guards checked the pods before the first eviction, and their decision becomes outdated while a slow batch is sent.
+"""
 
 T = TypeVar("T")
 U = TypeVar("U")

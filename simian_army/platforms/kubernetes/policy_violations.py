@@ -21,7 +21,10 @@ from simian_army.platforms.kubernetes.policy_reports import MANAGED_BY, SOURCE, 
 from simian_army.platforms.kubernetes.request import Call
 
 KEPT = 30.0
-"""How long responses are cached, in seconds."""
+"""How long responses are cached, in seconds.
+
+The cache lets a run's targets share one read of the reports, but a new violation goes unnoticed until it expires.
+"""
 
 PAGE = 100  # reports per page; a scanner's report may have hundreds of results
 

@@ -19,7 +19,7 @@ from simian_army.platforms.kubernetes.pod_states import parse_time, short_messag
 from simian_army.platforms.kubernetes.request import Call
 
 MAX_EVENTS = 5
-"""How many Events are stored for one pod."""
+"""How many Events are stored for one pod. The ledger is permanent, so it gets only the latest few."""
 
 # Only these messages are stored. Others can quote a probe, a lifecycle hook or a container's command.
 _SAFE_REASONS = (

@@ -25,7 +25,8 @@ from simian_army.platforms.kubernetes.request import Call
 KEPT = 30.0
 """How long to cache the Services that back webhooks and aggregated APIs, in seconds.
 
-The cache includes each Service's pod selector.
+The cache includes each Service's pod selector. It saves several cluster-wide lists for each target, but a new webhook
+goes unnoticed until it expires.
 """
 
 PAGE = 100  # objects; one CustomResourceDefinition may have 1 MiB

@@ -22,7 +22,11 @@ from simian_army.recovery.watchdog.store import RecordsError, RecordStore
 from simian_army.results.revert_failures import RevertFailure
 
 HEARTBEAT_TIMEOUT = 10.0
-"""The watchdog is considered dead if it sends no heartbeat for this many seconds."""
+"""The watchdog is considered dead if it sends no heartbeat for this many seconds.
+
+The agent then reverts all faults, so one late heartbeat must not be enough; they are sent every 1 to 2 s. A longer
+timeout would leave faults active for longer without a watchdog.
+"""
 
 START_TIMEOUT = 60.0
 """Seconds allowed for a watchdog to start and acknowledge a record. Starting is slow on a busy machine."""

@@ -33,7 +33,11 @@ HEAD_START = 1.5
 """Seconds that the watchdog waits after a deadline, so that the agent normally reverts the fault first."""
 
 AGENT_TIMEOUT = 60.0
-"""If no agent sends a heartbeat for this many seconds, the watchdog reverts every fault."""
+"""If no agent sends a heartbeat for this many seconds, the watchdog reverts every fault.
+
+This leaves time for an agent to restart, or for another one to take over the leader lease, which usually lasts 15 s. It
+should not be much longer, because no agent checks the faults' probes in the meantime.
+"""
 
 # The initial and the maximum delay between revert attempts, in seconds.
 FIRST_RETRY = 0.5

@@ -16,7 +16,10 @@ RouteEffect: TypeAlias = Literal["hangs", "fails", "slows down", "recovers", "wo
 Startup: TypeAlias = Literal["cannot restart", "starts"]
 
 SLOWER = 1.0
-"""The seconds by which a successful request must exceed its usual latency to count as slowed down."""
+"""The seconds by which a successful request must exceed its usual latency to count as slowed down.
+
+A much smaller difference could be noise on a busy machine.
+"""
 
 MAX_OTHERS = 8
 """The most further columns in a published summary, which is untrusted. It leaves room for later kinds of failure."""

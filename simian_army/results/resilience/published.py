@@ -32,7 +32,11 @@ from simian_army.results.resilience.dependency_effects import Effects, effects_o
 ANNOTATION = "simian-army/test-summary"
 
 MAX_SIZE = 8000
-"""The maximum number of characters in the annotation."""
+"""The maximum number of characters in the annotation.
+
+The annotation enlarges the workload for every client that lists it, and shares Kubernetes' limit of 256 KiB with the
+workload's other annotations. With a smaller limit, more results would have to be left out.
+"""
 
 MAX_TESTS = 24
 MAX_WEAKNESSES = 20

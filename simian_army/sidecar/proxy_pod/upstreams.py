@@ -35,7 +35,7 @@ ALWAYS_BLOCKED = (
 """Networks that are always blocked when the controller connects to an external host."""
 
 SERVICE_SECONDS = 1.0  # per attempt to reach a pod; Linux retransmits a lost packet after one second
-SERVICE_ATTEMPTS = 10
+SERVICE_ATTEMPTS = 10  # each attempt may be routed to another pod, but the client waits for all of them
 REFUSALS = 5  # after this many the client is refused immediately, since there may be no pod
 REFUSAL_PAUSE = 0.3  # seconds
 HOST_SECONDS = 3.0  # per address of an external host

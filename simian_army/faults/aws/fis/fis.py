@@ -38,7 +38,11 @@ from simian_army.platforms.aws.fis.actions import REBOOT
 from simian_army.platforms.aws.fis.template import Template
 
 LATE_START = 30.0
-"""Seconds to wait for an experiment to appear if its start request got no response."""
+"""Seconds to wait for an experiment to appear if its start request got no response.
+
+If the revert gave up too early, the experiment could start after its fault had been reported as reverted. If the
+request never reached AWS, the revert stays pending for this long.
+"""
 
 _START_TAKES = 60.0  # seconds; FIS resolves its targets before the first action
 _NAMED = 5  # how many reasons or resources a message lists; the rest are counted

@@ -36,7 +36,10 @@ DNS_SERVER_SECONDS = 35.0
 """How long a new pod, which has no cache of its own, may get the old DNS record: the servers' 30 s, and a margin."""
 
 DRAIN_SECONDS = 90.0
-"""The proxy pods close any remaining connections this many seconds after the fault ends."""
+"""The proxy pods close any remaining connections this many seconds after the fault ends.
+
+Clients may still connect for ``DNS_SECONDS``, so this gives the last connections another 30 s to finish.
+"""
 
 SLICE = "endpointslice"
 PUBLISHED_WITHIN = 30.0

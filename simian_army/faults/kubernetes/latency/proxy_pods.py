@@ -59,7 +59,10 @@ Ending a fault requires only the subset in ``PERMISSIONS_TO_END``.
 """
 
 READY_WITHIN = 60.0
-"""The maximum time to wait for both proxy pods to become ready, in seconds."""
+"""The maximum time to wait for both proxy pods to become ready, in seconds.
+
+A node may have to pull the image first, but a pod that cannot start should not use up the whole hold.
+"""
 
 LAST_MEASUREMENT = 10.0
 """Seconds to wait for the final latency measurement after a fault ends."""

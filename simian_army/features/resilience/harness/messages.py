@@ -14,7 +14,7 @@ LAST_CALL = 1.0
 """How long before the end of a timed step each route gets a second request, so that a slow one is in flight."""
 
 STREAM_SAMPLE = 1.0
-"""How long to read a response that is known to be endless."""
+"""How long to read a response that is known to be endless. Reading for longer would only hold up the next request."""
 
 CONNECT_TIMEOUT = 5.0
 

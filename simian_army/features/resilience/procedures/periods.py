@@ -12,7 +12,10 @@ from simian_army.features.resilience.replica import POLL_RARELY, NotTested, Repl
 Condition: TypeAlias = Callable[[Period], object]
 
 LONGEST_WINDOW = 180.0
-"""The longest time to wait for a probe to have its effect."""
+"""The longest time to wait for a probe to have its effect.
+
+A probe with the default timing reacts within about 30 s. A very lenient one must not use up the test's time limit.
+"""
 
 SETTLE = 5.0
 """How long an exit may take to show, and how much longer than usual a start may take."""

@@ -24,7 +24,11 @@ from simian_army.features.resilience.procedures.slow_replies import (
 from simian_army.features.resilience.replica import NotTested, Replica
 
 LONGEST_EXIT = 60
-"""How long to wait for a replica to exit after the drain or its preStop sleep, if its grace period is longer."""
+"""How long to wait for a replica to exit after the drain or its preStop sleep, if its grace period is longer.
+
+This is twice Kubernetes' default grace period. A replica that ignores the stop signal would otherwise hold up the test
+for its whole grace period, however long that is.
+"""
 
 REPEATS = 2
 """How often a shutdown is repeated if its traffic missed the stop signal, or may have timed out."""

@@ -23,6 +23,8 @@ from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.pod_states import containers_of
 
 START_SECONDS = 300
+"""How long the patched startup probe allows for a start. The test itself waits no longer (``START_LIMIT``)."""
+
 _HANDLERS = ("httpGet", "tcpSocket", "grpc", "exec")
 
 

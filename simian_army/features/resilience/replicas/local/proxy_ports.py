@@ -17,7 +17,8 @@ from simian_army.features.resilience.replicas.local.addresses import LOOPBACK, A
 def reserve_proxy_address() -> Iterator[Address]:
     """Yield a port that is free on both loopbacks.
 
-    On Linux it stays bound, so that no other program takes it while the proxy is refusing connections.
+    On Linux it stays bound, so that no other program takes it while the proxy is refusing connections. On macOS,
+    another program can take it during that time.
     """
     with ExitStack() as reserved:
         while True:  # each attempt holds its IPv4 port, so the next one gets another
