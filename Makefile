@@ -31,7 +31,7 @@ NO_PROPERTIES := -p no:hypothesispytest
 NODE_SLICE := tests/real/e2e/test_weaknesses_slice.py
 CRASH_TESTS := tests/crash
 
-.PHONY: help demo quick test test-slow test-crash test-chart test-real test-parallel test-alone test-node test-no-node test-context test-lowest test-weaknesses test-weaknesses-node test-weaknesses-local programs check format lint crash soak mutants bench verdict latency monkeys packets fleet weaknesses cluster docs site screenshot lock image push release clean
+.PHONY: help demo quick test test-slow test-crash test-chart test-real test-parallel test-alone test-node test-no-node test-context test-lowest test-weaknesses test-weaknesses-node test-weaknesses-local programs check format lint crash soak freezes mutants bench verdict latency monkeys packets fleet weaknesses cluster docs site screenshot lock image push release clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^##@ / {print "\n" substr($$0, 5)} /^[a-z-]+:.*## / {printf "  %-17s%s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -162,6 +162,9 @@ soak: .venv/.ready ## fuzz the guards with a million random scenarios, the parse
 	--hypothesis-profile=soak --hypothesis-seed="$$SIMIAN_SEED" \
 	tests/safety/oracle/test_oracle.py::test_the_guards_and_the_oracle_agree tests/config/parsers \
 	tests/histories/test_histories.py
+
+freezes: .venv/.ready ## run the measuring stories 20 times, or ROUNDS, with random three-second freezes; ONLY selects other tests
+	@$(BIN)/python -m tools.freezes --parallel $(WORKERS) $(if $(ROUNDS),--rounds $(ROUNDS)) $(ONLY)
 
 mutants: .venv/.ready ## flip each comparison in the guards and the calendar, and check that a test fails
 	@WORKERS=$(WORKERS) nice $(BIN)/python -m tests.safety.mutants $(MODULES)
