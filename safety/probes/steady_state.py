@@ -9,6 +9,7 @@ from simian_army.core.model import Target
 from simian_army.core.probe_limits import ProbeLimits, RequiredLimits
 from simian_army.core.values import Value, replace
 from simian_army.measuring.request_stream import RATE, RequestSource
+from simian_army.measuring.stalls import STALLS
 from simian_army.results.measurements import Answer, Sample
 from simian_army.safety.probes.probe import ConfiguredProbe, Limit, ProbeRequest, ProbeResult
 from simian_army.safety.probes.runner import ProbeRunner
@@ -78,7 +79,9 @@ class SteadyState(Value):
             page = probe.configured.probe
             if isinstance(page, WebPageProbe) and isinstance(check, ProbeRequest):
                 template = _measurement(probe, name, check.limit, ProbeResult(fine=True, words=""), 0.0)
-                sources.append(RequestSource(template, page.send, page.server.timeout, probe.rate))
+                sources.append(
+                    RequestSource(template, page.send, page.server.timeout, probe.rate, read_stalls=STALLS.read)
+                )
         others = tuple(probe for probe in self.probes if not isinstance(probe.configured.probe, WebPageProbe))
         return replace(self, probes=others), sources
 

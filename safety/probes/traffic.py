@@ -18,6 +18,7 @@ from simian_army.core.values import Value, replace
 from simian_army.measuring.owner_limits import DEFAULT_TIMEOUT, NO_LIMITS, OwnerLimits, limits_of_workload
 from simian_army.measuring.request_stream import RequestSource, Response, error_of
 from simian_army.measuring.slow_requests import SlowRequestTimer
+from simian_army.measuring.stalls import STALLS
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.service_address import ServiceAddress, find_workload_address, workload_of
 from simian_army.platforms.probe_server import LIMIT
@@ -67,7 +68,9 @@ class ServiceClient(Value):
         template = Answer(self.name, Sample(0.0, None, None), limit, unit="ms")
         unit: Unit = "requests" if self.address.path else "connections"
         limits = self.limits.applied_to(self.usual_timeout)
-        return RequestSource(template, self.send, self.timeout, unit=unit, group=group, limits=limits)
+        return RequestSource(
+            template, self.send, self.timeout, unit=unit, group=group, limits=limits, read_stalls=STALLS.read
+        )
 
     def timed_source(self, group: str) -> RequestSource:
         """Return ``source``, but keep a few of its requests open after their timeout, to learn how long they take."""

@@ -10,6 +10,7 @@ import threading
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
+from math import inf
 from typing import Protocol, runtime_checkable
 
 from msgspec import Struct, field
@@ -35,9 +36,17 @@ MIN_RATE = 2
 CROWDED = 100
 """With more open requests, a route with a long timeout gets only ``MIN_RATE``. Each takes a thread at both ends."""
 
+NOTABLE_STALL = 2.0
+"""A pass mentions a stall of this process that lasted this many seconds, because a brief outage fits into it."""
+
+LONGEST_STALL = 10.0
+"""After a stall of this many seconds, a route's state is unknown. That is a third of the time at the high rate."""
+
 TOO_MANY_REQUESTS = 429
 
 _OVERDUE = 1.0  # seconds past the timeout after which a request is abandoned: a DNS lookup cannot be interrupted
+_ROUNDING = 0.001  # seconds
+_STALLED = "Simian Army's own process was stalled; check its CPU limit"
 
 
 class Response(Value):
@@ -88,6 +97,7 @@ class RequestSource(Value):
     - ``limits``: the values that apply because of the workload's annotations. ``timeout`` may be longer than the
       annotated one, if the usual rules must still see how long a request hangs.
     - ``is_cut_off``: the requests go to a pod that the fault cuts off from a dependency.
+    - ``read_stalls``: returns the total seconds for which this process has been unable to run.
     """
 
     template: Answer
@@ -100,6 +110,7 @@ class RequestSource(Value):
     limits: OwnerLimits = NO_LIMITS
     late: Sequence[SentRequest] = ()
     is_cut_off: bool = False
+    read_stalls: Callable[[], float] = lambda: 0.0
 
     @property
     def has_long_timeout(self) -> bool:
@@ -126,6 +137,7 @@ class _Request(Struct, eq=False):
     response: Response = Response(None)
     seconds: float = 0.0
     done: threading.Event = field(default_factory=threading.Event)
+    earlier_stalls: float = 0.0  # seconds
 
 
 class RequestStream(Struct):
@@ -149,6 +161,7 @@ class RequestStream(Struct):
     _unread: list[_Request] = field(default_factory=list)
     _awaited: _Request | None = None
     _fast_until: float = 0.0
+    _known_stalls: float = inf
     _has_baseline: bool = False
     _baseline_sent: threading.Event = field(default_factory=threading.Event)
     _closed: threading.Event = field(default_factory=threading.Event)
@@ -187,7 +200,9 @@ class RequestStream(Struct):
 
     def start_baseline(self, seconds: float) -> None:
         """Send requests at the high rate for this many seconds, before a fault is injected. This does not block."""
+        self._allow_for_stall()
         self._fast_until = self.clock.monotonic() + seconds
+        self.is_sending = True
         self._baseline_sent.clear()
         self.spawn(partial(self._send_on_schedule, "baseline"))
 
@@ -200,6 +215,7 @@ class RequestStream(Struct):
     def speed_up(self, seconds: float) -> None:
         """Switch to the higher request rate for at least this many seconds. This method does not block."""
         with self._lock:
+            self._allow_for_stall()
             self._fast_until = max(self._fast_until, self.clock.monotonic() + seconds)
             if self.is_sending:
                 return
@@ -223,6 +239,7 @@ class RequestStream(Struct):
             patience = DEFAULT_TIMEOUT if self.source.has_long_timeout else self.source.timeout + _OVERDUE
             self._wait_for(awaited, patience)
             self._awaited = None
+        self._allow_for_stall()
         return self._take(wait=False)
 
     def sent_since(self, at: float) -> list[SentRequest]:
@@ -271,12 +288,36 @@ class RequestStream(Struct):
 
     def _continues(self, due: float) -> bool:
         with self._lock:
-            is_over = due > self._fast_until - 0.001 or self._closed.is_set()  # the margin absorbs rounding errors
+            self._allow_for_stall()
+            is_over = due > self._fast_until - _ROUNDING or self._closed.is_set()
             self.is_sending = not (is_over or self.is_limited)
             return self.is_sending
 
+    def _allow_for_stall(self) -> None:
+        """If this process has stalled since the last call, extend the high rate, and record the gap in the requests."""
+        with self._lock:
+            source = self.source
+            total = source.read_stalls()
+            seconds = max(0.0, total - self._known_stalls)
+            self._known_stalls = total
+            if self.is_sending:
+                self._fast_until += seconds
+            if seconds < NOTABLE_STALL or not self._has_baseline:
+                return
+
+            gap = f"no requests were sent for {seconds:.0f} s, because {_STALLED}"
+            self.source = replace(source, template=replace(source.template, caveat=gap))
+            if seconds >= LONGEST_STALL:
+                unsent = _Request(self.clock.monotonic(), self._timestamp(), "single", Response(None, gap))
+                unsent.done.set()
+                self._unread.append(unsent)
+
+    def _timestamp(self) -> float:
+        return round(self.clock.now().timestamp(), 3)
+
     def _start(self, pace: Pace) -> _Request:
-        request = _Request(self.clock.monotonic(), round(self.clock.now().timestamp(), 3), pace)
+        stalls = self.source.read_stalls()
+        request = _Request(self.clock.monotonic(), self._timestamp(), pace, earlier_stalls=stalls)
         with suppress(RuntimeError):  # no thread is available, which is not the service's failure
             self.spawn(partial(self._send, request))
             with self._lock:
@@ -285,7 +326,7 @@ class RequestStream(Struct):
 
     def _send(self, request: _Request) -> None:
         try:
-            request.response = self.source.send()
+            request.response = self._get_response(request)
         except Exception as error:  # noqa: BLE001 - a failure on our side makes the result unknown
             request.response = Response(None, f"{self.source.template.probe}: {type(error).__name__}: {error}")
         request.seconds = self.clock.monotonic() - request.sent
@@ -293,9 +334,39 @@ class RequestStream(Struct):
             self.slowed = self.slowed or f"the request rate was lowered after a {TOO_MANY_REQUESTS} response"
         request.done.set()
 
+    def _get_response(self, request: _Request) -> Response:
+        """Send a request, and repeat it once if a stall made it fail. Dropping it could hide a service that hangs."""
+        response = self.source.send()
+        if self._closed.is_set() or not self._is_due_to_stall(request, response):
+            return response
+
+        stalls = self.source.read_stalls()
+        with self._lock:
+            request.sent = self.clock.monotonic()
+            request.at = self._timestamp()
+            request.earlier_stalls = stalls
+        response = self.source.send()
+        if self._is_due_to_stall(request, response):
+            return Response(None, f"{self.source.template.probe}: a request could not be timed, because {_STALLED}")
+        return response
+
+    def _is_due_to_stall(self, request: _Request, response: Response) -> bool:
+        """Return True if a request may have missed a time limit, and this process was stalled for most of its time."""
+        may_be_late = response.fine is False and response.error in ("timed out", "other")
+        if not (may_be_late or self._exceeds_owner_timeout(response)):
+            return False
+        stalled = self.source.read_stalls() - request.earlier_stalls
+        return stalled > self._running_time(request)
+
+    def _running_time(self, request: _Request) -> float:
+        """Return the seconds since a request was sent, without this process's stalls."""
+        with self._lock:
+            elapsed = self.clock.monotonic() - request.sent
+            return elapsed - (self.source.read_stalls() - request.earlier_stalls)
+
     def _wait_for(self, request: _Request, seconds: float) -> None:
-        if not request.done.is_set():
-            self.clock.wait(request.done, request.sent + seconds - self.clock.monotonic())
+        while not request.done.is_set() and (left := seconds - self._running_time(request)) > _ROUNDING:
+            self.clock.wait(request.done, left)
 
     def _take(self, *, wait: bool) -> list[SentRequest]:
         """Record and return the requests that have finished or timed out, except those that were rate-limited."""
@@ -306,7 +377,7 @@ class RequestStream(Struct):
                 self._wait_for(request, limit)
             if request.done.is_set():
                 response = self._with_owner_timeout(request.response)
-            elif wait or self.clock.monotonic() >= request.sent + limit:
+            elif wait or self._running_time(request) >= limit - _ROUNDING:
                 detail = f"{self.source.template.probe}: no response within {self.source.timeout:g} s"
                 response = Response(None if request.pace in ("single", "limited") else False, detail, error="timed out")
                 request.seconds = limit
@@ -320,11 +391,15 @@ class RequestStream(Struct):
         self.history += taken
         return taken
 
+    def _exceeds_owner_timeout(self, response: Response) -> bool:
+        timeout = self.source.limits.timeout
+        return bool(response.fine) and timeout is not None and (response.took or 0) > timeout * 1000
+
     def _with_owner_timeout(self, response: Response) -> Response:
         """Return a successful response as a failure if it took longer than the workload's owner accepts."""
         source = self.source
         timeout = source.limits.timeout
-        if not response.fine or timeout is None or (response.took or 0) <= timeout * 1000:
+        if not self._exceeds_owner_timeout(response):
             return response
         if not (self._has_baseline or source.limits.may_relax):
             # A failed baseline would leave the route unmeasured, which would relax the usual rules.

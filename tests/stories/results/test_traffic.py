@@ -102,7 +102,8 @@ def test_requests_are_in_flight_when_the_pod_is_evicted(shop, serve, monkeypatch
     was_in_flight = []
 
     def respond_slowly():
-        pause(response_time)
+        for _ in range(20):  # this server stalls together with the test, and that must not finish its work
+            pause(response_time / 20)
         was_in_flight.append(shop.evictions() > 0)
         return 200
 
