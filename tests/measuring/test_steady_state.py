@@ -12,9 +12,9 @@ import pytest
 from simian_army.core.events import AuditEvent, EventFactory, HeldFault, Phase
 from simian_army.core.fault_events import fault_json
 from simian_army.core.model import Evidence, Json, Target
-from simian_army.core.reasons import NO_REASON, Reason
+from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.engine.hold import FaultHolder
-from simian_army.measuring.request_stream import RequestSource, RequestStream, Response
+from simian_army.measuring.request_stream import RATE, RequestSource, RequestStream, Response
 from simian_army.measuring.sampling import AFTER, EVERY, SAVE_EVERY, ProbeRecord, SteadyStateRecord
 from simian_army.results.measurements import (
     Answer,
@@ -26,6 +26,7 @@ from simian_army.results.measurements import (
     conclusion_of,
     measurement_of,
 )
+from simian_army.results.requests import SentRequest
 from tests.engine.fakes import FakeClock, FakeLedger, HolderSetup, Lever
 
 
@@ -350,3 +351,33 @@ def test_revert_does_not_wait_for_a_callers_opt_in_check() -> None:
     setup.probe.fine = False
     measurements.measure(held.run.id)
     assert steps == ["revert", "check"]
+
+
+@pytest.mark.parametrize("is_ledger_down", [False, True])
+@pytest.mark.parametrize("earlier", [0, pytest.param(3600 * RATE, marks=pytest.mark.slow, id="an hour of requests")])
+@pytest.mark.parametrize(("is_at_high_rate", "samples"), [(True, 1), (False, 2)])
+def test_outage_ends_a_fault_within_two_samples(
+    is_at_high_rate: bool, samples: int, earlier: int, is_ledger_down: bool
+) -> None:
+    """At the low rate, the first sample's failure raises the rate, and the second sample shows the outage."""
+    setup = Measured()
+    setup.probe = FakePage(setup.clock)
+    fault_holder, held = setup.begin(hold=7200)
+    measurements = fault_holder.evidence.measurements
+    (stream,) = measurements.routes(held.run.id, held.fault.target.id)
+    began = setup.clock.now().timestamp()
+    stream.history += [SentRequest(began + number / RATE, 1.0, number % 100 == 0) for number in range(earlier)]
+    setup.clock.advance(earlier / RATE)
+    measurements.measure(held.run.id)
+
+    setup.ledger.away = is_ledger_down
+    setup.probe.fine = False
+    if is_at_high_rate:
+        stream.speed_up(EVERY)
+    open_fault = fault_holder.active.faults[held.key]
+    for _ in range(samples):
+        assert not open_fault.end_reason
+        measurements.measure(held.run.id)
+    assert open_fault.end_reason.code is Code.STEADY_STATE_BROKEN
+    fault_holder.tick()
+    assert not setup.kind.pulled
