@@ -86,19 +86,23 @@ class LocalExecutor(Struct):
 
 
 class AgentExecutor(Struct):
-    """Delegates each step to the running agent."""
+    """Delegates each step to the running agent.
+
+    ``attendance`` returns the lock, if any, that this process must hold for a step's faults to continue.
+    """
 
     context: Context
     agent: AgentClient
     log: GameDayLog
     watch: AgentWatch
+    attendance: Callable[[int], RequestData]
     _interrupted: threading.Event = field(default_factory=threading.Event)
 
     def run_step(self, step: Step, day: GameDayProgress, number: int) -> None:
         self.log.start_step(day, number)
         reason = f"step {number} of {day.id}"
         details = RequestData(only=step.target, reason=reason, step=step.json(), day=day.id, number=number)
-        request = RunRequest.once(step.entry, details | RequestData(waiver=day.waiver))
+        request = RunRequest.once(step.entry, details | RequestData(waiver=day.waiver) | self.attendance(number))
         self._interrupted.clear()
         with sending(self.context, self.agent, request) as sent:
             sent.wait_until_begun(self._interrupted)
