@@ -347,7 +347,9 @@ class Agent(Struct):
             fire = partial(self.engine.fire_at, name) if name else self.engine.fire
             fired = fire(replace(monkey, waiver=data.waiver), request.at, request=request.seq)
             summary = fired.summary().for_storage()
-            self._record(Phase.CLOSED, fired.run, summary | EventData(request=request.seq))
+            response = summary | EventData(request=request.seq)
+            # The command waits for this event, so it is buffered if the ledger is down.
+            self.engine.fault_holder.write(self.context.event_factory.create(Phase.CLOSED, fired.run, payload=response))
         except Exception as error:  # noqa: BLE001 - a plug-in may raise anything, and the command awaits a response
             known = error if isinstance(error, SimianError) else SimianError(f"{type(error).__name__}: {error}")
             with suppress(LedgerError):
