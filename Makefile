@@ -156,12 +156,13 @@ test-weaknesses-local: .venv/.ready
 crash: .venv/.ready ## kill an agent at every step, fail each of its API calls in every way, and run 1,500 random histories
 	@SIMIAN_CRASH=all $(BIN)/pytest -n $(WORKERS) --dist=worksteal $(CRASH_TESTS)
 
-soak: .venv/.ready ## fuzz the guards with a million random scenarios, the parsers with random text, and verdicts with 20,000 histories; SIMIAN_SEED repeats a run
+soak: .venv/.ready ## fuzz the guards with a million random scenarios, the parsers with random text, and verdicts with 20,000 histories, and try each probe in every place; SIMIAN_SEED repeats a run
 	@export SIMIAN_SCENES=$${SIMIAN_SCENES:-1000000} SIMIAN_HISTORIES=$${SIMIAN_HISTORIES:-20000} SIMIAN_SEED=$${SIMIAN_SEED:-$$RANDOM$$RANDOM}; \
 	echo "SIMIAN_SEED=$$SIMIAN_SEED"; nice $(BIN)/pytest -n $(WORKERS) -q -rP --timeout=0 \
 	--hypothesis-profile=soak --hypothesis-seed="$$SIMIAN_SEED" \
 	tests/safety/oracle/test_oracle.py::test_the_guards_and_the_oracle_agree tests/config/parsers \
 	tests/histories/test_histories.py
+	@SIMIAN_ENTRY_POINTS=all $(BIN)/pytest -n $(WORKERS) -q tests/stories/gameday/test_same_probe.py
 
 freezes: .venv/.ready ## run the measuring stories 20 times, or ROUNDS, with random three-second freezes; ONLY selects other tests
 	@$(BIN)/python -m tools.freezes --parallel $(WORKERS) $(if $(ROUNDS),--rounds $(ROUNDS)) $(ONLY)

@@ -8,6 +8,7 @@ import pytest
 
 from simian_army.core.backends import Ledger
 from simian_army.core.events import HeldFault, Phase
+from simian_army.core.payloads.faults import IntentData
 from simian_army.engine.active_faults import ActiveFaults
 from simian_army.measuring import sampling
 from simian_army.results.measurements import measurement_of
@@ -34,6 +35,9 @@ def end_holds(monkeypatch: pytest.MonkeyPatch, *, until_measured: bool = False, 
 
 def _is_recorded(ledger: Ledger, held: HeldFault, *, until_measured: bool) -> bool:
     looks = [event for event in ledger.query(run=held.run.id) if event.phase in (Phase.OBSERVED, Phase.NO_EFFECT)]
+    intents = list(ledger.query(run=held.run.id, phase=Phase.INTENDED))
+    if any(IntentData.of(intent).effect_source == "injectors" for intent in intents):
+        looks = looks[1:]  # the injector's start is an event of its own
     if not (looks and until_measured):
         return bool(looks)
     later = [event for event in ledger.query(phase=Phase.MEASURED) if event.at > looks[0].at]

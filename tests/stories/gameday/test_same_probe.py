@@ -1,169 +1,169 @@
-"""A probe gives the same result on a monkey, on a step and on a whole game day, whichever process injects the fault."""
+"""A probe gives the same result on a monkey, on a step and on a whole game day, whichever process injects the fault.
 
-import json
+Each test runs each fault through one of these six entry points. ``make soak`` runs it through all of them.
+"""
 
-import msgspec
+import os
+from contextlib import suppress
+from itertools import product
+
 import pytest
 
-from simian_army.cli.once import once
-from simian_army.core.events import Phase
-from simian_army.faults.kubernetes.common.pods import is_ready
+from simian_army.app.context import open_context, read_config
+from simian_army.core.errors import LedgerError
+from simian_army.core.events import ENDS, Phase
+from simian_army.engine.hold import FaultHolder
 from simian_army.faults.kubernetes.latency import service_latency
-from simian_army.features.gameday.cli.gameday import gameday
-from simian_army.measuring import route_rules, sampling
-from simian_army.platforms.kubernetes.platform import Kubernetes
+from simian_army.ledger.database import Database
+from simian_army.measuring import baseline, partial_outage, route_rules, sampling
 from simian_army.results.outcomes import workload_results
-from simian_army.sidecar.proxy_pod.messages import ENDING, ProxyStatus
-from simian_army.testing.injector_kubelet import INJECTOR_NAMESPACE, INJECTORS, InjectorKubelet
-from tests.stories.shop import DONE, FAILED, agent_if, events, monkey
-from tests.stub_server import Reply, serving
+from tests.stories.holds import end_holds
+from tests.stories.probed_faults import (
+    OUTAGE,
+    Blackhole,
+    Crash,
+    DependencyLatency,
+    Eviction,
+    PacketLatency,
+    Page,
+    ServiceLatency,
+    command_with_probe,
+)
+from tests.stories.shop import FAILED, INCONCLUSIVE, REFUSED, agent_if, meanwhile
+from tests.stub_server import serving
+from tools.cluster.waiting import until
 
 pytestmark = pytest.mark.slow
 
-WEB = "shop/Deployment/web"
-CLUSTER = f"injector: {{namespace: {INJECTORS}}}, proxy_pods: {{sidecar: 'simian-army:1'}}"
+FAULTS = (Eviction, Crash, ServiceLatency, DependencyLatency, PacketLatency, Blackhole)
+ENTRY_POINTS = list(product(("monkey", "step", "day"), ("alone", "agent")))
+RUNS_ALL = os.environ.get("SIMIAN_ENTRY_POINTS") == "all"
 
 
-class Eviction:
-    name = "pod-evict"
-    target = WEB
-    select = "{labels: app=web}"
-    use = "chaos"
-
-    def __init__(self, shop, **_options):
-        self.shop = shop
-        shop.server.manager.startup = 2.0
-
-    def is_active(self):
-        pods = [pod for pod in self.shop.server.objects("Pod") if pod["metadata"]["labels"].get("app") == "web"]
-        return self.shop.evictions() and not (len(pods) == 4 and all(map(is_ready, pods)))
-
-
-class ServiceLatency:
-    name = "service-latency"
-    target = "shop/Service/web"
-    short_hold = "20s"  # the proxy pods get only a part of it to start
-    select = "{names: [web]}"
-    use = "latency"
-
-    def __init__(self, shop, *, is_slow_to_start):
-        self.shop = shop
-        shop.server.manager.startup = 8.0 if is_slow_to_start else 0.05
-
-    def is_starting(self):
-        return proxy_pods(self.shop)
-
-    def is_active(self):
-        return self.shop.get("Service", "web")["spec"]["selector"] != {"app": "web"}
-
-
-class PacketLatency:
-    name = "packet-latency"
-    target = ServiceLatency.target
-    short_hold = "8s"
-    select = "{names: [web]}"
-    use = "latency"
-
-    def __init__(self, shop, *, is_slow_to_start):
-        self.shop = shop
-        shop.create(INJECTOR_NAMESPACE)
-        for number, pod in enumerate(shop.pods("web"), 1):
-            shop.change("Pod", pod, {"status": {"podIP": f"10.244.9.{number}"}}, "/status")
-        shop.server.manager.kubelet = InjectorKubelet(shop.server.cluster, shop.clock)
-        if is_slow_to_start:
-            shop.server.manager.kubelet.status = None
-
-    def is_starting(self):
-        return self.shop.server.objects("Pod", INJECTORS)
-
-    def is_active(self):
-        pods = [pod for pod in self.is_starting() if not pod["metadata"].get("deletionTimestamp")]
-        return pods and all(pod["status"].get("phase") == "Running" for pod in pods)
-
-
-def proxy_pods(shop):
-    pods = shop.server.objects("Pod")
-    return [pod for pod in pods if pod["metadata"]["labels"].get("app.kubernetes.io/managed-by") == "simian-army"]
+def matrix(*kinds, shift):
+    """Parametrize a test. A different ``shift`` gives each fault a different entry point."""
+    cases = []
+    for kind in kinds:
+        chosen = ENTRY_POINTS[(FAULTS.index(kind) + shift) % len(ENTRY_POINTS)]
+        cases += [(kind, *entry_point) for entry_point in (ENTRY_POINTS if RUNS_ALL else [chosen])]
+    return pytest.mark.parametrize(("kind", "place", "process"), cases)
 
 
 @pytest.fixture(autouse=True)
-def quick_cluster(shop, monkeypatch):
+def short_waits(monkeypatch):
     monkeypatch.setattr(sampling, "EVERY", 0.2)
     monkeypatch.setattr(sampling, "AFTER", 1.0)
     monkeypatch.setattr(route_rules, "REPORTED_WITHIN", 5.0)
+    monkeypatch.setattr(partial_outage, "HANG", 1.0)
     monkeypatch.setattr(service_latency, "KUBE_PROXY_SECONDS", 0.1)
-    shop.label("Namespace", "shop", "simian-army/latency", "enabled")
-
-
-def run(shop, fault, errors, place, *, has_agent):
-    """Return the exit code, the workloads that failed, and those that are blocked."""
-    was_active = False
-
-    def respond(_request):
-        nonlocal was_active
-        is_active = fault.is_active()
-        was_active = was_active or is_active
-        is_failing = fault.is_starting() if errors == "before" else was_active and (errors == "during" or not is_active)
-        return Reply(502 if is_failing else 200)
-
-    with serving(respond) as page:
-        probes = [{"http": page.url, "within": "10s"}]
-        settings = {
-            "select": fault.select,
-            "use": fault.use,
-            **({"steady_state": json.dumps(probes)} if place == "monkey" else {}),
-        }
-        if fault.name != "pod-evict":
-            settings["hold"] = fault.short_hold if errors == "after" else "2m"
-        shop.configure(monkey("trial", fault.name, **settings), safety="min_age: 0s", cluster=CLUSTER)
-        step = {"monkey": "trial", **({"steady_state": probes} if place == "step" else {})}
-        day = shop.folder / "day.yaml"
-        day.write_text(
-            json.dumps({"name": "day", "steps": [step], **({"steady_state": probes} if place == "day" else {})})
-        )
-        with agent_if(shop, has_agent):
-            code = once("trial", config=shop.config) if place == "monkey" else gameday(day, config=shop.config)
-
-    with shop.app() as app:
-        outcomes = events(app, Phase.JUDGED)
-        results = workload_results(outcomes[-1]) if outcomes else {}
-        failed = {name for name, result in results.items() if result.result == "failed"}
-        return code, failed, set(app.context.ledger.stopped_groups())
-
-
-PLACES = pytest.mark.parametrize(("place", "has_agent"), [("monkey", False), ("step", True), ("day", False)])
 
 
 @pytest.fixture
-def make_fault(shop, monkeypatch):
-    def log_line(_platform, _pod, _container):
-        has_ended = all(ENDING in pod["metadata"]["annotations"] for pod in proxy_pods(shop))
-        return msgspec.json.encode(ProxyStatus("ended" if has_ended else "slow", total=9, has_clients=True)).decode()
-
-    def make_fault(kind, *, is_slow_to_start=False):
-        if kind is ServiceLatency:
-            monkeypatch.setattr(Kubernetes, "last_log_line", log_line)
-        return kind(shop, is_slow_to_start=is_slow_to_start)
-
-    return make_fault
+def fault(shop, kind):
+    return kind(shop)
 
 
-@PLACES
-@pytest.mark.parametrize("kind", [ServiceLatency, PacketLatency])
-def test_outage_before_the_effect_blames_no_workload(shop, make_fault, kind, place, has_agent):
-    code, failed, blocked = run(shop, make_fault(kind, is_slow_to_start=True), "before", place, has_agent=has_agent)
-    assert (code in (DONE, FAILED), failed, blocked) == (False, set(), set())
-    with shop.app() as app:
-        assert events(app, Phase.INTENDED)
-        assert bool(events(app, Phase.INJECTED)) is (kind is PacketLatency), "a Service must not be redirected"
+@pytest.fixture
+def page(shop, fault):
+    with open_context(read_config(shop.config)) as context:
+        yield Page(fault, context.ledger)
 
 
-@PLACES
-@pytest.mark.parametrize("errors", ["during", "after"])
-@pytest.mark.parametrize("kind", [Eviction, ServiceLatency, PacketLatency])
-def test_outage_after_the_effect_fails_and_blocks_the_workload(shop, make_fault, kind, errors, *, place, has_agent):
-    assert run(shop, make_fault(kind), errors, place, has_agent=has_agent) == (
-        FAILED,
-        {WEB, kind.target},
-        {kind.target},
-    )
+@pytest.fixture
+def run(fault, page, place, process):
+    def run():
+        """Return the exit code, each workload's result, and the blocked workloads."""
+        with serving(page.respond) as server:
+            command = command_with_probe(fault, server.url, place)
+            with agent_if(fault.shop, process == "agent"):
+                code = command()
+        outcomes = list(page.ledger.query(phase=Phase.JUDGED))
+        results = workload_results(outcomes[-1]) if outcomes else {}
+        return code, {name: each.result for name, each in results.items()}, set(page.ledger.stopped_groups())
+
+    return run
+
+
+def after_each_call(monkeypatch, owner, name, act):
+    original = getattr(owner, name)
+
+    def call_and_act(*arguments):
+        result = original(*arguments)
+        act()
+        return result
+
+    monkeypatch.setattr(owner, name, call_and_act)
+
+
+@matrix(*FAULTS, shift=2)
+def test_outage_in_the_baseline_prevents_the_fault(page, run, monkeypatch):
+    measure_baselines = baseline.measure_baselines
+
+    def measure_an_outage(*arguments):
+        page.fails = lambda _: True
+        measure_baselines(*arguments)
+
+    monkeypatch.setattr(baseline, "measure_baselines", measure_an_outage)
+    assert run() == (REFUSED, {}, set())
+    assert page.failures, "no other guard may have denied the fault"
+
+
+@matrix(ServiceLatency, DependencyLatency, shift=5)
+def test_outage_while_proxy_pods_start_prevents_the_redirection(fault, page, run, place, monkeypatch):
+    fault.hold_back_pods()
+    page.fails = lambda page: page.has_seen(Phase.INTENDED)
+    if place == "monkey":
+        monkeypatch.setattr(sampling, "AFTER", 30.0)  # so that requests continue until the pods start
+        page.after_outage = fault.start_pods
+    else:
+        after_each_call(monkeypatch, FaultHolder, "end", fault.start_pods)
+    # A game day's own result also covers its steady state, which is unknown.
+    assert run() == (REFUSED if place == "monkey" else INCONCLUSIVE, {}, set())
+
+
+@matrix(PacketLatency, Blackhole, shift=1)
+def test_outage_while_injectors_start_blames_no_workload(fault, page, run):
+    fault.hold_back_pods()
+    page.fails = lambda page: page.has_seen(Phase.INJECTED)
+    assert run() == (INCONCLUSIVE, dict.fromkeys(fault.blamed, "inconclusive"), set())
+
+
+@matrix(*FAULTS, shift=0)
+def test_outage_during_the_fault_fails_and_blocks_the_workload(fault, page, run):
+    if fault.is_held:
+        page.fails = lambda page: page.has_seen(Phase.OBSERVED) and not page.has_seen(Phase.REVERTED)
+    else:
+        fault.hold_back_pods()
+        page.fails = lambda page: page.has_seen(Phase.OBSERVED) and page.failures < OUTAGE
+        page.after_outage = fault.start_pods
+    assert run() == (FAILED, fault.results_of_failure, {fault.target})
+
+
+@matrix(*FAULTS, shift=4)
+def test_outage_after_the_fault_fails_and_blocks_the_workload(fault, page, run, monkeypatch):
+    end_holds(monkeypatch)
+    page.fails = lambda page: any(map(page.has_seen, ENDS))
+    assert run() == (FAILED, fault.results_of_failure, {fault.target})
+
+
+@matrix(ServiceLatency, shift=1)
+@pytest.mark.parametrize("is_readable", [True, False], ids=["full", "unreachable"])
+def test_outage_ends_the_fault_while_the_ledger_is_down(shop, fault, page, *, place, process, is_readable):
+    transaction = Database._transaction
+
+    def fail(database, *, write=False):
+        if write or not is_readable:
+            raise LedgerError("the ledger is down")
+        return transaction(database)
+
+    def break_ledger_and_page():
+        until("the fault's effect", lambda: page.has_seen(Phase.OBSERVED))
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(Database, "_transaction", fail)
+            page.fails = lambda _: True
+            until("the revert", lambda: shop.get("Service", "web")["spec"]["selector"] == {"app": "web"})
+
+    with serving(page.respond) as server:
+        command = command_with_probe(fault, server.url, place)
+        with agent_if(shop, process == "agent"), meanwhile(break_ledger_and_page), suppress(LedgerError):
+            command()
