@@ -17,7 +17,7 @@ from simian_army.agent.client import AgentClient, AgentWatch
 from simian_army.agent.game_day_steps import Step
 from simian_army.app.context import Context
 from simian_army.core.clock import Clock, wait_until
-from simian_army.core.errors import PlatformError
+from simian_army.core.errors import LedgerError, PlatformError
 from simian_army.core.events import Phase
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.fleet import RequestData
@@ -97,6 +97,7 @@ class AgentExecutor(Struct):
     watch: AgentWatch
     attendance: Callable[[int], RequestData]
     _interrupted: threading.Event = field(default_factory=threading.Event)
+    _is_cut_off: bool = False
 
     def run_step(self, step: Step, day: GameDayProgress, number: int) -> None:
         self.log.start_step(day, number)
@@ -104,9 +105,10 @@ class AgentExecutor(Struct):
         details = RequestData(only=step.target, reason=reason, step=step.json(), day=day.id, number=number)
         request = RunRequest.once(step.entry, details | RequestData(waiver=day.waiver) | self.attendance(number))
         self._interrupted.clear()
+        self._is_cut_off = False
         with sending(self.context, self.agent, request) as sent:
             sent.wait_until_begun(self._interrupted)
-            wait_until(self.agent.clock, sent.is_answered, LONGEST_WAIT)
+            wait_until(self.agent.clock, lambda: self._is_cut_off or sent.is_answered(), LONGEST_WAIT)
         if not any(self.log.ledger.query(run=sent.run, phase=Phase.FIRED)):
             errors = (FailureData.of(event).error for event in self.log.ledger.query(run=sent.run, phase=Phase.FAILED))
             error = next(errors, "see the agent's log")
@@ -123,8 +125,13 @@ class AgentExecutor(Struct):
         self.watch.check()
 
     def revert(self, runs: list[str], why: Reason) -> list[str]:
-        for run in runs:
-            self.agent.request("revert", details=RequestData(run=run, by_game_day=True, coded_reason=why))
+        try:
+            for run in runs:
+                self.agent.request("revert", details=RequestData(run=run, by_game_day=True, coded_reason=why))
+        except LedgerError:
+            # The agent cannot respond either. Stop waiting for it, so that the game day ends and releases its lock.
+            self._is_cut_off = self._interrupted.is_set()
+            raise
         wait_until(self.agent.clock, lambda: not self._held(runs), LONGEST_WAIT)
         return self._held(runs)
 
