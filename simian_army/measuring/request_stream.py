@@ -162,6 +162,7 @@ class RequestStream(Struct):
     _awaited: _Request | None = None
     _fast_until: float = 0.0
     _known_stalls: float = inf
+    _unmeasured_seconds: float = 0.0
     _has_baseline: bool = False
     _baseline_sent: threading.Event = field(default_factory=threading.Event)
     _closed: threading.Event = field(default_factory=threading.Event)
@@ -305,7 +306,8 @@ class RequestStream(Struct):
             if seconds < NOTABLE_STALL or not self._has_baseline:
                 return
 
-            gap = f"no requests were sent for {seconds:.0f} s, because {_STALLED}"
+            self._unmeasured_seconds += seconds
+            gap = f"no requests were sent for {self._unmeasured_seconds:.0f} s, because {_STALLED}"
             self.source = replace(source, template=replace(source.template, caveat=gap))
             if seconds >= LONGEST_STALL:
                 unsent = _Request(self.clock.monotonic(), self._timestamp(), "single", Response(None, gap))
