@@ -53,7 +53,6 @@ class ProbedFault:
         shop.create(INJECTOR_NAMESPACE)
         shop.label("Namespace", "shop", "simian-army/latency", "enabled")
         for number, pod in enumerate(shop.pods("web"), 1):
-            shop.label("Pod", pod, "simian-army/chaos.pod-blackhole", "enabled")
             shop.change("Pod", pod, {"status": {"podIP": f"127.99.0.{number}"}}, "/status")
 
     @property
@@ -139,6 +138,11 @@ class PacketLatency(PacketFault, ServiceLatency):
 class Blackhole(PacketFault):
     fault = "pod-blackhole, params: {allowance: 1}"
     settings: ClassVar = {"select": "{labels: app=web}", "hold": "2m"}
+
+    def __init__(self, shop):
+        super().__init__(shop)
+        for pod in shop.pods("web"):
+            shop.label("Pod", pod, "simian-army/chaos.pod-blackhole", "enabled")
 
 
 @dataclass

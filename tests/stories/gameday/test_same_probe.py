@@ -4,6 +4,7 @@ Each test runs each fault through one of these six entry points. ``make soak`` r
 """
 
 import os
+import threading
 from contextlib import suppress
 from itertools import product
 
@@ -12,6 +13,7 @@ import pytest
 from simian_army.app.context import open_context, read_config
 from simian_army.core.errors import LedgerError
 from simian_army.core.events import ENDS, Phase
+from simian_army.engine.engine import Engine
 from simian_army.engine.hold import FaultHolder
 from simian_army.faults.kubernetes.latency import service_latency
 from simian_army.ledger.database import Database
@@ -87,8 +89,8 @@ def run(fault, page, place, process):
 def after_each_call(monkeypatch, owner, name, act):
     original = getattr(owner, name)
 
-    def call_and_act(*arguments):
-        result = original(*arguments)
+    def call_and_act(*arguments, **options):
+        result = original(*arguments, **options)
         act()
         return result
 
@@ -148,8 +150,9 @@ def test_outage_after_the_fault_fails_and_blocks_the_workload(fault, page, run, 
 
 @matrix(ServiceLatency, shift=1)
 @pytest.mark.parametrize("is_readable", [True, False], ids=["full", "unreachable"])
-def test_outage_ends_the_fault_while_the_ledger_is_down(shop, fault, page, *, place, process, is_readable):
+def test_outage_ends_the_fault_while_the_ledger_is_down(shop, fault, page, monkeypatch, *, place, process, is_readable):
     transaction = Database._transaction
+    is_down = threading.Event()
 
     def fail(database, *, write=False):
         if write or not is_readable:
@@ -157,13 +160,17 @@ def test_outage_ends_the_fault_while_the_ledger_is_down(shop, fault, page, *, pl
         return transaction(database)
 
     def break_ledger_and_page():
-        until("the fault's effect", lambda: page.has_seen(Phase.OBSERVED))
-        with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(Database, "_transaction", fail)
-            page.fails = lambda _: True
-            until("the revert", lambda: shop.get("Service", "web")["spec"]["selector"] == {"app": "web"})
+        monkeypatch.setattr(Database, "_transaction", fail)
+        page.fails = lambda _: True
+        is_down.set()
 
+    def restore_ledger_after_revert():
+        until("the ledger to go down", is_down.is_set)
+        until("the revert", lambda: shop.get("Service", "web")["spec"]["selector"] == {"app": "web"})
+        monkeypatch.setattr(Database, "_transaction", transaction)
+
+    after_each_call(monkeypatch, Engine, "fire_among", break_ledger_and_page)  # before an agent can respond
     with serving(page.respond) as server:
         command = command_with_probe(fault, server.url, place)
-        with agent_if(shop, process == "agent"), meanwhile(break_ledger_and_page), suppress(LedgerError):
+        with agent_if(shop, process == "agent"), meanwhile(restore_ledger_after_revert), suppress(LedgerError):
             command()
