@@ -29,6 +29,7 @@ from simian_army.results.model import (
 )
 from simian_army.results.record import RunRecord
 from simian_army.results.runs import run_result, steady_state_result
+from simian_army.results.user_impact import NOT_MEASURED
 
 # Final states of a game day or one of its steps.
 #
@@ -180,6 +181,9 @@ def ended_step_result(state: str, reason: str, run: RunRecord, expect: str) -> R
         explanation = found.explanation
     else:  # the game day knew more than the run's events show
         explanation = replace(stored.explanation, details=found.explanation.details)
+    failed_game_day_probe = state == BROKEN and run.steady_state is None
+    if failed_game_day_probe and explanation.users == NOT_MEASURED:
+        explanation = replace(explanation, users="")  # the run's events lack that probe's requests
     stored = replace(stored, explanation=explanation, callers=found.callers, workloads=found.workloads)
     return stored.with_later(*found.later)
 

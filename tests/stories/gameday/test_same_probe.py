@@ -19,6 +19,7 @@ from simian_army.faults.kubernetes.latency import service_latency
 from simian_army.ledger.database import Database
 from simian_army.measuring import baseline, partial_outage, route_rules, sampling
 from simian_army.results.outcomes import workload_results
+from simian_army.results.user_impact import NOT_MEASURED
 from tests.stories.holds import end_holds
 from tests.stories.probed_faults import (
     OUTAGE,
@@ -131,7 +132,7 @@ def test_outage_while_injectors_start_blames_no_workload(fault, page, run):
 
 
 @matrix(*FAULTS, shift=0)
-def test_outage_during_the_fault_fails_and_blocks_the_workload(fault, page, run):
+def test_outage_during_the_fault_fails_and_blocks_the_workload(fault, page, run, capsys):
     if fault.is_held:
         page.fails = lambda page: page.has_seen(Phase.OBSERVED) and not page.has_seen(Phase.REVERTED)
     else:
@@ -139,6 +140,7 @@ def test_outage_during_the_fault_fails_and_blocks_the_workload(fault, page, run)
         page.fails = lambda page: page.has_seen(Phase.OBSERVED) and page.failures < OUTAGE
         page.after_outage = fault.start_pods
     assert run() == (FAILED, fault.results_of_failure, {fault.target})
+    assert NOT_MEASURED not in "".join(capsys.readouterr())
 
 
 @matrix(*FAULTS, shift=4)
