@@ -99,6 +99,7 @@ class Crash(ProbedFault):
 
     def start_pods(self):
         self.is_ready = True
+        self.play_kubelet()
 
 
 class ServiceLatency(ProbedFault):

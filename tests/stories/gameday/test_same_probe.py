@@ -16,6 +16,7 @@ from simian_army.core.events import ENDS, Phase
 from simian_army.engine.engine import Engine
 from simian_army.engine.hold import FaultHolder
 from simian_army.faults.kubernetes.latency import service_latency
+from simian_army.features.gameday.monitor import SteadyStateMonitor
 from simian_army.ledger.database import Database
 from simian_army.measuring import baseline, partial_outage, route_rules, sampling
 from simian_army.results.outcomes import workload_results
@@ -132,13 +133,14 @@ def test_outage_while_injectors_start_blames_no_workload(fault, page, run):
 
 
 @matrix(*FAULTS, shift=0)
-def test_outage_during_the_fault_fails_and_blocks_the_workload(fault, page, run, capsys):
+def test_outage_during_the_fault_fails_and_blocks_the_workload(fault, page, run, capsys, monkeypatch):
     if fault.is_held:
         page.fails = lambda page: page.has_seen(Phase.OBSERVED) and not page.has_seen(Phase.REVERTED)
     else:
         fault.hold_back_pods()
         page.fails = lambda page: page.has_seen(Phase.OBSERVED) and page.failures < OUTAGE
         page.after_outage = fault.start_pods
+        after_each_call(monkeypatch, SteadyStateMonitor, "finish", fault.start_pods)  # it may send fewer requests
     assert run() == (FAILED, fault.results_of_failure, {fault.target})
     assert NOT_MEASURED not in "".join(capsys.readouterr())
 
