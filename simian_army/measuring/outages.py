@@ -5,6 +5,8 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Sequence
+from itertools import takewhile
+from math import inf
 
 from simian_army.core.values import Value
 from simian_army.results.requests import SentRequest
@@ -55,14 +57,23 @@ def series_of_failures(requests: Sequence[SentRequest]) -> list[list[int]]:
     return series
 
 
-def has_ended(outage: Outage, requests: Sequence[SentRequest]) -> bool:
-    """Return True if enough requests in a row have succeeded since an outage's last failure."""
+def find_end(outage: Outage, requests: Sequence[SentRequest]) -> float:
+    """Return when enough requests in a row had succeeded after an outage's last failure; infinite until then."""
     successes = 0
     for request in _sent_since(outage.failures[-1], requests):
         successes = 0 if request.has_failed or request.is_unknown else successes + 1
         if successes == HEALTHY_AFTER:
-            return True
-    return False
+            return request.at
+    return inf
+
+
+def find_failure_beyond(
+    deadline: float, outages: Sequence[Outage], requests: Sequence[SentRequest]
+) -> SentRequest | None:
+    """Return the first failure with which an outage outlasted a Unix time. A partial one may pause then by chance."""
+    begun = [outage for outage in outages if outage.failures[0].at < deadline]
+    late = next((failure for outage in outages for failure in outage.failures if failure.at >= deadline), None)
+    return late if begun and late and late.at < find_end(begun[-1], requests) else None
 
 
 def is_failing(requests: Sequence[SentRequest]) -> bool:
@@ -106,6 +117,9 @@ def _end_of_outage(last: SentRequest, requests: Sequence[SentRequest]) -> float:
     times alone would add the timeout to an outage in which requests were dropped. Until a request succeeds, the two
     cannot be distinguished, so the last send time is returned as a lower bound.
     """
-    later = _sent_since(last, requests)
-    first_success = min((request.ended_at for request in later if not request.has_failed), default=last.at)
-    return min(last.ended_at, first_success)
+    successes = (request for request in _sent_since(last, requests) if not request.has_failed)
+    first = next(successes, None)
+    if first is None:
+        return last.at
+    overlapping = takewhile(lambda request: request.at < last.ended_at, successes)
+    return min(request.ended_at for request in (last, first, *overlapping))

@@ -31,19 +31,20 @@ def judged_requests(requests: Sequence[SentRequest], fault: FaultTimeline) -> li
     return [request for request in requests if request.at >= fault.allowed_until and not fault.is_reverted(request.at)]
 
 
-def find_majority(judged: Sequence[SentRequest], earliest: float) -> str:
-    """Describe the first moment at which clearly more than half of the requests had failed, if there was one.
+def find_majority(judged: Sequence[SentRequest], earliest: float) -> Sequence[SentRequest]:
+    """Return the requests up to the first moment at which clearly more than half had failed; empty if there was none.
 
     Errors may arrive before slow successes, so a request from the time ``earliest`` or later must have ended.
     """
     failed = 0
     has_lasted = False
-    for sent, request in enumerate(sorted(judged, key=lambda request: request.ended_at), 1):
+    ended = sorted(judged, key=lambda request: request.ended_at)
+    for sent, request in enumerate(ended, 1):
         failed += request.has_failed
         has_lasted = has_lasted or request.at >= earliest
-        if has_lasted and (majority := _describe_majority(failed, sent, FAILS_FROM)):
-            return majority
-    return ""
+        if has_lasted and _is_majority(failed, sent, FAILS_FROM):
+            return ended[:sent]
+    return ()
 
 
 def find_gap(requests: Sequence[SentRequest], fault: FaultTimeline, timeout: float) -> str:
@@ -55,10 +56,16 @@ def find_gap(requests: Sequence[SentRequest], fault: FaultTimeline, timeout: flo
         return f"requests waited, and the fault was too short for their {timeout:g} s timeout; increase `hold`"
     if seconds <= HANG:
         return f"the fault ended within {HANG:g} s of its `allowance`; increase `hold`"
-    if majority := _describe_majority(sum(request.has_failed for request in judged), len(judged), DOUBTFUL_FROM):
+    if _is_majority(sum(request.has_failed for request in judged), len(judged), DOUBTFUL_FROM):
+        majority = describe_failures(judged)
         return f"{majority} on a caller's route, which may be more than the dead pod's share; increase `hold`"
     return ""
 
 
-def _describe_majority(failed: int, sent: int, deviations: int) -> str:
-    return f"{failed} of {sent} requests failed" if failed > (sent + deviations * sqrt(sent)) / 2 else ""
+def describe_failures(requests: Sequence[SentRequest]) -> str:
+    """Return how many of these requests failed, in words."""
+    return f"{sum(request.has_failed for request in requests)} of {len(requests)} requests failed"
+
+
+def _is_majority(failed: int, sent: int, deviations: int) -> bool:
+    return failed > (sent + deviations * sqrt(sent)) / 2

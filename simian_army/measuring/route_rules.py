@@ -19,8 +19,9 @@ from simian_army.measuring.outages import (
     WINDOW,
     Outage,
     failing_seconds,
+    find_end,
+    find_failure_beyond,
     find_outages,
-    has_ended,
     is_failing,
     series_of_failures,
 )
@@ -69,7 +70,7 @@ class RouteLimits(Value):
 
 
 class Finding(Value):
-    """A rule's result. ``began`` is the Unix time at which the outage did."""
+    """A rule's result. ``began`` is the Unix time from which the errors were more than a sound service has."""
 
     state: SteadyStateResult = "held"
     code: RouteCode = RouteCode.HEALTHY
@@ -110,10 +111,10 @@ def judge_route(
     route = _Route.of(ordered, limits, timelines, now)
     finding = next((found for rule in RULES if (found := rule(route))), HEALTHY)
     allowed = route.without([failure for failure in route.failures if failure.at >= limits.recovers_by])
-    is_unresolved = bool(route.outages) and not has_ended(route.outages[-1], ordered)
+    is_unresolved = bool(route.outages) and find_end(route.outages[-1], ordered) == inf
     return RouteVerdict(
         finding,
-        excused_by=frozenset(fault.id for failure in route.failures for fault in route.excuses(failure)),
+        excused_by=route.excused_by,
         has_lost_requests=route.has_lost_requests(),
         was_late=bool(find_outages(allowed)),
         failing_seconds=route.failing_seconds(ordered if limits.owner.tolerance is None else route.caused),
@@ -139,6 +140,7 @@ class _Route(Value):
     outages: Sequence[Outage] = ()
     caused: Sequence[SentRequest] = ()
     counted: Sequence[SentRequest] = ()
+    excused_by: frozenset[str] = frozenset()
 
     @classmethod
     def of(
@@ -148,9 +150,11 @@ class _Route(Value):
         route = cls(requests, limits, faults, now, failures, find_outages(requests))
         reconnecting = route.reconnection_errors()
         uncaused = [failure for failure in failures if failure in reconnecting or not route.is_caused(failure)]
-        excused = [failure for failure in failures if route.excuses(failure) or failure.at < limits.recovers_by]
+        excuses = [(failure, route.excuses(failure)) for failure in failures]
+        excused = [failure for failure, excusing in excuses if excusing or failure.at < limits.recovers_by]
+        excused_by = frozenset(fault.id for _, excusing in excuses for fault in excusing)
         counted = () if limits.owner.replaces_outage_rules else route.without([*uncaused, *excused])
-        return replace(route, caused=route.without(uncaused), counted=counted)
+        return replace(route, caused=route.without(uncaused), counted=counted, excused_by=excused_by)
 
     def without(self, failures: Sequence[SentRequest]) -> Sequence[SentRequest]:
         """Return the requests, apart from these failures."""
@@ -271,8 +275,9 @@ def majority(route: _Route) -> Finding | None:
     for fault in route.partial_outages():
         judged = partial_outage.judged_requests(route.requests, fault)
         earliest = fault.allowed_until + max(HANG, route.limits.owner.timeout or 0)
-        if detail := partial_outage.find_majority(judged, earliest):
-            return _outage(detail, next(request for request in judged if request.has_failed), fault)
+        if proof := partial_outage.find_majority(judged, earliest):
+            # Even a sound caller loses requests from the start, so only the last of these dates the harm.
+            return _outage(partial_outage.describe_failures(proof), proof[-1], fault)
     return None
 
 
@@ -293,9 +298,8 @@ def beyond_recovery_limit(route: _Route) -> Finding | None:
         deadline = max(deadline, fault.over + max(fault.recovery_limit, route.limits.owner.tolerance or 0))
         if fault.criteria.stays_in_service:
             deadline = max(deadline, partial_outage.backoff_end(fault))
-    for found in route.outages:
-        if found.failures[0].at < deadline <= found.failures[-1].at:
-            return _outage(f"requests still failed at the recovery limit ({found.failures[-1].detail})", found.proof[0])
+    if late := find_failure_beyond(deadline, route.outages, route.requests):
+        return _outage(f"requests still failed at the recovery limit ({late.detail})", late)
     return None
 
 
