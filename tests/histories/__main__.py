@@ -17,7 +17,7 @@ driver = importlib.import_module(f"tests.histories.{options.source}").run
 scores = score(driver, range(options.first_seed, options.first_seed + options.histories))
 
 lines = ["| criterion | limit | misses | exempt |", "| --- | --- | --- | --- |"]
-for each in scores:
+for each in (each for each in scores if each.trials):
     limit = f"{each.criterion.limit:.1%}" if each.criterion.limit else "never"
     misses = f"{len(each.misses):,} of {each.trials:,}{'' if each.is_met else ' (not met)'}"
     exempt = ", ".join(f"{count:,} {reason}" for reason, count in each.exempt.most_common())

@@ -12,7 +12,7 @@ from simian_army.counters.balancer import READ_EVERY, BalancerReader, Minute
 from simian_army.counters.samples import Period
 from simian_army.counters.waiting import AFTER_FAILURE, ScrapePending
 from simian_army.results.real_work import counter_name, failing_services
-from tests.histories.counter_samples import MINUTE, Scrape, draw_scrapes, find_truth
+from tests.histories.counter_samples import MINUTE, Scrape, draw_scrapes, find_truth, was_down
 from tests.histories.criteria import INJECTED, RECENT, SERIOUS_NOT_FAILED
 from tests.histories.trials import EPOCH, LONGEST_RUN, WORKLOAD, Trial, evidence_of, judge
 from tests.histories.truth import RECOVERY_LIMIT, History, Outage
@@ -68,7 +68,7 @@ def run(history: History, retested: EarlierFailure | None) -> Trial:
         exemptions = {SERIOUS_NOT_FAILED: "end not yet published"} if is_unsettled else {}
         return Trial(history, replace(truth, exemptions=truth.exemptions | exemptions), "denied")
 
-    if truth.was_down and history.outages[-1].start > -SETTLING - MINUTE:
+    if truth.was_down and not was_down(history, SETTLING):
         truth = replace(truth, exemptions=truth.exemptions | {INJECTED: "start not yet published"})
 
     cloudwatch.now = fault.end

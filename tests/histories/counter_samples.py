@@ -10,7 +10,7 @@ from scipy.special import pdtrc
 
 from tests.histories.criteria import ABOUT_HARM, FALSE_FAILURE, SERIOUS_NOT_FAILED, SERIOUS_PASS
 from tests.histories.trials import LONGEST_RUN, Truth
-from tests.histories.truth import PAST, RECOVERY_LIMIT, History, draw_poisson
+from tests.histories.truth import PAST, RECOVERY_LIMIT, History, Outage, draw_poisson
 
 MINUTE = 60
 
@@ -81,7 +81,7 @@ def find_truth(history: History, proxies: list[list[Scrape]]) -> Truth:
     """Return whether the harm that was really counted is visible and serious, and which criteria nobody could meet."""
     interval = history.scrape_interval
     exemptions = dict[str, str]()
-    if history.disturbance == "ongoing outage" and history.outages[-1].start > -2 * interval:
+    if any(_is_young(outage, interval) for outage in history.outages):
         exemptions[FALSE_FAILURE] = "young outage"
 
     is_visible = is_serious = is_permitted = is_unfixed = False
@@ -101,17 +101,24 @@ def find_truth(history: History, proxies: list[list[Scrape]]) -> Truth:
             exemptions |= dict.fromkeys((SERIOUS_PASS, SERIOUS_NOT_FAILED), "unnamed cluster")
         if _looks_healthy(history, proxies):
             exemptions |= dict.fromkeys(ABOUT_HARM, "late errors" if harm.hang else "slow start")
-    return Truth(is_visible, is_serious, history.rate >= 2, exemptions, _was_down(history), is_permitted, is_unfixed)
+    return Truth(is_visible, is_serious, history.rate >= 2, exemptions, was_down(history), is_permitted, is_unfixed)
 
 
-def _was_down(history: History) -> bool:
-    """Return True if another outage had done serious harm in the two minutes before the last scrapes."""
+def was_down(history: History, lag: float = 0.0) -> bool:
+    """Return True if another outage had done serious harm in the last two minutes of scrapes, which ``lag`` delays."""
     if history.disturbance != "ongoing outage":
         return False
     outage = history.outages[-1]
-    lost_seconds = outage.share * min(-outage.start - history.scrape_interval, 2 * MINUTE)
-    is_old = outage.start <= -2 * history.scrape_interval
+    age = -outage.start - lag
+    lost_seconds = outage.share * min(age - history.scrape_interval, 2 * MINUTE)
+    is_old = age >= 2 * history.scrape_interval
     return is_old and lost_seconds >= max(history.serious_seconds, 50 / history.rate)
+
+
+def _is_young(outage: Outage, interval: int) -> bool:
+    """Return True if no scrape before the fault need have shown an earlier outage, or two an ongoing one."""
+    scrapes = 2 if outage.end > 0 else 1
+    return -scrapes * interval < outage.start < 0
 
 
 def _looks_healthy(history: History, proxies: list[list[Scrape]]) -> bool:

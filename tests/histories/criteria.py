@@ -21,6 +21,7 @@ INJECTED = "a fault is injected during a serious outage"
 PERMITTED_FAILURE = "harm within half of an allowance or tolerance fails"
 UNFIXED_CLOSED = "a retest with clear but small harm closes the failure"
 SLOW = "a harmless, undisturbed run measures for too long"
+LINGERS = "a failed run measures for too long"
 ENDLESS = "measuring never ends"
 
 RECENT = 180.0
@@ -114,6 +115,9 @@ CRITERIA = (
         UNFIXED_CLOSED, 0, lambda trial: trial.truth.is_unfixed and _is_retest(trial), lambda trial: trial.closes
     ),
     Criterion(SLOW, 0.05, _is_clean, lambda trial: trial.is_slow),
+    Criterion(
+        LINGERS, 0, lambda trial: trial.result == "failed" and trial.lingers is not None, lambda trial: trial.lingers
+    ),
     Criterion(ENDLESS, 0, lambda _trial: True, lambda trial: trial.result == "endless"),
 )
 
@@ -137,15 +141,15 @@ def score(driver: Driver, seeds: Iterable[int]) -> list[Score]:
     return scores
 
 
-def find_broken(driver: Driver, seeds: Iterable[int]) -> Criterion | None:
-    """Run histories until they clearly miss a criterion, and return it. Two misses of a rate could be chance."""
+def find_broken(driver: Driver, seeds: Iterable[int]) -> Score | None:
+    """Run histories until they clearly miss a criterion, and return its score. Two misses of a rate could be chance."""
     scores = [Score(criterion) for criterion in CRITERIA]
     for seed in seeds:
         for trial in run_history(driver, draw_history(seed)):
             for each in scores:
                 _add(each, trial)
                 if not each.is_met and (len(each.misses) > 2 or not each.criterion.limit):
-                    return each.criterion
+                    return each
     return None
 
 

@@ -1,11 +1,13 @@
 """The driver for test requests. It makes the engine's calls to ``RunMeasurements``, on a virtual clock.
 
-After an eviction or a crash, requests go to the workload's own Service. During a delay, they go to a caller.
+After an eviction or a crash, requests go to the workload's own Service, and during most other faults to a caller.
+The disturbance ``missed scrape`` is a period in which the agent cannot send requests.
 """
 
 from __future__ import annotations
 
 import dataclasses
+import math
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from types import SimpleNamespace
@@ -19,11 +21,12 @@ from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.retests import EarlierFailure
 from simian_army.core.values import replace
 from simian_army.measuring.owner_limits import DEFAULT_TIMEOUT, OwnerLimits
-from simian_army.measuring.request_stream import RequestSource, Response
+from simian_army.measuring.partial_outage import HANG
+from simian_army.measuring.request_stream import MIN_RATE, RequestSource, Response
 from simian_army.measuring.run_measurements import Measured, RunMeasurements
 from simian_army.results.measurements import Answer, Sample
 from simian_army.testing import FakeClock
-from tests.histories.criteria import ABOUT_HARM, FALSE_FAILURE
+from tests.histories.criteria import ABOUT_HARM, FALSE_FAILURE, INJECTED
 from tests.histories.trials import EPOCH, LONGEST_RUN, WORKLOAD, Trial, Truth, evidence_of, judge
 from tests.histories.truth import RECOVERY_LIMIT, History, Outage
 from tests.histories.virtual_stream import VirtualService, VirtualStream
@@ -31,13 +34,18 @@ from tests.histories.virtual_stream import VirtualService, VirtualStream
 ROUTE = "Service shop/api"
 TARGET = Target("kubernetes", "pod", "uid", "api-1", "shop", WORKLOAD, None, {})
 TICK = 0.25
+BLIND_SECONDS = 15
 
 LONGEST_HEALTHY_WAIT = 60
 """The seconds after a fault in which a healthy run ends. Proxy pods take up to 40 s of them to exit."""
 
 OK = Response(fine=True, took=5.0), 0.005
 ERROR = Response.of_error_status(502, f"{ROUTE}: 502", 5.0), 0.005
-TIMEOUT = Response(fine=False, detail=f"{ROUTE}: no response", error="timed out"), DEFAULT_TIMEOUT
+NOT_SENT = Response(fine=None, detail=f"{ROUTE}: too many open files"), 0.0
+TIMEOUT = Response(fine=False, detail=f"{ROUTE}: no response", error="timed out")
+
+DELAYS = ("delay", "delay with restarts")
+PACKET_FAULTS = ("blackhole", "cut-off")
 
 
 def run(history: History, retested: EarlierFailure | None) -> Trial:
@@ -52,7 +60,8 @@ def run(history: History, retested: EarlierFailure | None) -> Trial:
     evidence = evidence_of(history, retested, probes=measured.probes, measurement_gap=measured.gap)
     trial = judge(history, truth, evidence, EarlierFailure("fault", "run", WORKLOAD, routes=(ROUTE,)))
     is_slow = bool(measured.probes) and simulation.now > history.seconds + LONGEST_HEALTHY_WAIT
-    return dataclasses.replace(trial, is_slow=is_slow)
+    lingers = simulation.now > max(simulation.failed_at, simulation.recovered_at) + LONGEST_HEALTHY_WAIT
+    return dataclasses.replace(trial, is_slow=is_slow, lingers=lingers)
 
 
 class Service:
@@ -68,15 +77,19 @@ class Service:
         self.bursts = [burst for burst in history.bursts if burst.at > -120]
         self.effect: float | None = None
         self.successes = 0
-        self.is_clean = not history.steady_errors
+        self.timeout = HANG if history.fault in PACKET_FAULTS else DEFAULT_TIMEOUT
+        self.is_clean = not (history.steady_errors or history.expected)
         self.is_hit_by_burst = False
 
     def respond(self, unix_time: float) -> tuple[Response, float]:
         has_begun = self.effect is not None and unix_time >= self.effect
         at = unix_time - self.effect if has_begun else min(unix_time - EPOCH, -0.01)
+        history = self.history
+        if has_begun and history.disturbance == "missed scrape" and 0 <= at - history.disturbed_at < BLIND_SECONDS:
+            return NOT_SENT
         for outage in self.outages:
             if outage.start <= at < outage.end and self.draw.random() < outage.share:
-                return TIMEOUT if outage.hang else ERROR
+                return (TIMEOUT, min(outage.hang, self.timeout)) if outage.hang else ERROR
         for burst in self.bursts:  # it lasts as long as users need to send that many requests
             if burst.at <= at < burst.at + burst.errors / self.history.rate:
                 self.is_hit_by_burst = True
@@ -93,12 +106,16 @@ class Simulation:
     def __init__(self, history: History) -> None:
         self.history = history
         self.service = Service(history)
-        self.is_delay = history.fault == "delay"
+        self.is_delay = history.fault in DELAYS
+        self.has_injectors = history.fault in PACKET_FAULTS
+        self.is_caller = history.fault in (*DELAYS, "blackhole", "failover")
         draw = history.random("engine")
-        self.rate = draw.choice((2, 3, 5, 10)) if self.is_delay else 10  # a caller's routes share one rate
-        self.check_seconds = draw.uniform(0, 3)
+        self.rate = draw.choice((2, 3, 5, 10)) if self.is_caller else 10  # a caller's routes share one rate
+        if history.fault == "cut-off":
+            self.rate = MIN_RATE
+        self.check_seconds = draw.uniform(0, draw.choice((3, 3, 20)))  # guards are slow on a busy API server
         self.startup_seconds = draw.uniform(3, 40) if self.is_delay else 0.0
-        self.observed_at = draw.uniform(0, 1)
+        self.observed_at = history.seconds if history.fault == "failover" else draw.uniform(0, 1)
         self.drain_seconds = draw.uniform(0, 40)
         self.reconnect_seconds = draw.choice((0.0, draw.uniform(0, 2)))
 
@@ -110,11 +127,15 @@ class Simulation:
         self.is_open = True
         self.recovered_at = history.seconds
         self.ends_at = self.observed_at if history.fault == "crash" else history.seconds
+        self.failed_at = math.inf
         self.halt_at: float | None = None
         self.measured: Measured | None = None
-        options = MeasureOptions(traffic=not self.is_delay, callers=self.is_delay)
+        options = MeasureOptions(traffic=not self.is_caller, callers=self.is_caller)
         self.run = Run("run", "monkey", self.clock.now(), "", measures=options)
-        self.held = SimpleNamespace(run=self.run, fault=Fault(history.fault, TARGET, {}))
+        fault = Fault(history.fault, TARGET, {}, hold=timedelta(seconds=history.seconds))
+        if history.fault == "delay with restarts":
+            fault = replace(fault, restart_limit=timedelta(seconds=RECOVERY_LIMIT))
+        self.held = SimpleNamespace(run=self.run, fault=fault)
 
     @cached_property
     def measurements(self) -> RunMeasurements:
@@ -156,6 +177,8 @@ class Simulation:
             if self.now > self.history.seconds + LONGEST_RUN:
                 return "endless"
             if self.observed_at <= self.now < self.observed_at + 2:
+                if self.has_injectors or self.is_delay:
+                    measurements.note(self.held, "took effect", self.service.effect)
                 measurements.note(self.held, "observed")
             if self.is_open and self.now >= self.ends_at:
                 self._end()
@@ -169,7 +192,7 @@ class Simulation:
     def _end(self) -> None:
         self.is_open = False
         self.measurements.note(self.held, "observed")
-        if self.history.fault != "eviction":
+        if self.history.fault not in ("eviction", "failover"):
             self.measurements.note(self.held, "reverting")
         self.measurements.note(self.held, "ended")
         if self.is_delay:  # the proxy pods exit later, and close the caller's pooled connections
@@ -181,8 +204,11 @@ class Simulation:
         return Reason(Code.HALTED, "halted") if self.halt_at is not None and self.now >= self.halt_at else NO_REASON
 
     def _end_early(self, *_reason: object) -> None:
-        if self.is_delay:
+        if self.is_delay or self.has_injectors:
             self.ends_at = self.now
+
+    def _note_outage(self, *_failure: object) -> None:
+        self.failed_at = min(self.failed_at, self.now)
 
     def _take_evidence(self, measured: Measured):
         late = self.service.effect - EPOCH
@@ -192,14 +218,16 @@ class Simulation:
 
     def _build(self) -> RunMeasurements:
         history = self.history
+        is_cut_off = history.fault == "cut-off"
         source = RequestSource(
-            Answer(ROUTE, Sample(0, None, None)),
+            Answer(ROUTE, Sample(0, None, None), grace=history.recovers_within),
             VirtualService(self.service.respond),
-            DEFAULT_TIMEOUT,
+            self.service.timeout,
             self.rate,
-            group=WORKLOAD,
-            objection=(lambda: NO_REASON) if self.is_delay else None,
-            limits=OwnerLimits(tolerance=history.tolerance, may_relax=True),
+            group="" if history.recovers_within else WORKLOAD,
+            objection=(lambda: NO_REASON) if self.is_caller else None,
+            limits=OwnerLimits(DEFAULT_TIMEOUT if is_cut_off else None, history.tolerance, may_relax=True),
+            is_cut_off=is_cut_off,
         )
         context = SimpleNamespace(
             kinds=_Kinds(self),
@@ -209,6 +237,7 @@ class Simulation:
             clock=self.clock,
             recovery_limit=timedelta(seconds=RECOVERY_LIMIT),
             find_traffic=lambda _affected: [source],
+            find_pod_traffic=lambda _pod: [source],
             stream_type=VirtualStream,
         )
         return RunMeasurements(
@@ -218,7 +247,7 @@ class Simulation:
             is_open=lambda _run: self.is_open,
             is_judged=lambda _run: not self.is_open and self.now - TICK >= self.recovered_at,
             caller_traffic=lambda _run, _fault: [source],
-            note_outage=lambda *_failure: None,
+            note_outage=self._note_outage,
         )
 
 
@@ -232,15 +261,24 @@ class _Kinds(dict):
             return simulation.now < simulation.recovered_at + simulation.drain_seconds
 
         super().__init__({history.fault: SimpleNamespace(has_proxy_pods=has_proxy_pods)})
-        options = FaultOptions(reversible=history.fault != "eviction", uses_proxy_pods=simulation.is_delay)
+        options = FaultOptions(
+            reversible=history.fault not in ("eviction", "failover"),
+            uses_proxy_pods=simulation.is_delay,
+            read_counters=(lambda _fault: None) if simulation.has_injectors else None,
+        )
         self.options = {history.fault: options}
-        self.criteria = lambda _fault: PassCriteria(allowance=history.allowance)
+        self.criteria = lambda _fault: PassCriteria(
+            allowance=history.allowance,
+            stays_in_service=history.fault == "blackhole",
+            is_failover=history.fault == "failover",
+            cut_port=6379 if history.fault == "cut-off" else 0,
+        )
 
 
 def _find_truth(history: History, service: Service) -> Truth:
     harm = history.harm or Outage(0, 0)
     total_seconds = harm.share * (harm.end - harm.start)
-    is_visible = total_seconds >= (5 if harm.share == 1 else 20) and harm.share >= 0.25
+    is_visible = _is_visible(harm.share, harm.end - harm.start)
 
     exemptions = {}
     if any(-5 < outage.start < 0 for outage in history.outages):
@@ -248,6 +286,11 @@ def _find_truth(history: History, service: Service) -> Truth:
     if service.is_hit_by_burst:
         exemptions[FALSE_FAILURE] = "bursts"
     if not service.successes:  # like a route that a network policy closes to the agent, but not to users
-        exemptions |= dict.fromkeys(ABOUT_HARM, "routes that never worked")
+        exemptions |= dict.fromkeys((*ABOUT_HARM, INJECTED), "routes that never worked")
     is_serious = is_visible and total_seconds >= history.serious_seconds
-    return Truth(is_visible, is_serious, has_clean_traffic=service.is_clean, exemptions=exemptions)
+    was_down = any(outage.end > 0 and _is_visible(outage.share, -outage.start) for outage in history.outages)
+    return Truth(is_visible, is_serious, service.is_clean, exemptions, was_down)
+
+
+def _is_visible(share: float, seconds: float) -> bool:
+    return share >= 0.25 and share * seconds >= (5 if share == 1 else 20)

@@ -6,32 +6,16 @@ import pytest
 
 from simian_army.counters import baseline, request_counts, scrapes
 from simian_army.results import retests, user_requests
-from tests.histories import counters, criteria
-from tests.histories.truth import draw_history
+from tests.histories import counters
+from tests.histories.disabled_rules import assert_needed, disturbed_by, harmed, harmless, returning
 
 pytestmark = pytest.mark.slow
 
 Counters = request_counts._Counters
 
 
-def returning(value):
-    return lambda *_args, **_keywords: value
-
-
 def keeping(steps):
     return steps
-
-
-def disturbed_by(disturbance):
-    return lambda history: history.disturbance == disturbance
-
-
-def harmed(history):
-    return history.harm is not None and not history.disturbance
-
-
-def harmless(history):
-    return history.harm is None and not history.disturbance
 
 
 def harmed_at_the_end(history):
@@ -83,8 +67,6 @@ RULES = {
 
 
 @pytest.mark.parametrize("rule", RULES)
-def test_disabled_rule_breaks_a_criterion(monkeypatch, rule):
-    owner, name, replacement, is_relevant = RULES[rule]
-    monkeypatch.setattr(owner, name, replacement)
-    seeds = (seed for seed in range(20_000) if is_relevant(draw_history(seed)))
-    assert criteria.find_broken(counters.run, seeds)
+def test_disabled_rule_breaks_a_criterion(rule):
+    *change, is_relevant = RULES[rule]
+    assert_needed(counters.run, change, is_relevant)

@@ -8,18 +8,23 @@ import pytest
 
 from tests.histories.criteria import describe_miss, score
 
-SOURCES = ("balancer", "counters", "requests")
-"""The modules in this folder that drive a source of evidence."""
-
 HISTORIES = int(os.environ.get("SIMIAN_HISTORIES", "200"))
 FIRST_SEED = random.Random(seed).randrange(10**9) if (seed := os.environ.get("SIMIAN_SEED")) else 0
 
+SOURCES = (
+    ("balancer", HISTORIES),
+    ("counters", HISTORIES),
+    ("requests", HISTORIES),
+    pytest.param("expected_errors", HISTORIES // 5, marks=pytest.mark.slow),  # each has minutes of failing requests
+)
+"""The modules in this folder that drive a source of evidence, and how many histories each one gets."""
 
-@pytest.mark.parametrize("source", SOURCES)
-def test_verdicts_meet_the_criteria(source):
+
+@pytest.mark.parametrize(("source", "histories"), SOURCES)
+def test_verdicts_meet_the_criteria(source, histories):
     driver = importlib.import_module(f"tests.histories.{source}").run
     misses = []
-    for each in score(driver, range(FIRST_SEED, FIRST_SEED + HISTORIES)):
+    for each in score(driver, range(FIRST_SEED, FIRST_SEED + histories)):
         if not each.is_met:
             misses += [describe_miss(driver, each.criterion, miss) for miss in each.misses[:3]]
     assert not misses, "\n".join(misses)

@@ -1,63 +1,100 @@
-"""Each rule for test requests is needed: without it, the generated histories miss a criterion.
-
-The rules for a blackhole and for restarted callers are tested only on the recorded histories, because none is generated.
-"""
+"""Each rule for test requests is needed: without it, the generated histories miss a criterion."""
 
 import math
-from itertools import count, islice
 
 import pytest
 
-from simian_army.measuring import baseline, outages, route_rules
-from tests.histories import requests
-from tests.histories.criteria import score
-from tests.histories.truth import draw_history
+from simian_army.core.values import replace
+from simian_army.measuring import baseline, outages, partial_outage, route_rules
+from simian_army.measuring.run_measurements import RunMeasurements
+from simian_army.measuring.sampling import SteadyStateRecord
+from simian_army.measuring.timeline import FaultTimeline
+from simian_army.results import verdict
+from tests.histories import expected_errors, requests
+from tests.histories.disabled_rules import assert_needed, disturbed_by, harmed, harmless, returning
+from tests.histories.expected_errors import with_expected_errors
+
+Route = route_rules._Route
 
 
 def without(rule):
     return route_rules, "RULES", [other for other in route_rules.RULES if other is not rule]
 
 
-def is_harmful(history):
-    return history.harm is not None
+def ignoring(**settings):
+    """Judge every route with these settings instead of its own."""
+    build = Route.of
+    return Route, "of", lambda sent, limits, *rest: build(sent, replace(limits, **settings), *rest)
 
 
-def is_quiet(history):
-    return not (history.harm or history.disturbance)
+def noisy(history):
+    return harmless(history) and history.steady_errors == 0.01 and history.tolerance is None
 
 
-def is_quiet_delay(history):
-    return is_quiet(history) and history.fault == "delay"
+def failing_for(least, most):
+    def matches(history):
+        is_ongoing = history.disturbance == "ongoing outage" and not history.harm
+        return is_ongoing and least < -history.outages[0].start < most
+
+    return matches
 
 
-def is_noisy(history):
-    return is_quiet(history) and history.steady_errors == 0.01 and history.tolerance is None
+def harmed_while_blind(history):
+    harm = history.harm
+    if not (harm and history.disturbance == "missed scrape"):
+        return False
+    return history.disturbed_at <= harm.start <= harm.end - 5 <= history.disturbed_at + requests.BLIND_SECONDS - 5
 
 
-def is_already_failing(history):
-    return history.disturbance == "ongoing outage" and not history.harm
+def during(fault, condition):
+    return lambda history: history.fault == fault and condition(history)
 
 
 CHANGES = {
-    "outage": (without(route_rules.outage), is_harmful),
-    "tolerance": (without(route_rules.beyond_tolerance), is_harmful),
-    "earlier outage": (without(route_rules.earlier_outage), is_already_failing),
-    "outage in the baseline": ((baseline, "has_outage", lambda _stream: False), is_already_failing),
-    "steady errors": ((outages, "DENSITIES", ((3, 21),)), is_noisy),
-    "allowance": ((route_rules._Route, "excuses", lambda *_: []), is_quiet),
-    "reconnections": ((route_rules._Route, "reconnection_errors", lambda _route: set()), is_quiet_delay),
-    "outage after a delay": ((route_rules, "RECONNECTS_WITHIN", math.inf), is_harmful),
-    "measuring until the end": ((route_rules, "FOLLOW_FOR", 0), is_harmful),
-    "lost requests": ((route_rules._Route, "has_lost_requests", lambda _route: False), is_harmful),
+    "outage": (without(route_rules.outage), harmed),
+    "beyond_tolerance": (without(route_rules.beyond_tolerance), lambda h: harmed(h) and h.tolerance),
+    "earlier_outage": (without(route_rules.earlier_outage), during("delay", failing_for(5, 30))),
+    "not_sent": (without(route_rules.not_sent), harmed_while_blind),
+    "outage in the baseline": ((baseline, "has_outage", returning(False)), failing_for(80, 600)),
+    "last check": ((RunMeasurements, "find_outage", returning("")), during("delay", failing_for(5, 30))),
+    "steady errors": ((outages, "DENSITIES", ((3, 21),)), noisy),
+    "allowance": ((Route, "excuses", returning([])), during("crash", harmless)),
+    "reconnections": ((Route, "reconnection_errors", returning(set())), during("delay", harmless)),
+    "outage after a delay": ((route_rules, "RECONNECTS_WITHIN", math.inf), during("delay", harmed)),
+    "measuring until the end": ((route_rules, "FOLLOW_FOR", 0), lambda h: harmed(h) and h.tolerance == 60),
+    "stop when healthy": ((SteadyStateRecord, "is_settled", returning(False)), harmless),
+    "stop when failed": ((SteadyStateRecord, "must_stop", returning(False)), harmed),
+    "lost requests": ((Route, "has_lost_requests", returning(False)), lambda h: harmed(h) and h.tolerance),
+    "release": ((verdict, "_releases_before", returning([])), disturbed_by("broken release")),
 }
 """How to disable each rule, and the histories that it is for."""
+
+CHANGES_WITH_EXPECTED_ERRORS = {
+    "hang": (without(route_rules.hang), during("blackhole", lambda h: harmed(h) and h.harm.hang)),
+    "majority": (without(route_rules.majority), during("blackhole", lambda h: harmed(h) and h.harm.share == 1)),
+    "wait_for_dependency": (without(route_rules.wait_for_dependency), during("cut-off", harmed)),
+    "beyond_recovery_limit": (without(route_rules.beyond_recovery_limit), during("cut-off", harmed)),
+    "dead pod's share": ((Route, "_may_meet_dead_pod", returning(False)), during("blackhole", harmless)),
+    "backoff": ((partial_outage, "backoff_end", lambda fault: fault.revert or math.inf), during("blackhole", harmless)),
+    "cut-off pod": (ignoring(role="service"), during("cut-off", harmless)),
+    "failover": ((FaultTimeline, "is_failing_over", returning(False)), during("failover", harmless)),
+    "restarts": ((Route, "is_caused", returning(True)), during("delay with restarts", harmless)),
+    "recovers_within": (ignoring(recovers_by=-math.inf), lambda h: harmless(h) and h.recovers_within == 10),
+}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("rule", CHANGES)
-def test_disabling_a_rule_breaks_a_criterion(rule, monkeypatch):
-    change, is_relevant = CHANGES[rule]
-    monkeypatch.setattr(*change)
-    seeds = list(islice((seed for seed in count() if is_relevant(draw_history(seed))), 60))
-    samples = (seeds[:10], seeds[:25], seeds)  # most rules are missed within a few histories
-    assert any(not each.is_met for sample in samples for each in score(requests.run, sample))
+def test_disabled_rule_breaks_a_criterion(rule):
+    assert_needed(requests.run, *CHANGES[rule])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("rule", CHANGES_WITH_EXPECTED_ERRORS)
+def test_disabled_rule_for_expected_errors_breaks_a_criterion(rule):
+    change, is_relevant = CHANGES_WITH_EXPECTED_ERRORS[rule]
+    assert_needed(expected_errors.run, change, lambda history: is_relevant(with_expected_errors(history)))
+
+
+def test_every_listed_rule_is_covered():
+    assert {rule.__name__ for rule in route_rules.RULES} <= {*CHANGES, *CHANGES_WITH_EXPECTED_ERRORS}

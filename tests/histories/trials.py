@@ -47,7 +47,7 @@ class Trial:
 
     ``result`` is ``denied``, ``endless``, ``failed``, ``inconclusive``, ``not tested``, ``passed``, or a weaker pass
     such as ``passed (lost requests)``. ``failure`` is what a retest must meet, if the run failed. ``is_slow``
-    is True if the run measured for longer than a healthy one may.
+    is True if the run measured for longer than a healthy one may, and ``lingers`` if for longer than a failed one may.
     """
 
     history: History
@@ -56,6 +56,7 @@ class Trial:
     closes: bool = False
     failure: EarlierFailure | None = None
     is_slow: bool = False
+    lingers: bool | None = None
 
 
 Driver = Callable[[History, EarlierFailure | None], Trial]

@@ -11,6 +11,7 @@ from dataclasses import MISSING, dataclass, fields, replace
 from typing import Literal, get_args
 
 Fault = Literal["eviction", "crash", "delay"]
+LossyFault = Literal["blackhole", "cut-off", "delay with restarts", "failover"]
 
 Disturbance = Literal[
     "",
@@ -60,12 +61,13 @@ class History:
     - ``steady_errors``: the share of requests that always fail.
     - ``tolerance``: the owner's annotation, which replaces the ``allowance``.
     - ``harm``: the outage that the fault causes. ``outages``, ``bursts``: the errors that have other causes.
+    - ``expected``: the errors that even a sound service has. ``recovers_within``: a configured probe's setting.
     - ``disturbed_at``: when a release starts its first pod, the workload shrinks, a sum drops or a scrape is missed.
     - ``retested_after``: for a retest, the seconds since the failed run. That run's harm is among the ``outages``.
     """
 
     seed: int
-    fault: Fault
+    fault: Fault | LossyFault
     seconds: float
     rate: float
     variation: float = 0.0
@@ -73,6 +75,8 @@ class History:
     scrape_interval: int = 15
     scrape_targets: int = 1
     tolerance: float | None = None
+    recovers_within: float | None = None
+    expected: Outage | None = None
     harm: Outage | None = None
     disturbance: Disturbance = ""
     disturbed_at: float | None = None
@@ -82,7 +86,7 @@ class History:
 
     @property
     def allowance(self) -> float | None:
-        return CRASH_ALLOWANCE if self.fault == "crash" else None
+        return CRASH_ALLOWANCE if self.fault in ("crash", "blackhole") else None
 
     @property
     def serious_seconds(self) -> float:
@@ -92,7 +96,7 @@ class History:
 
     @property
     def all_outages(self) -> tuple[Outage, ...]:
-        return (*self.outages, self.harm) if self.harm else self.outages
+        return tuple(filter(None, (*self.outages, self.harm, self.expected)))
 
     def random(self, purpose: str) -> random.Random:
         """Return a driver's own source of noise. A retest gets other noise than the run that failed."""
