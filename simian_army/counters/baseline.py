@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from itertools import accumulate
 from statistics import quantiles
 
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
 from simian_army.counters.samples import Period
 from simian_army.counters.scrapes import Count, Scrapes
 from simian_army.results.user_requests import CHANCE, chance_of_at_least
@@ -25,6 +25,10 @@ INCIDENT_SLICES = 4
 
 SMALLEST_INCIDENT = 10
 """Smaller bursts stay in the baseline. They cannot hide an outage, and would otherwise weaken many passes."""
+
+OUTAGE_SHARE = 0.15
+SOUND_SHARE = 0.01
+"""A history with the first share of errors is one long outage. The second, a sound service's worst, is then usual."""
 
 RAISED = 0.002
 """Errors that are less likely than this are worth another look. That accuses nobody, so it exceeds ``CHANCE``."""
@@ -66,7 +70,7 @@ class Baseline(Value):
             if step.is_complete and not any(map(step.span.overlaps, other_faults)):
                 steps.append(step)
         if len(steps) >= FEWEST_STEPS:
-            steps = _without_incidents(_without_long_outages(steps))
+            steps = _healthy_steps(steps)
         if len(steps) < FEWEST_STEPS:
             return None
 
@@ -114,6 +118,15 @@ class Baseline(Value):
         errors = in_windows([self.extra_errors(step) for step in self.steps])
         unrouted = in_windows([step.unrouted - self.unrouted_rate * step.seconds for step in self.steps])
         return Variation(_deviation(traffic), _deviation(errors), min(errors), max(errors), max(unrouted))
+
+
+def _healthy_steps(steps: list[Count]) -> list[Count]:
+    """Return the scrapes that show the usual errors. If an outage fills the history, only their traffic is real."""
+    healthy = _without_incidents(_without_long_outages(steps))
+    has_never_worked = _share(steps) >= 1
+    if has_never_worked or _share(healthy if len(healthy) >= FEWEST_STEPS else steps) < OUTAGE_SHARE:
+        return healthy
+    return [replace(step, errors=round(SOUND_SHARE * step.requests)) for step in steps]
 
 
 def _without_long_outages(steps: list[Count]) -> list[Count]:

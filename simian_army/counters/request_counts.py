@@ -138,7 +138,8 @@ class _Counters(Value):
             end += interval
             yield end
 
-        if any(map(self.baseline.lacks_requests, self._count_back(fault.start, end, HANG + interval))):
+        has_vanished = self._find_gap(self.scrapes.count(fault.start, end)) == "vanished traffic"
+        if has_vanished or any(map(self.baseline.lacks_requests, self._count_back(fault.start, end, HANG + interval))):
             for _ in range(min(math.ceil(HANG / interval), int(LONGEST_HANG_WAIT / interval))):
                 end += interval
                 yield end

@@ -13,6 +13,10 @@ from tests.histories.trials import LONGEST_RUN, Truth
 from tests.histories.truth import PAST, RECOVERY_LIMIT, History, Outage, draw_poisson
 
 MINUTE = 60
+HOUR = 3600
+
+SCATTERED = 10
+"""This many errors in the last hour could be steady errors, whatever really caused them."""
 
 ORDINARY = 0.0001
 """Healthy runs also show a count that is more likely than this, so waiting longer for it would break their limit."""
@@ -129,9 +133,10 @@ def _looks_healthy(history: History, proxies: list[list[Scrape]]) -> bool:
     seconds = len(seen) * history.scrape_interval / history.scrape_targets
     usual = history.rate * seconds
 
-    steady_errors = usual * history.steady_errors
+    earlier_errors = sum(scrape.errors for scrapes in proxies for scrape in scrapes if -HOUR < scrape.at <= 0)
+    steady_errors = max(usual * history.steady_errors, min(earlier_errors, SCATTERED) * seconds / HOUR)
     errors = sum(scrape.errors for scrape in seen)
-    if errors and pdtrc(errors - 1, steady_errors) < ORDINARY:
+    if any(scrape.harm for scrape in seen) and pdtrc(errors - 1, steady_errors) < ORDINARY:
         return False
     missing = usual - sum(scrape.successes + scrape.errors for scrape in seen)
     variance = usual + (history.variation * history.rate) ** 2 * seconds * min(seconds, MINUTE)

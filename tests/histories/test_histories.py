@@ -28,3 +28,18 @@ def test_verdicts_meet_the_criteria(source, histories):
         if not each.is_met:
             misses += [describe_miss(driver, each.criterion, miss) for miss in each.misses[:3]]
     assert not misses, "\n".join(misses)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("source", "seed"),
+    [
+        pytest.param("counters", 1139553, id="outage fills the history"),
+        pytest.param("expected_errors", 181, id="outage pauses at the recovery limit"),
+        pytest.param("expected_errors", 330, id="release while a pod is cut off"),
+        pytest.param("expected_errors", 502, id="release during a blackhole"),
+    ],
+)
+def test_rare_history_misses_nothing(source, seed):
+    driver = importlib.import_module(f"tests.histories.{source}").run
+    assert not [str(each.criterion) for each in score(driver, [seed]) if each.misses]
