@@ -436,7 +436,7 @@ class FaultHolder:
         if self._pools:
             self._pools.close()
         self.evidence.verdicts.release(is_closing=True)
-        self.evidence.measurements.close()
+        self.evidence.measurements.close(self.active.stop_reason.text)
         self.evidence.pods.close()
         self._outbox.retry()
 

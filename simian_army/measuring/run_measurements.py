@@ -549,8 +549,8 @@ class RunMeasurements(Struct):
                     faults += [(other.record.run, target) for target in other.targets.values()]
         return faults
 
-    def close(self) -> None:
-        """Save all samples to the ledger before the process exits.
+    def close(self, why: str = "") -> None:
+        """Save all samples to the ledger before the process exits, or stops measuring for the reason ``why``.
 
         If all of a run's faults have an outcome, also record the run's steady-state result. Other runs are left for the
         next process to finish.
@@ -558,7 +558,7 @@ class RunMeasurements(Struct):
         for run_id, run in list(self._runs.items()):
             run.record.close()
             if run.targets and not self.is_open(run_id) and self.is_judged(run_id):
-                self._conclude(run, "the process exited before it finished the post-fault measurements")
+                self._conclude(run, f"{why or 'the process exited'} before the measurements were complete")
             else:
                 self.write(*run.record.events(now=True))
 
@@ -607,8 +607,8 @@ def _no_probes(_targets: Sequence[Target]) -> Sequence[Answer]:
 def _takeover_gap(conclusion: Conclusion, earlier: Sequence[Measurement]) -> str:
     has_only_judge = not conclusion.probes and any(measurement.probe == JUDGE for measurement in earlier)
     if has_only_judge:
-        return "the process that was comparing the metrics exited before finishing"
-    return "measurements are incomplete, because the original process exited mid-run and another one took over"
+        return "a restart or a configuration reload interrupted the comparison of the metrics"
+    return "measurements are incomplete, because a restart or a configuration reload interrupted them"
 
 
 def _with_earlier(conclusion: Conclusion, earlier: Sequence[Measurement], gap: str) -> Conclusion:

@@ -312,9 +312,18 @@ def test_a_run_whose_groups_another_process_began_to_compare_is_never_clean(ende
         assert successor.active.held() == [], "nobody compares it any more"
     setup.watch(successor, AFTER + 5)
     assert (setup.conclusion().result, setup.outcome()) == ("inconclusive", "inconclusive")
-    reason = "the process that was comparing the metrics exited before finishing"
+    reason = "a restart or a configuration reload interrupted the comparison of the metrics"
     assert setup.conclusion().reason == reason
     assert setup.conclusion().probes == (ProbeConclusion("judge", "inconclusive", reason),)
+
+
+def test_interrupted_measurement_names_the_reason_for_stopping() -> None:
+    setup = Measured()
+    fault_holder, _ = setup.begin(hold=5)
+    setup.watch(fault_holder, 10)
+    fault_holder.stop(0, "the agent reloaded its configuration")
+    assert setup.outcome() == "inconclusive"
+    assert setup.conclusion().reason.startswith("the agent reloaded its configuration")
 
 
 def test_a_run_that_is_concluded_while_recovery_reads_the_ledger_is_not_taken_over(
