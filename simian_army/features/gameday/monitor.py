@@ -58,7 +58,12 @@ class SteadyStateMonitor(Struct):
         return problem
 
     def finish(
-        self, stop: threading.Event, runs: Sequence[str] = (), is_halted: Callable[[], bool] = lambda: False
+        self,
+        stop: threading.Event,
+        runs: Sequence[str] = (),
+        is_halted: Callable[[], bool] = lambda: False,
+        *,
+        has_failed: bool = False,
     ) -> Conclusion:
         """Finish monitoring after the last fault, then record and return whether the steady state held.
 
@@ -69,7 +74,7 @@ class SteadyStateMonitor(Struct):
         while not stop.is_set():
             passed = self.clock.monotonic() - started
             self.record.add_sample("after", passed=passed)
-            must_stop = self.record.must_stop(passed, has_failed=False, is_halted=is_halted())
+            must_stop = self.record.must_stop(passed, has_failed=has_failed, is_halted=is_halted())
             if must_stop or self.record.is_settled(passed, since_recovery=passed):
                 break
             self.clock.wait(stop, sampling.EVERY)
@@ -102,6 +107,10 @@ class SteadyStateMonitor(Struct):
             records = list(self.record.probes.values())
             conclusion = Conclusion("inconclusive", "", tuple(record.so_far() for record in records))
         return self.record.evidence(conclusion, fault)
+
+    def is_still_failing(self) -> bool:
+        """Return True if a required probe's outage had not ended when it was last measured."""
+        return any(record.is_still_failing and not record.latest.tolerated for record in self.record.probes.values())
 
     def close(self) -> None:
         """Stop measuring."""

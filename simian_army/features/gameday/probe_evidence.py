@@ -8,7 +8,7 @@ from functools import partial
 
 from simian_army.core.errors import AlreadyThere
 from simian_army.core.fault_evidence import FaultEvidence, ProbeEvidence
-from simian_army.core.severity import is_bad_outcome
+from simian_army.core.severity import CLEAN, is_bad_outcome
 from simian_army.core.values import replace
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.monitor import SteadyStateMonitor
@@ -32,6 +32,19 @@ def revise_outcomes(log: GameDayLog, faults: Sequence[FaultRecord], monitors: Se
         if adds_evidence or fault.judgement.awaits_probes:
             with suppress(AlreadyThere):
                 log.ledger.append(revise(log.event_factory, fault.judged, "probes", partial(_add, probes, gap)))
+
+
+def withdraw_passes(log: GameDayLog, faults: Sequence[FaultRecord]) -> None:
+    """Make these faults' passes inconclusive, because an outage that followed them was not seen to end.
+
+    Raises:
+        LedgerError: the ledger cannot be written.
+    """
+    add_gap = partial(_add, (), "the game day's probes were still failing when it ended")
+    for fault in faults:
+        if fault.judged and fault.outcome == CLEAN:
+            with suppress(AlreadyThere):
+                log.ledger.append(revise(log.event_factory, fault.judged, "unresolved", add_gap))
 
 
 def _add(probes: Sequence[ProbeEvidence], gap: str, evidence: FaultEvidence) -> FaultEvidence:

@@ -209,8 +209,11 @@ def _whole_day(day: GameDayProgress, events: Sequence[AuditEvent]) -> list[Secti
         return []
 
     checks = tuple(map(probe_check, probes))
+    result = whole_day_result(read_record(measured))
+    if result.kind == "failed" and day.result == "inconclusive":  # a release may have been the cause
+        result = day.verdict
+        checks = with_result(checks, result, WHOLE_DAY)
     status = worst(check.status for check in checks)
     summary = sentence("; ".join(probe.reason for probe in probes))
     whole = Section(WHOLE_DAY, status, summary, "", "", day.started, day.ended, checks=checks, probes=probes)
-    result = whole_day_result(read_record(measured))
     return [replace(whole, label=result.label, explanation=result.explanation)]

@@ -139,6 +139,11 @@ class GameDayRunner(Struct):
             elif result not in (STUCK, BROKEN):
                 result = BROKEN
                 why = f"the steady state was violated: {steps.broken}; before that, {why}"
+        if result == BROKEN and (release := steps.blame_release()):
+            result = "inconclusive"
+            why = release
+        if steps.is_still_failing and result not in (STOPPED, STUCK):
+            why = f"a health check is still failing, so end that outage first. {sentence(why)}"
         return result, why
 
 

@@ -22,7 +22,7 @@ from simian_army.core.threads import in_background
 from simian_army.features.gameday.halts import HaltHistory
 from simian_army.features.gameday.log import AlreadyLed, GameDayLog, NewOrder
 from simian_army.features.gameday.monitor import SteadyStateMonitor
-from simian_army.features.gameday.probe_evidence import revise_outcomes
+from simian_army.features.gameday.probe_evidence import revise_outcomes, withdraw_passes
 from simian_army.measuring import sampling
 from simian_army.results.callers import traffic_caveats
 from simian_army.results.game_day_progress import GameDayProgress, StepProgress
@@ -30,6 +30,7 @@ from simian_army.results.game_days import (
     BROKEN,
     DONE,
     HALTED,
+    RESULT_KINDS,
     SKIPPED,
     STOPPED,
     halted_scopes,
@@ -40,8 +41,9 @@ from simian_army.results.game_days import (
 )
 from simian_army.results.measurements import Conclusion
 from simian_army.results.model import NOT_STARTED, REFUSED, Result, sentence
-from simian_army.results.record import RunRecord, broken_steady_state, read_record
+from simian_army.results.record import FaultRecord, RunRecord, broken_steady_state, read_record
 from simian_army.results.requests import RequestTotals
+from simian_army.results.running import current_wait
 from simian_army.results.runs import describe_unsent_requests, steady_state_result
 from simian_army.results.user_impact import NOT_MEASURED, describe_users
 
@@ -104,6 +106,7 @@ class RunningSteps(Struct):
       that command.
     - ``running``: the steps that have started and not ended. There are several if steps overlap.
     - ``monitors``: the active steady-state monitors. ``broken``: why a steady state was violated.
+    - ``is_still_failing``: True if a probe was failing when its measurement ended.
     """
 
     plan: GameDayPlan
@@ -119,6 +122,7 @@ class RunningSteps(Struct):
     running: list[int] = field(default_factory=list)
     monitors: dict[int, SteadyStateMonitor] = field(default_factory=dict)
     broken: str = ""
+    is_still_failing: bool = False
     _broken_at: float | None = None
     _read: int = 0
 
@@ -161,6 +165,7 @@ class RunningSteps(Struct):
         try:
             if problem := self.begin_steady_state(number) or self._check_health():
                 return self._end(number, *problem)
+            self.is_still_failing = False
             if self.stop.is_set():  # measuring takes seconds, and an eviction cannot be reverted
                 return self._drop_steady_state(number) or self.stopped(f"before step {number}")
             self._inject(number)
@@ -307,7 +312,11 @@ class RunningSteps(Struct):
         if not self.stop.is_set():
             seconds = max(sampling.AFTER, monitor.record.lag())
             self.log.note(self.day, f"continuing to measure the steady state for at least {seconds:g} s")
-        conclusion = monitor.finish(self.stop, sorted(self._runs_of(number) - monitor.earlier_runs), self._is_halted)
+        runs = sorted(self._runs_of(number) - monitor.earlier_runs)
+        has_failed = any(RESULT_KINDS.get(step.state) == "failed" for step in self.day.steps.values())
+        conclusion = monitor.finish(self.stop, runs, self._is_halted, has_failed=has_failed)
+        if conclusion.result != "held" and monitor.is_still_failing():
+            self.is_still_failing = True
         if conclusion.result == "broken":
             self.broken = self.broken or conclusion.reason
             self._broken_at = self._broken_at or monitor.record.broken_at()
@@ -324,20 +333,44 @@ class RunningSteps(Struct):
             own = [monitors[scope] for scope in (DAY, number) if scope in monitors]
             if own and step.state not in (DONE, SKIPPED, HALTED):
                 revise_outcomes(self.log, self.record(step).injected, own)
+        if self.is_still_failing:
+            withdraw_passes(self.log, [fault for _, fault in self._suspects()])
 
-    def _record_harm(self) -> None:
-        """After the steady state is violated, record a failure for each fault that could be responsible.
+    def blame_release(self) -> str:
+        """If a release may have violated the steady state, make the steps inconclusive, and return the reason."""
+        reasons = [fault.judgement.coded_detail for _, fault in self._suspects()]
+        if {reason.code for reason in reasons} != {Code.RELEASED}:
+            return ""
+        for number, step in self.day.steps.items():
+            if step.state == BROKEN:
+                self.log.end_step(self.day, number, "inconclusive", sentence(reasons[0].text))
+        return reasons[0].text
 
-        This includes the most recent fault and any earlier faults that overlapped with it.
-        """
+    def _suspects(self) -> list[tuple[str, FaultRecord]]:
+        """Return the most recent fault and any earlier faults that overlapped with it, each with its run."""
         tries = [each for step in self.refresh().steps.values() for each in step.tries]
         faults = [(each.run, fault) for each in tries for fault in self.record(each).injected]
         last = max((fault.injected for _, fault in faults), default=None)
-        for run, fault in faults:
-            if last and fault.outcome != BAD and (fault.ended is None or fault.ended >= last):
-                self.log.record_bad_outcome(
-                    run, fault.target, f"the steady state was violated: {self.broken}", self._broken_at
-                )
+        return [(run, fault) for run, fault in faults if last and (fault.ended is None or fault.ended >= last)]
+
+    def _record_harm(self) -> None:
+        """After the steady state is violated, record a failure for each fault that could be responsible."""
+        if self._is_recovering():
+            self.log.note(self.day, "waiting for the workloads to recover")
+        while self._is_recovering():  # only the engine's outcome shows whether a release interfered
+            self.clock.wait(self.stop, POLL_INTERVAL)
+        for run, fault in self._suspects():
+            if fault.outcome != BAD:
+                why = f"the steady state was violated: {self.broken}"
+                self.log.record_bad_outcome(run, fault.target, why, self._broken_at)
+
+    def _is_recovering(self) -> bool:
+        """Return True if a step's outcome is still due, and the game day has been neither stopped nor halted."""
+        if self._is_halted() or self.stop.is_set():
+            return False
+        records = map(self.record, self.day.steps.values())
+        unjudged = [record for record in records if not all(fault.over for fault in record.injected)]
+        return any(current_wait(record, self.clock.now()) for record in unjudged)
 
     def _check_health(self) -> Ending | None:
         """Raise the request rate for the next step, and refuse that step if a probe already shows an outage."""

@@ -1,0 +1,80 @@
+"""A game day's own probes follow the rules for releases, and for outages that do not end."""
+
+import json
+from datetime import timedelta
+
+import pytest
+
+from simian_army.app.context import open_context, read_config
+from simian_army.core.events import Phase
+from simian_army.engine.evidence.pod_watch import PodWatch
+from simian_army.features.gameday.running_steps import RunningSteps
+from simian_army.measuring import sampling
+from simian_army.results.outcomes import outcome_kind
+from tests.stories.shop import OPT_IN, events, meanwhile, monkey, workload
+from tools.cluster.waiting import BUSY, until
+from tools.command import run_simian
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(autouse=True)
+def api(shop, monkeypatch):
+    monkeypatch.setattr(sampling, "EVERY", 0.1)
+    monkeypatch.setattr(sampling, "AFTER", 0.3)
+    deployment = workload("Deployment", "api", {}, replicas=4)
+    deployment["metadata"]["labels"] = {OPT_IN: "enabled"}
+    shop.clock.off = timedelta(seconds=-2)  # the pods must be older than the fault
+    shop.create(deployment)
+    shop.clock.off = timedelta(0)
+    shop.configure(monkey("evict", "pod-evict", select="{labels: app=api}"))
+
+
+def play(shop, monkeypatch, probe, change):
+    """Evict a pod, and make a change once the pods are watched. Return the day's verdict and the fault's result."""
+    find_callers = PodWatch._find_callers
+
+    def change_first(*args):
+        shop.change("Deployment", *change)
+        find_callers(*args)
+
+    monkeypatch.setattr(PodWatch, "_find_callers", change_first)
+    (shop.folder / "day.yaml").write_text(f"name: day\nsteady_state: [{probe}]\nsteps: [{{monkey: evict}}]")
+    day = json.loads(run_simian("gameday", "day.yaml", "--json", "--report", "day.xml", cwd=shop.folder).stdout)
+    with shop.app() as app:
+        return day["verdict"], outcome_kind(events(app, Phase.JUDGED)[-1])
+
+
+def test_release_that_outlasts_the_probes_is_inconclusive(shop, monkeypatch):
+    shop.server.manager.startup = 3600
+    release = "api", {"spec": {"template": {"metadata": {"annotations": {"checksum": "2"}}}}}
+
+    def start_pods():
+        with open_context(read_config(shop.config)) as context:
+            until("the probes to finish", lambda: context.ledger.query(phase=Phase.CONCLUDED), BUSY)
+        shop.server.manager.startup = 0
+        for pod in shop.pods("api"):
+            shop.label("Pod", pod, "image", "pulled")
+
+    with meanwhile(start_pods):
+        verdict, outcome = play(shop, monkeypatch, "{workload: shop/api, ready: 3}", release)
+
+    assert (verdict["result"], outcome) == ("inconclusive", "inconclusive")
+    assert "release of shop/Deployment/api" in verdict["reason"]
+    assert "<failure" not in (shop.folder / "day.xml").read_text()
+
+
+def test_continuing_outage_is_the_headline(shop, monkeypatch):
+    verdict, outcome = play(shop, monkeypatch, "{workload: shop/web, ready: 4}", ("web", {"spec": {"replicas": 1}}))
+
+    assert (verdict["result"], outcome) == ("failed", "failed")
+    assert "still failing" in verdict["explanation"]["headline"]
+
+
+def test_halt_during_an_outage_withdraws_the_last_pass(shop, monkeypatch):
+    monkeypatch.setattr(RunningSteps, "_is_halted", lambda _: True)  # it is first asked after the last step
+    probe = "{workload: shop/web, ready: 4, recovers_within: 5m}"
+
+    verdict, outcome = play(shop, monkeypatch, probe, ("web", {"spec": {"replicas": 1}}))
+
+    assert (verdict["result"], outcome) == ("inconclusive", "inconclusive")
