@@ -35,7 +35,10 @@ EXPLAINED = 0.25
 """Errors before a fault may explain those during it if their share was at least this fraction of the later share."""
 
 OUTAGE = 10.0
-"""Counters earn a pass only if they rule out an outage of this many seconds."""
+"""Counters earn a pass only if they rule out an outage of this many seconds.
+
+Ruling out a shorter outage takes more traffic, so fewer Services could pass. A larger value would make a pass weaker.
+"""
 
 VANISHED_SECONDS = 3.0
 VANISHED_DEVIATIONS = 2.5

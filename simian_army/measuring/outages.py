@@ -18,7 +18,11 @@ WINDOW = 2.0
 """The seconds for which a request may have been in flight when a fault took effect."""
 
 RECOVERED_AFTER = 20
-"""The successes in a row that end a series of failures."""
+"""The successes in a row that end a series of failures.
+
+With fewer, a route that loses only some of its requests would seem to have many short outages instead of a long one.
+With many more, unrelated errors would merge into one series.
+"""
 
 DENSITIES = ((FAILURES, FAILURES), (4, 9), (5, 20), (7, 7 * RECOVERED_AFTER))
 """A series is an outage if it has this many failures among this many consecutive requests.

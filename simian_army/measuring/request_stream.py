@@ -27,7 +27,8 @@ from simian_army.results.requests import Pace, Percentiles, RequestTotals, SentR
 RATE = 10
 """The default number of requests per second that an HTTP probe sends just after an injection or revert.
 
-The rest of this module calls this the "high rate".
+The rest of this module calls this the "high rate". It catches an outage of a fraction of a second, but adds little load
+to the service.
 """
 
 MIN_RATE = 2

@@ -149,6 +149,7 @@ def _refuse_to_ask_nobody(plan: GameDayPlan, first: int) -> None:
 
 
 def _begins_anew(unfinished: GameDayProgress, options: DayOptions) -> bool:
+    """Return False for the original ``--from``, so that rerunning the same command resumes the game day."""
     return options.restart or options.from_step not in (None, unfinished.first)
 
 

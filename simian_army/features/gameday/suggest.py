@@ -48,7 +48,7 @@ from simian_army.safety.stuck import StuckGuard
 from simian_army.scheduler.monkeys import Monkeys
 
 FEWEST_STEPS = 3
-MOST_STEPS = 5
+MOST_STEPS = 5  # people attend a game day, and a step can take minutes
 KUBERNETES = "kubernetes"
 AWS = "aws"
 CONFORMITY = "conformity"

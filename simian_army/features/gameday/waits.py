@@ -17,7 +17,10 @@ from simian_army.results.game_days import CUT_SHORT, HALTED, UNANSWERED
 from simian_army.results.model import STUCK
 
 DEFAULT_PATIENCE = timedelta(hours=1)
-"""How long a game day waits, by default, for a user to confirm its next step."""
+"""How long a game day waits, by default, for a user to confirm its next step.
+
+This leaves time for a discussion or a break, but a forgotten game day still ends.
+"""
 
 
 class Waiter(Struct):

@@ -30,7 +30,7 @@ from simian_army.features.gameday.objects.status import NOT_TESTED, as_json, day
 from simian_army.platforms.kubernetes.game_days import GameDayObject, GameDayObjects
 from simian_army.scheduler.fire_times import upcoming
 
-LIST_EVERY = 2.0
+LIST_EVERY = 2.0  # seconds; a new object waits this long to be noticed, but each list loads the API server
 LIST_AT_LEAST_EVERY = 60.0
 IDLE_SHARE = 50
 """Slows down polling for GameDay resources when the API server is slow.

@@ -25,7 +25,11 @@ This happens at most once for each generation of the object.
 """
 
 LATE = timedelta(minutes=2)
-"""A scheduled run is skipped if it cannot start within this time."""
+"""A scheduled run is skipped if it cannot start within this time.
+
+This covers the longest interval between two lists of GameDay resources, which is one minute. A much later start would
+inject faults when their owners no longer expect them.
+"""
 
 BY_ORDER = "Use the `start` command shown in `status.commands` to run the game day"
 
@@ -111,14 +115,17 @@ def _by_itself(spec: Spec, known: Known, past: Status, before: Status, now: date
     if spec.suspend:
         return past if past.result else Status(phase="Suspended", message=f"{BY_ORDER}."), None
     if spec.schedule and at and at <= now:
+        # A step with `pause: ask` implies that a person attends, and can continue the game day after a halt.
         return Status(day=past.day), DueDay(timestamp(at), spec.first, is_attended=any(step.ask for step in spec.steps))
     if spec.schedule:
         missed = f"The run scheduled for {timestamp(known.missed)} could not start in time." if known.missed else ""
         message = " ".join(filter(None, (past.message, missed))) or "Waiting for the next scheduled run."
         return replace(past, phase="Scheduled", message=message, next_time=timestamp(at)), None
-    if past.result:
+    if past.result:  # a dry run counts too, so turning off dry-run mode does not start old objects
         return past, None
-    if before.result:  # anyone waiting for the result has seen it and stopped watching
+    # A rejected object can become valid without an edit, for example once an administrator allows its monkey. It must
+    # not start then, because anyone waiting for the result has seen the rejection and stopped watching.
+    if before.result:
         message = f"This GameDay will not start automatically because it was rejected earlier. {BY_ORDER}."
         return Status(phase="Finished", message=message, result=NOT_TESTED), None
     return Status(), DueDay(APPLIED, spec.first)
