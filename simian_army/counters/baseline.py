@@ -123,8 +123,9 @@ class Baseline(Value):
 def _healthy_steps(steps: list[Count]) -> list[Count]:
     """Return the scrapes that show the usual errors. If an outage fills the history, only their traffic is real."""
     healthy = _without_incidents(_without_long_outages(steps))
-    has_never_worked = _share(steps) >= 1
-    if has_never_worked or _share(healthy if len(healthy) >= FEWEST_STEPS else steps) < OUTAGE_SHARE:
+    is_one_outage = OUTAGE_SHARE <= _share(steps) < 1  # a Service that never worked stays unmeasured
+    has_sound_part = len(healthy) >= FEWEST_STEPS and _share(healthy) <= 2 * SOUND_SHARE
+    if has_sound_part or not is_one_outage:
         return healthy
     return [replace(step, errors=round(SOUND_SHARE * step.requests)) for step in steps]
 

@@ -14,7 +14,7 @@ from simian_army.core.real_work import OutageState, RequestGap, UserRequests
 from simian_army.core.values import Value, replace
 from simian_army.counters.baseline import Baseline
 from simian_army.counters.samples import OVERDUE, Period, find_clusters, scrape_interval
-from simian_army.counters.scrapes import Count, RequestSamples, Scrapes
+from simian_army.counters.scrapes import MISSING_SHARE, Count, RequestSamples, Scrapes
 from simian_army.counters.waiting import DEFAULT_LIMITS, ScrapePending, WaitLimits
 from simian_army.results.user_requests import CHANCE, FEWEST_ERRORS, chance_of_at_least, judge_requests
 
@@ -137,7 +137,9 @@ class _Counters(Value):
         for _ in range(HEALTHY_SCRAPES):
             end += interval
             yield end
-        if not self.scrapes.count(end - interval, end).is_complete:  # one scrape may fail
+        newest = self.scrapes.count(end - interval, end)
+        # One scrape may fail. If it was due at the very end, it still looks merely late.
+        if not newest.is_complete or newest.seconds < (1 - MISSING_SHARE) * interval:
             end += interval
             yield end
 

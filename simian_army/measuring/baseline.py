@@ -43,5 +43,5 @@ def has_outage(stream: RequestStream) -> bool:
 
 
 def _seconds(source: RequestSource, period: float) -> float:
-    """A caller's routes share one rate, but each needs a full baseline: the median of four requests is mostly noise."""
-    return period * RATE / source.rate if source.objection else period
+    """Callers and cut-off pods get a lower rate, but need a full baseline: four requests show little but noise."""
+    return period * RATE / source.rate if source.objection or source.is_cut_off else period

@@ -177,9 +177,7 @@ class Simulation:
             if self.now > self.history.seconds + LONGEST_RUN:
                 return "endless"
             if self.observed_at <= self.now < self.observed_at + 2:
-                if self.has_injectors or self.is_delay:
-                    measurements.note(self.held, "took effect", self.service.effect)
-                measurements.note(self.held, "observed")
+                self._observe()
             if self.is_open and self.now >= self.ends_at:
                 self._end()
             if not (self.is_open or is_kept) and self.now >= self.recovered_at:
@@ -188,6 +186,11 @@ class Simulation:
                 measurements.measure(run_id)
             self.clock.advance(TICK)
         return ""
+
+    def _observe(self) -> None:
+        if self.has_injectors or self.is_delay:
+            self.measurements.note(self.held, "took effect", self.service.effect)
+        self.measurements.note(self.held, "observed")
 
     def _end(self) -> None:
         self.is_open = False

@@ -35,6 +35,9 @@ def test_verdicts_meet_the_criteria(source, histories):
     ("source", "seed"),
     [
         pytest.param("counters", 1139553, id="outage fills the history"),
+        pytest.param("counters", 2243172, id="outage nearly fills a quiet history"),
+        pytest.param("counters", 2029268, id="last scrape fails"),
+        pytest.param("expected_errors", 252, id="pod already fails before it is cut off"),
         pytest.param("expected_errors", 181, id="outage pauses at the recovery limit"),
         pytest.param("expected_errors", 330, id="release while a pod is cut off"),
         pytest.param("expected_errors", 502, id="release during a blackhole"),
