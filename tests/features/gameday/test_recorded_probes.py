@@ -92,3 +92,9 @@ def test_game_day_agrees_with_a_run(probes):
 def test_game_day_has_no_copy_of_a_rule(probes, rule, monkeypatch):
     monkeypatch.setattr(route_rules, "RULES", [other for other in route_rules.RULES if other is not rule])
     assert any(monitor_state(each) != expected(each) for each in probes)
+
+
+@pytest.mark.parametrize("excuse", ["excuses", "_may_meet_dead_pod"])
+def test_game_day_has_no_copy_of_an_excuse(probes, excuse, monkeypatch):
+    monkeypatch.setattr(route_rules._Route, excuse, lambda *_: [])
+    assert any(monitor_state(each) != expected(each) for each in probes)

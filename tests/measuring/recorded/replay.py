@@ -15,6 +15,7 @@ from tests.measuring.recorded.histories import History, Request
 START = 1000.0
 """The Unix time of every history's second 0."""
 
+ROLES = {"service": "service", "caller": "caller", "configured": "configured", "cut-off": "cut-off pod"}
 STATES = {RouteCode.HEALTHY: "held", RouteCode.EARLIER_OUTAGE: "earlier", RouteCode.NOT_SENT: "unknown"}
 
 
@@ -73,10 +74,10 @@ def _has_gap(history: History, requests: list[SentRequest]) -> bool:
 
 def _limits(history: History, now: float) -> RouteLimits:
     route = history.route
-    (role,) = route.keys() & {"service", "caller", "configured"}
+    (role,) = route.keys() & ROLES.keys()
     owner = OwnerLimits(route.get("patience"), route.get("tolerance"), "may_relax" in route)
     recovers_by = START + history.over(now) + route.get("recovers_within", -inf)
-    return RouteLimits(role, route.get("timeout", 2), owner, recovers_by=recovers_by)
+    return RouteLimits(ROLES[role], route.get("timeout", 2), owner, recovers_by=recovers_by)
 
 
 def _timelines(history: History, now: float) -> list[FaultTimeline]:
@@ -84,7 +85,11 @@ def _timelines(history: History, now: float) -> list[FaultTimeline]:
 
 
 def _timeline(fault: dict[str, float], now: float) -> FaultTimeline:
-    criteria = PassCriteria(allowance=fault.get("allowance"), stays_in_service="stays_in_service" in fault)
+    criteria = PassCriteria(
+        allowance=fault.get("allowance"),
+        stays_in_service="stays_in_service" in fault,
+        cut_port=int(fault.get("port", 0)),
+    )
     timeline = FaultTimeline(
         criteria, effect_source(fault), "fault", START + fault["intent"], recovery_limit=fault.get("limit", inf)
     )

@@ -26,12 +26,7 @@ def test_recorded_histories_keep_their_results(histories, monkeypatch):
     assert {each.name: replay(each) for each in histories} == {each.name: each.result for each in histories}
 
 
-# No recorded history has a pod that is cut off, so `test_cut_off_pod.py` checks that rule.
-@pytest.mark.parametrize(
-    "rule",
-    [each for each in route_rules.RULES if each is not route_rules.wait_for_dependency],
-    ids=lambda rule: rule.__name__,
-)
+@pytest.mark.parametrize("rule", route_rules.RULES, ids=lambda rule: rule.__name__)
 def test_disabling_a_rule_changes_a_result(histories, rule, monkeypatch):
     monkeypatch.setattr(route_rules, "RULES", [other for other in route_rules.RULES if other is not rule])
     assert any(replay(each) != each.result for each in histories)
