@@ -55,7 +55,10 @@ MENTION = re.compile(r"(?<!\w)@(?=\w)")
 CODE_SPAN = re.compile(r"(?<![`\w])(`[\w .:=/-]+`)(?![`\w])")
 """Matches a key or command in backticks. It allows no character that could start HTML, a link or a table cell."""
 
-MEDIANS = "Each response time in the table is the median of one sample's requests. These figures cover all requests:"
+MEDIANS = (
+    "Each response time in the table is the median of one sample's requests. These figures cover all requests, but if "
+    "a delay was added, the percentiles cover only that period:"
+)
 
 
 def write_report(report: Report) -> str:

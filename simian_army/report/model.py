@@ -95,7 +95,7 @@ class InjectedFault(Value):
       is active.
     - ``proof``: the target's verified state after the fault ended.
     - ``stopped_early``: why the fault was reverted before its deadline, if it was.
-    - ``judged``: when the fault's result became known.
+    - ``judged``: when the fault's result became known. ``was_late``: a workload had missed the recovery limit by then.
     - ``planned_end``: the fault's deadline; None for a momentary fault such as an eviction.
     - ``recovery_seconds``: how long the workload took to recover; None if it did not recover, or if that is unknown.
     - ``seconds``: how long the fault was active before its revert began.
@@ -121,6 +121,7 @@ class InjectedFault(Value):
     steps: tuple[tuple[datetime, str], ...] = ()
     ran_its_course: bool = False
     pods: tuple[PodEvent, ...] = ()
+    was_late: bool = False
 
     @property
     def is_held(self) -> bool:

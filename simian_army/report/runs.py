@@ -17,6 +17,7 @@ from simian_army.core.payloads.base import AnyData, EventData
 from simian_army.core.payloads.faults import EffectData
 from simian_army.core.payloads.findings import FindingData
 from simian_army.core.payloads.runs import RunData
+from simian_army.core.reasons import Code
 from simian_army.core.resilience.model import ResilienceTest
 from simian_army.core.subjects import Location, Subject
 from simian_army.core.text import counted, join_first, span
@@ -282,6 +283,7 @@ def _faults(record: RunRecord) -> Iterator[InjectedFault]:
             steps=tuple(fault.ending.timed_steps),
             ran_its_course=fault.ran_its_course,
             pods=report.events if (report := fault.judgement.pods) else (),
+            was_late=bool(fault.judgement.unrecovered) or fault.judgement.coded_detail.code is Code.NOT_RECOVERED,
         )
 
 

@@ -12,7 +12,6 @@ from xml.etree.ElementTree import Element
 
 from simian_army.core.events import Phase
 from simian_army.core.model import Json
-from simian_army.core.severity import BAD
 from simian_army.core.subjects import Location, Subject
 from simian_army.core.text import counted, join_first, printable, span
 from simian_army.judge.model import Judgement, MetricResult
@@ -231,7 +230,7 @@ def _moments(fault: InjectedFault) -> Iterator[tuple[datetime, str]]:
     yield fault.injected, f"{fault.kind} injected into {fault.target}{effect}"
     yield from fault.steps
     yield from ((event.at, f"pod {event.pod}: {event.change.text}") for event in fault.pods)
-    if fault.judged and fault.outcome == BAD and fault.recovery_seconds is None:
+    if fault.judged and fault.was_late and fault.recovery_seconds is None:
         yield fault.judged, f"{fault.target} still had not recovered"
     if fault.ended:
         yield fault.ended, f"{fault.kind} on {fault.target}: {end_text(fault)}"

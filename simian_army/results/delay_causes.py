@@ -45,7 +45,7 @@ def delay_cause(unknown: FailureCause, caller: WorkloadEvidence, route: ProbeEvi
     texts = dict[CauseCode, str]()
     if times.errors and _gives_up_early(times, usual_ms, delay_ms):
         wait = _time_text(times.errors.median)
-        texts[CauseCode.SHORT_TIMEOUT] = f"Its timeout is probably shorter than {delay}: requests failed after {wait}."
+        texts[CauseCode.SHORT_TIMEOUT] = f"The caller's timeout is probably below {delay}: it gave up after {wait}."
     if _has_grown(times, usual_ms + delay_ms):
         texts[CauseCode.QUEUEING] = f"Its requests probably queue, as in a small pool: under {delay}, {_growth(times)}."
     elif times.responses and _is_steady(times.responses) and times.responses.low - usual_ms >= SERIES * delay_ms:

@@ -44,6 +44,8 @@ _DOUBTS: Mapping[Code, str] = {
 }
 """How the headline of an inconclusive fault ends."""
 
+ENDED_EARLY = "The fault was ended as soon as the harm was seen, so a lasting one could fail many more requests."
+
 NO_EVENTS = "Kubernetes Events may explain more, but Simian Army has no permission to list them."
 
 _MAY_NOT_HAVE_HAPPENED = (Code.NO_EFFECT, Code.EFFECT_UNSEEN, Code.INJECTION_UNKNOWN, Code.NOT_AS_PLANNED)
@@ -218,11 +220,14 @@ class _Outcome(Value):
         explained = {cause.workload for cause in self.data.causes if cause.code is not CauseCode.UNKNOWN or cause.pod}
         unexplained = [name for name in failed if name in with_logs and name not in explained]
         logs = [step for name in unexplained[:NAMED] for step in advice_for_user_errors(name)]
+        notes = [sentence(f"{text}, too") for text in others]
+        if harm is _Harm.REQUESTS and self.evidence.hold and self.evidence.ending == "for harm":
+            notes.append(ENDED_EARLY)
         return Explanation(
             self._failure_headline(harm, name_list(names)),
             described if has_evidence else f"{described} {observed}".strip(),
             next=(*logs, *_advice(causes, failed)),
-            notes=tuple(sentence(f"{text}, too") for text in others),
+            notes=tuple(notes),
             details=(observed,) if has_evidence and observed else (),
             cause_code=causes[0].code if causes else CauseCode.UNKNOWN,
         )

@@ -11,7 +11,7 @@ from simian_army.core.reasons import Code
 from simian_army.core.resilience.model import ResilienceReport, ResilienceTest
 from simian_army.measuring import run_measurements
 from simian_army.report.coverage import cell_text, rows
-from simian_army.results.outcome_explanations import explain_block
+from simian_army.results.outcome_explanations import ENDED_EARLY, explain_block
 from simian_army.results.record import read_record
 from simian_army.results.runs import run_result
 from tests.stories.namespace_summaries import entry, publish
@@ -233,6 +233,16 @@ def test_failed_caller_is_blocked_instead_of_its_dependency(shop, statuses):
     assert explanation.headline.startswith("Requests to shop/front are still failing")
     assert explanation.next[0].text.startswith("End the outage")
     assert ("front" in commands, "deployment web" in commands) == (True, False)
+
+
+def test_report_of_a_failing_caller_names_the_early_end_but_no_late_recovery(shop, statuses):
+    with shop.app() as app:
+        run = fail_as_caller(app, statuses)
+
+    report = run_simian("report", run, cwd=shop.folder).stdout
+
+    assert ENDED_EARLY in report
+    assert "had not recovered" not in report
 
 
 def test_summary_has_the_result_of_a_failing_caller(shop, statuses):
