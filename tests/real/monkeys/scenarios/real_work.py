@@ -26,8 +26,8 @@ from tools.cluster.waiting import pause
 from tools.weaknesses.services import REDIS, SERVERS, Dependency, Service
 from tools.weaknesses.testbed import Testbed
 
-FAILOVER_SECONDS = 8
-"""As long as the Patroni failover that made requests wait, and lost none."""
+FAILOVER_SECONDS = 12
+"""A Patroni failover made requests wait for 8 s. This one must slow a tenth of a run that also awaits hung requests."""
 TIMEOUT_SECONDS = 20
 TOLERANCE_SECONDS = 15
 BACKLOG = 50

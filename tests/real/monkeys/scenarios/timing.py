@@ -35,7 +35,7 @@ _SMALL_POOL = Service(
     PLAIN_GO.name, env={"UPSTREAM": f"http://{BACKEND.address}{ROUTE}", "POOL": "1"}, dependencies=(BACKEND,)
 )
 
-# The users and the agent send 20 requests a second, which takes both pods.
+# The users and the agent send 19 requests a second, which takes both pods.
 _AT_CAPACITY = replace(
     nginx(
         "limit_req zone=pod burst=15 nodelay; proxy_pass http://127.0.0.1:8080/ready;",  # `return` would skip the limit
@@ -74,7 +74,7 @@ SCENARIOS = (
         {"web": _AT_CAPACITY},
         _failure(chaos("pod-evict", "web-*", traffic=True), CauseCode.OVERLOAD),
         needs="nothing",
-        rate=10,
+        rate=9,  # at the agent's own rate, whichever client is slightly ahead would get all the capacity
     ),
     Scenario(
         "stale-address",
