@@ -8,7 +8,10 @@ from simian_army.measuring.outages import find_outages
 from simian_army.measuring.request_stream import RATE, RequestSource, RequestStream
 
 LONGER_BY = 5
-"""A baseline with an isolated error gets this many more periods, to tell rare errors from frequent ones."""
+"""A baseline with an isolated error gets this many more periods, to tell rare errors from frequent ones.
+
+At a low request rate, that would add too few requests, so it is at least twice as long as the first part.
+"""
 
 
 def measure_baselines(streams: Sequence[RequestStream], period: float) -> None:
@@ -22,7 +25,7 @@ def measure_baselines(streams: Sequence[RequestStream], period: float) -> None:
         stream for stream in streams if stream.last_failure and has_succeeded(stream) and not has_outage(stream)
     ]
     for stream in doubtful:
-        stream.start_baseline(LONGER_BY * period)
+        stream.start_baseline(max(LONGER_BY * period, 2 * _seconds(stream.source, period)))
     for stream in doubtful:
         stream.finish_baseline()
 

@@ -119,7 +119,8 @@ class FaultTimeline(Value):
     def may_explain(self, failure: SentRequest) -> bool:
         """Return True if this fault had begun when a request failed, and no later step had."""
         margin = max(failure.seconds, CLOCK_SKEW if self.has_injectors else 0)
-        return failure.at + margin >= self.earliest_harm and failure.at < self.superseded
+        has_begun = failure.ended_at >= self.intent and failure.at + margin >= self.earliest_harm
+        return has_begun and failure.at < self.superseded
 
     def is_failing_over(self, at: float) -> bool:
         """Return True if this fault is a failover that was not yet complete at this time."""

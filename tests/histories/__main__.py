@@ -4,7 +4,7 @@ import argparse
 import importlib
 import sys
 
-from tests.histories.criteria import describe_miss, score
+from tests.histories.criteria import describe_miss, format_table, score
 
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("source", help="the name of a driver's module in tests/histories")
@@ -16,12 +16,7 @@ options = parser.parse_args()
 driver = importlib.import_module(f"tests.histories.{options.source}").run
 scores = score(driver, range(options.first_seed, options.first_seed + options.histories))
 
-lines = ["| criterion | limit | misses | exempt |", "| --- | --- | --- | --- |"]
-for each in (each for each in scores if each.trials):
-    limit = f"{each.criterion.limit:.1%}" if each.criterion.limit else "never"
-    misses = f"{len(each.misses):,} of {each.trials:,}{'' if each.is_met else ' (not met)'}"
-    exempt = ", ".join(f"{count:,} {reason}" for reason, count in each.exempt.most_common())
-    lines.append(f"| {each.criterion} | {limit} | {misses} | {exempt} |")
+lines = [format_table(scores)]
 for each in scores:
     lines += [describe_miss(driver, each.criterion, miss) for miss in each.misses[: options.misses]]
 sys.stdout.write("\n".join(lines) + "\n")

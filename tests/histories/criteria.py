@@ -153,6 +153,17 @@ def find_broken(driver: Driver, seeds: Iterable[int]) -> Score | None:
     return None
 
 
+def format_table(scores: Iterable[Score]) -> str:
+    """Return a Markdown table of the criteria that applied to any trial."""
+    lines = ["| criterion | limit | misses | exempt |", "| --- | --- | --- | --- |"]
+    for each in (each for each in scores if each.trials):
+        limit = f"{100 * each.criterion.limit:g} %" if each.criterion.limit else "never"
+        misses = f"{len(each.misses):,} of {each.trials:,}{'' if each.is_met else ' (not met)'}"
+        exempt = ", ".join(f"{count:,} {reason}" for reason, count in each.exempt.most_common())
+        lines.append(f"| {each.criterion} | {limit} | {misses} | {exempt} |")
+    return "\n".join(lines)
+
+
 def describe_miss(driver: Driver, criterion: Criterion, miss: Trial) -> str:
     """Return a miss's seed, and the simplest history that still misses the criterion."""
     history = draw_history(miss.history.seed)

@@ -3,10 +3,11 @@
 import importlib
 import os
 import random
+import sys
 
 import pytest
 
-from tests.histories.criteria import describe_miss, score
+from tests.histories.criteria import describe_miss, format_table, score
 
 HISTORIES = int(os.environ.get("SIMIAN_HISTORIES", "200"))
 FIRST_SEED = random.Random(seed).randrange(10**9) if (seed := os.environ.get("SIMIAN_SEED")) else 0
@@ -23,8 +24,11 @@ SOURCES = (
 @pytest.mark.parametrize(("source", "histories"), SOURCES)
 def test_verdicts_meet_the_criteria(source, histories):
     driver = importlib.import_module(f"tests.histories.{source}").run
+    scores = score(driver, range(FIRST_SEED, FIRST_SEED + histories))
+    sys.stdout.write(format_table(scores) + "\n")  # `make soak` shows it
+
     misses = []
-    for each in score(driver, range(FIRST_SEED, FIRST_SEED + histories)):
+    for each in scores:
         if not each.is_met:
             misses += [describe_miss(driver, each.criterion, miss) for miss in each.misses[:3]]
     assert not misses, "\n".join(misses)
@@ -41,6 +45,8 @@ def test_verdicts_meet_the_criteria(source, histories):
         pytest.param("expected_errors", 181, id="outage pauses at the recovery limit"),
         pytest.param("expected_errors", 330, id="release while a pod is cut off"),
         pytest.param("expected_errors", 502, id="release during a blackhole"),
+        pytest.param("expected_errors", 701308, id="partial outage in a slow baseline"),
+        pytest.param("expected_errors", 702939, id="errors just before the injectors start"),
     ],
 )
 def test_rare_history_misses_nothing(source, seed):
