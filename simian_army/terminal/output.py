@@ -179,8 +179,9 @@ def section(title: str, lines: Iterable[str], style: str = "") -> None:
 def command(text: str, indent: int = 4) -> None:
     """Print a command that can be pasted into a shell, using backslashes to continue long lines."""
     line = " " * indent
-    if f" {EMBEDDED} " in text:  # the embedded cluster is gone once this process exits
-        _print(f"{line}# to run this command on a real cluster, change the --context value:", "cyan")
+    if f" {EMBEDDED} " in text:  # an embedded platform is gone once this process exits
+        place, option = ("account", "--profile") if text.startswith("aws ") else ("cluster", "--context")
+        _print(f"{line}# to run this command on a real {place}, change the {option} value:", "cyan")
     for word in WORD.findall(as_called(text)):
         if len(line) + len(word) + 2 > width() and line.strip():
             _print(f"{line}\\", "cyan")

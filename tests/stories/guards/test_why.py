@@ -297,7 +297,7 @@ def test_a_command_for_an_embedded_platform_reaches_no_cluster_of_the_reader(
     assert simian("resume") == "simian resume -c /tmp/simian.yaml"
     remedy(never(INSTANCE, CommandBuilder()), "", 2)
     assert capsys.readouterr().out.startswith(
-        "    # to run this command on a real cluster, change the --context value:\n    aws --profile"
+        "    # to run this command on a real account, change the --profile value:\n    aws --profile"
     )
 
 
