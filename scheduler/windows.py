@@ -68,7 +68,10 @@ def parse_month(text: str) -> int:
 
 
 class DailyWindow(Value):
-    """A daily range of local time, from ``start`` up to but excluding ``end``. It may span midnight."""
+    """A daily range of local time, from ``start`` up to but excluding ``end``. It may span midnight.
+
+    When the clocks go back, the range covers a repeated hour both times.
+    """
 
     start: time
     end: time

@@ -151,6 +151,8 @@ class GroupRecoveryCheck(Struct):
     def catch_up(self) -> None:
         """Resume recovery checks for faults that have ended, but whose outcome an earlier process did not record.
 
+        If the recovery limit has expired, even a healthy workload fails, because no check saw it recover in time.
+
         Raises:
             LedgerError: the ledger cannot be read.
         """

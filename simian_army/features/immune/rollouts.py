@@ -1,4 +1,7 @@
-"""Detect rollouts by comparing revisions, and look up the steady state that must hold after each rollout."""
+"""Detect rollouts by comparing revisions, and look up the steady state that must hold after each rollout.
+
+Pods that get a known revision later, as with ``OnDelete`` or a lowered ``partition``, start no new watch.
+"""
 
 from __future__ import annotations
 

@@ -173,6 +173,8 @@ class ImmuneSystem(Struct):
             if earlier and earlier.rollout and earlier.rollout.new.revision == rollout.new.revision:
                 earlier.until = max(earlier.until, now + settings.seconds)
                 continue
+            # Two broken releases in quick succession can be missed: the first is superseded before it fails, and the
+            # second is not watched if the steady state is already violated.
             if earlier:
                 self._write(*self._watches.pop(uid).without_harm("the rollout was superseded by a newer one"))
             is_undo = self._undos.pop(uid, "") == rollout.new.revision  # the same undo has advanced a step

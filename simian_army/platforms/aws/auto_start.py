@@ -50,6 +50,8 @@ class StartSchedule(Value):
     def put(self, mark: Mark) -> None:
         """Create a self-deleting schedule that starts the instance at the fault's deadline plus ``DELAY``.
 
+        Unless a revert deletes it, the schedule starts the instance even if another user has stopped it since.
+
         Raises:
             Refused, Gone, Forbidden, PlatformError, Unknown: the request failed.
         """

@@ -1,1 +1,1 @@
-"""The checks: one file per weakness, each with a ``CHECK``. ``registry.py`` finds them."""
+"""The checks: one file per weakness, each with a ``CHECK``. ``features/resilience/registry.py`` finds them."""

@@ -22,7 +22,10 @@ AUTHORIZATION = "authorizationpolicies.security.istio.io"
 PEER_AUTHENTICATION = "peerauthentications.security.istio.io"
 LINKERD_SERVERS = "servers.policy.linkerd.io"
 MESH_POLICIES = (AUTHORIZATION, PEER_AUTHENTICATION, LINKERD_SERVERS)
-"""The policies that restrict a pod's callers. By default, a pod that none of them selects admits every caller."""
+"""The policies that restrict a pod's callers. By default, a pod that none of them selects admits every caller.
+
+Others are not read, such as EnvoyFilters and the policies of Kuma and Consul. Their labels need ``keep_labels``.
+"""
 
 _MODE = "istio.io/dataplane-mode"
 MESH_LABELS = (_MODE, "istio.io/rev", "istio.io/use-waypoint", "sidecar.istio.io/inject")
