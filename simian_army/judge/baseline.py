@@ -23,7 +23,7 @@ from simian_army.judge.differences import (
 from simian_army.judge.intervals import FEWEST, interval
 from simian_army.judge.model import Metric, Rules, Series
 
-FEWEST_BEFORE = 30
+FEWEST_BEFORE = 30  # fewer samples could not show that the groups already differed before the fault
 CHANCE = 0.001  # the probability of rejecting similar groups; low because there may be many deciding metrics
 
 

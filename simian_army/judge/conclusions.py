@@ -23,8 +23,13 @@ from simian_army.judge.intervals import FEWEST, chance_of_mean, interval, standi
 from simian_army.judge.model import Metric, MetricResult, MetricStatus, Rules, Series
 
 MOST = 120  # the most independent samples to test; more are slow and add little information
+
 SURE = 0.01
 DOUBTFUL = 0.1
+"""Harm that chance explains with at most the first probability is proven, and with more than the second is dismissed.
+
+Between the two, the result is inconclusive, so that weak evidence neither fails nor passes a release.
+"""
 
 FALSE_FAILS = 0.005
 """The acceptable false-positive rate: the probability that at least one metric fails purely by chance."""

@@ -1,4 +1,7 @@
-"""Reconcile GameDay objects while this agent is the leader: start game days, forward commands and update statuses."""
+"""Reconcile GameDay objects while this agent is the leader: start game days, forward commands and update statuses.
+
+The objects have no webhook or finalizer, so they can be edited and deleted while the agent is down.
+"""
 
 from __future__ import annotations
 

@@ -29,6 +29,8 @@ RATE = 20
 """Requests per second in the startup and shutdown procedures. Each route has only one in flight."""
 
 PENDING_LIMIT = 120.0
+"""How long a replica may wait for a node and its images. A longer wait says nothing about the service itself."""
+
 START_LIMIT = 300.0
 """How long a replica may take to become ready. It is generous, so that a slow start is not taken for a failed one."""
 

@@ -19,7 +19,8 @@ from simian_army.features.resilience.replicas.kubernetes.surroundings import fin
 from simian_army.features.resilience.replicas.kubernetes.workload import Workload
 from simian_army.platforms.kubernetes.facts import at, items_at
 
-CHECK_EVERY = 5.0  # seconds
+CHECK_EVERY = 5.0
+"""The seconds between checks. Each one queries the API server, but a real replica must not wait long for its place."""
 
 Troubles: TypeAlias = Mapping[str, str]
 """Describes the replicas that cannot be created or scheduled, by the UID of the object that reports each one."""
