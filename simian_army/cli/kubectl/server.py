@@ -85,16 +85,16 @@ class _Session:
                 return
 
     def close(self, code: int) -> None:
-        """Send the exit code, and wait until all output has been sent or the connection is lost."""
+        """Send the exit code, and wait until the plug-in disconnects.
+
+        ``kubectl exec`` can drop the last output of a process that has exited.
+        """
         self.send(Exit(code))
         self._is_over.wait()
 
     def _send_queued(self) -> None:
         while not self._is_over.is_set():
-            message = self._outbox.get()
-            self._channel.send(message)
-            if isinstance(message, Exit):
-                self._is_over.set()
+            self._channel.send(self._outbox.get())
 
     def _listen(self) -> None:
         while message := self._channel.receive(SILENCE_LIMIT):

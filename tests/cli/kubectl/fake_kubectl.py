@@ -62,12 +62,22 @@ def run_in_pod(arguments: list[str], cluster: dict[str, Any]) -> int:
     process = subprocess.Popen(command, cwd=folder, env=environment, stdout=subprocess.PIPE, start_new_session=True)
     assert process.stdout
     for line in process.stdout:  # the output is lost if kubectl dies
+        if cluster.get("truncates") and b'"Exit"' in line and exits_soon(process):
+            break
         sys.stdout.buffer.write(line)
         sys.stdout.flush()
     code = process.wait()
     if code:
         print(f"command terminated with exit code {code}", file=sys.stderr)
     return code
+
+
+def exits_soon(process: subprocess.Popen[bytes]) -> bool:
+    try:
+        process.wait(2)
+    except subprocess.TimeoutExpired:
+        return False
+    return True
 
 
 if __name__ == "__main__":

@@ -56,6 +56,11 @@ def test_output_and_exit_code_are_the_commands_own(shop: Shop, laptop: Laptop) -
     assert mistyped.returncode == 2
 
 
+def test_exit_code_arrives_although_kubectl_drops_the_last_output_of_an_exited_process(shop, laptop):
+    laptop.set_cluster(truncates=True)
+    assert laptop.run("halt").returncode == 0
+
+
 def test_current_context_is_named_and_pinned(shop: Shop, laptop: Laptop) -> None:
     done = subprocess.run([PLUGIN, "halt"], cwd=laptop.folder, capture_output=True, text=True, check=True)
     assert "current" in done.stderr
