@@ -9,6 +9,7 @@ from itertools import pairwise
 from simian_army.core.errors import PlatformError, UsageError
 from simian_army.core.log import warn
 from simian_army.core.real_work import WorkerProgress
+from simian_army.core.targets import group_as_target
 from simian_army.core.values import Value, replace
 from simian_army.counters.samples import OVERDUE, Period, find_clusters, read_samples, scrape_interval
 from simian_army.counters.waiting import ScrapePending, WaitLimits
@@ -41,10 +42,12 @@ class Worker(Value):
     @property
     def selector(self) -> str:
         """Selects the series of these pods, and of their removed and future siblings. All names are validated."""
-        namespace = self.workload.partition("/")[0]
+        workload = group_as_target(self.workload)
         siblings = sorted({f"{pod.rpartition('-')[0]}-[a-z0-9]+" if "-" in pod else pod for pod in self.pods})
+        if workload.kind in ("deployment", "rollout"):  # after a rollout, the pods' names have another hash
+            siblings.append(f"{workload.name}-[a-z0-9]+-[a-z0-9]+")
         # With `__name__`, a metric may be named like a PromQL keyword.
-        return f'{{__name__="{self.metric}", namespace="{namespace}", pod=~"{"|".join(siblings)}"}}'
+        return f'{{__name__="{self.metric}", namespace="{workload.scope}", pod=~"{"|".join(siblings)}"}}'
 
 
 def measure_progress(
