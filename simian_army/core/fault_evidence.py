@@ -101,9 +101,11 @@ class Release(Value, omit_defaults=True):
     """Another user or controller changed a workload's pod template during a fault.
 
     ``started_at`` is the Unix time at which the rollout first started or removed a pod; None if it did neither.
+    ``callers`` has the workloads that call this one, but are in the blast radius themselves, as on the same node.
     """
 
     started_at: float | None = None
+    callers: tuple[str, ...] = ()
 
 
 class WorkloadEvidence(Value, omit_defaults=True):

@@ -305,7 +305,9 @@ def _releases_before(evidence: FaultEvidence, failure: Failure) -> list[str]:
     for workload in evidence.workloads:
         is_dependency = harmed is not None and harmed.role == "caller" and workload.role != "caller"
         may_be_probed = harmed is None  # a configured probe may reach any of the workloads
-        if workload.release is None or not (workload is harmed or is_dependency or may_be_probed):
+        if workload.release is None:
+            continue
+        if not (workload is harmed or is_dependency or may_be_probed or failure.seen_in in workload.release.callers):
             continue
         started = workload.release.started_at
         if failure.began == AT_DEADLINE or (started is not None and started <= failure.began):

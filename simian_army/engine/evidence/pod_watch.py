@@ -290,6 +290,9 @@ class PodWatch(Struct):
         with self._lock:
             self._diagnose(watched, ())  # a crash may have come too late for its Events to be read
             evidence = self._evidence(watched) if has_pods else PodEvidence()
+        affected = evidence.workloads.keys() - evidence.callers
+        workloads = {name: self._with_callers(watched, each, affected) for name, each in evidence.workloads.items()}
+        evidence = replace(evidence, workloads=workloads)
         for workload in evidence.workloads.values():
             if workload.crashed or waited_too_long(workload, seconds_to_recover(self.context, watched.held.fault)):
                 self.note_failure(key, workload.name)
@@ -473,10 +476,8 @@ class PodWatch(Struct):
     def _find_callers(self, watched: WatchedFault) -> None:
         """Find the workloads that call a sample of the affected pods, and start watching their pods too."""
         held = watched.held
-        pods = list[Target]()
         with self._lock:
-            for history in watched.involved.values():
-                pods += [pod.latest.target for pod in islice(history.pods.values(), SAMPLE)]
+            pods = [pod for history in watched.involved.values() for pod in _sample(history)]
         callers = find_callers(self._source(watched), held.run, held.fault, watched.criteria, pods)
         self._follow(watched, callers.groups)
         watched.callers = callers
@@ -527,6 +528,19 @@ class PodWatch(Struct):
         is_ours = any(group in other.rolled_out for other in overlapping)
         removed = {pod.id for other in overlapping for pod in self._removed_by(other, group)}
         return find_release(watched.histories[group], watched.since, checked, removed, is_changed_by_us=is_ours)
+
+    def _with_callers(self, watched: WatchedFault, workload: WorkloadEvidence, affected: set[str]) -> WorkloadEvidence:
+        """Add which of the other ``affected`` workloads call this one, if it was released."""
+        others = affected - {workload.name}
+        if workload.release is None or not others:
+            return workload
+        with self._lock:
+            pods = _sample(watched.histories[workload.name])
+        try:
+            callers = self._source(watched).callers(pods).groups & others
+        except PlatformError:
+            return workload
+        return replace(workload, release=replace(workload.release, callers=tuple(sorted(callers))))
 
     def _removed_by(self, watched: WatchedFault, group: str) -> list[Target]:
         """Return the pods that a fault removed. A scale-down sets only their number, so it gets the first to leave."""
@@ -654,6 +668,10 @@ def _read(watched: WatchedFault, step: Callable[[WatchedFault], None]) -> None:
         step(watched)
     finally:
         watched.reading.release()
+
+
+def _sample(history: WorkloadHistory) -> list[Target]:
+    return [pod.latest.target for pod in islice(history.pods.values(), SAMPLE)]
 
 
 def _uncalled_host(watched: WatchedFault) -> str:
