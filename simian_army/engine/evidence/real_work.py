@@ -33,6 +33,8 @@ from simian_army.counters.waiting import AFTER_FAILURE, ScrapePending
 from simian_army.engine.context import EngineContext
 from simian_army.engine.early_end import HaltCheck
 from simian_army.engine.evidence.verdicts import EndedFault, Key, RealWork
+from simian_army.measuring.stored_timelines import read_timeline
+from simian_army.measuring.timeline import CLOCK_SKEW, FaultTimeline
 from simian_army.results.real_work import failing_services
 from simian_army.results.real_work_notes import describe_counts
 from simian_army.results.record import read_record
@@ -94,30 +96,52 @@ class _Collection(Struct):
     """One fault's readings. ``deadline`` is the Unix time at which the verdict stops waiting for them.
 
     ``cutoff`` ends the wait earlier once the run has failed. For an unfinished reading, ``counts`` has the evidence to
-    report if the wait ends now.
+    report if the wait ends now. ``earliest_harm`` is the Unix time from which the fault may have caused errors.
     """
 
     deadline: float
     cutoff: float = math.inf
+    earliest_harm: float = 0.0
     plan: Plan | None = None
     counts: list[Count] = field(default_factory=list)
     unfinished: set[int] = field(default_factory=set)
     is_over: threading.Event = field(default_factory=threading.Event)
 
+    @property
+    def requests(self) -> tuple[UserRequests, ...]:
+        """The counted requests. Their window begins with the intent, which can be long before the effect."""
+        counts = [count for count in self.counts if isinstance(count, UserRequests)]
+        return tuple(replace(count, was_failing=True) if self._is_earlier(count) else count for count in counts)
+
+    @property
+    def progress(self) -> tuple[WorkerProgress, ...]:
+        """The workers' progress. A stall from before the effect fails nothing, but rules out a pass."""
+        counts = [count for count in self.counts if isinstance(count, WorkerProgress)]
+        unresolved = partial(replace, gap="idle", stalled=(), is_unresolved=True)
+        return tuple(unresolved(count) if self._is_earlier(count) else count for count in counts)
+
+    def _is_earlier(self, count: Count) -> bool:
+        return count.harm_began is not None and count.harm_began + CLOCK_SKEW < self.earliest_harm
+
 
 class _OtherFault(Value):
     """The time for which another fault touched these ``workloads``; None if it may have touched any.
 
-    Errors in that time are a reason to deny the next fault, unless this one ``excuses_errors``.
+    Errors in that time are a reason to deny the next fault, unless they are from before ``excuses_until``.
     """
 
     period: Period
     workloads: frozenset[str] | None
-    excuses_errors: bool = True
+    excuses_until: float = math.inf
 
     def touches(self, workload: str) -> bool:
         """Return True if the fault may have affected this workload's requests."""
         return self.workloads is None or workload in self.workloads
+
+    @property
+    def excused_period(self) -> Period:
+        """The part of the period whose errors are no reason to deny the next fault."""
+        return Period(self.period.start, min(self.period.end, self.excuses_until))
 
 
 class RealWorkWatch(Struct):
@@ -147,8 +171,8 @@ class RealWorkWatch(Struct):
         pool = ThreadPoolExecutor(AT_ONCE)
         reads = []
         for reading in readings:
-            touching = [other for other in others if other.touches(reading.subject.workload)]
-            reads.append(pool.submit(reading.find_outage, [other.period for other in touching if other.excuses_errors]))
+            excused = [other.excused_period for other in others if other.touches(reading.subject.workload)]
+            reads.append(pool.submit(reading.find_outage, [period for period in excused if period.seconds > 0]))
         done, _ = wait(reads, FIRST_READS)
         pool.shutdown(wait=False, cancel_futures=True)
         outages = [read.result() for read in reads if read in done]
@@ -186,7 +210,7 @@ class RealWorkWatch(Struct):
             ended.evidence,
             criteria=self.context.kinds.criteria(ended.fault),
             hold=ended.fault.hold.total_seconds(),
-            user_requests=tuple(count for count in collection.counts if isinstance(count, UserRequests)),
+            user_requests=collection.requests,
         )
         return bool(failing_services(evidence))
 
@@ -198,11 +222,7 @@ class RealWorkWatch(Struct):
         collection.is_over.set()
         if collection.plan is None:
             return RealWork(gap=UNREAD)
-        return RealWork(
-            requests=tuple(count for count in collection.counts if isinstance(count, UserRequests)),
-            progress=tuple(count for count in collection.counts if isinstance(count, WorkerProgress)),
-            callers=collection.plan.callers,
-        )
+        return RealWork(collection.requests, collection.progress, collection.plan.callers)
 
     def _start(self, collection: _Collection, ended: EndedFault, callers: Collection[str] | None, now: float) -> None:
         events = list(self.context.ledger.read({"run": ended.run.id, "target": ended.fault.target.id}))
@@ -211,6 +231,7 @@ class RealWorkWatch(Struct):
         # The intent precedes any restart of callers. A process that takes a fault over may do so hours after its end.
         recovered = min(now, record.ended.timestamp() + ended.limit) if record.ended else now
         period = Period(intent.at.timestamp(), recovered)
+        collection.earliest_harm = read_timeline(intent, events).earliest_harm
 
         intended = IntentData.of(intent)
         bystanders = set(intended.undisturbed).difference(intended.left_running)  # those left running did not consent
@@ -264,15 +285,16 @@ class RealWorkWatch(Struct):
         # A fault's callers are known only from its outcome.
         known = {own, *outcomes}
         active = [intent for intent in unjudged if (intent.run, intent.target) not in known]
-        others = [_active_fault(intent, now) for intent in active]
+        observations = ledger.read_runs({intent.run for intent in active}, Phase.OBSERVED)
+        others = [_active_fault(read_timeline(intent, observations), now) for intent in active]
         intents = ledger.read_runs({run for run, _ in outcomes}, Phase.INTENDED)
         starts = {(intent.run, intent.target): intent for intent in intents}
         return others + [_judged_fault(starts[key], judged) for key, judged in outcomes.items() if key in starts]
 
 
-def _active_fault(intent: AuditEvent, now: float) -> _OtherFault:
-    has_allowance = IntentData.of(intent).allowance is not None
-    return _OtherFault(Period(intent.at.timestamp(), now), None, excuses_errors=has_allowance)
+def _active_fault(timeline: FaultTimeline, now: float) -> _OtherFault:
+    excuses_until = timeline.allowed_until if timeline.criteria.allowance else timeline.intent
+    return _OtherFault(Period(timeline.intent, now), None, excuses_until)
 
 
 def _judged_fault(intent: AuditEvent, judged: AuditEvent) -> _OtherFault:

@@ -13,6 +13,7 @@ from simian_army.agent.fault_request import FaultRequest
 from simian_army.app.context import open_context, read_config
 from simian_army.app.real_work import Counters, KnownSeries
 from simian_army.core.events import Phase
+from simian_army.core.payloads.faults import EffectData
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.reasons import Code
 from simian_army.core.values import replace
@@ -22,6 +23,7 @@ from simian_army.platforms.kubernetes.counted_workloads import PROGRESS, read_co
 from simian_army.results.failures import FailureLog
 from simian_army.results.record import read_record
 from simian_army.results.running import current_wait
+from tests.stories import probed_faults
 from tests.stories.game_days import GameDays
 from tests.stories.pooled_caller import verdict_of, wait_for
 from tests.stories.shop import (
@@ -32,12 +34,14 @@ from tests.stories.shop import (
     Clock,
     denials,
     events,
+    meanwhile,
     monkey,
     run_monkey,
     skip_time,
     workload,
 )
 from tests.stub_server import Reply, hang, serving
+from tools.cluster.waiting import BUSY, until
 from tools.command import run_simian
 
 pytestmark = pytest.mark.slow
@@ -75,6 +79,7 @@ class Prometheus:
     failing_since: dict[str, float] = field(default_factory=dict)
     clusters: tuple[str, ...] = ("staging",)
     workers: tuple[str, ...] = ()
+    idle_workers: tuple[str, ...] = ()
     queries: list[str] = field(default_factory=list)
 
     def answer(self, request):
@@ -94,8 +99,9 @@ class Prometheus:
     def _series(self, query):
         labels = dict(re.findall(r'(\w+)=~?"([^"]*)"', query))
         if labels.get("__name__") == "jobs_total":
-            pods = [pod for pod in self.workers if re.fullmatch(labels["pod"], pod)]
-            return [({"pod": pod}, lambda time: 100 * min(time, self.stalls_at)) for pod in pods]
+            counters = dict.fromkeys(self.workers, lambda time: 100 * min(time, self.stalls_at))
+            counters |= dict.fromkeys(self.idle_workers, lambda _time: 0)
+            return [({"pod": pod}, counter) for pod, counter in counters.items() if re.fullmatch(labels["pod"], pod)]
         if query.startswith("requests_total") and labels["service"] != self.internal:
             clusters = [cluster for cluster in self.clusters if labels.get("cluster", cluster) == cluster]
             return [(labels | {"cluster": cluster}, lambda time: 1000 * time) for cluster in clusters]
@@ -133,13 +139,14 @@ def prometheus(shop, monkeypatch):
         yield prometheus
 
 
-def configure(shop, prometheus, *, counts_requests=True, timeout="5s", settings="", more="", monkeys=MONKEYS):
+def configure(shop, prometheus, *, counts_requests=True, timeout="5s", settings="", monkeys=MONKEYS, more="", **others):
     source = f", counted_by: proxy, {REQUESTS}" if counts_requests else ""
     shop.configure(
         *monkeys,
         safety="min_age: 0s\nquorum: {keep: 0, spare_lone: false}\nmax_tolerance: 5m",
         budget="cooldown: 0s, max_percent: 100, concurrent: 5",
         more=f"counters: {{prometheus: '{prometheus.url}', timeout: {timeout}{source}{settings}}}\n{more}",
+        **others,
     )
 
 
@@ -212,6 +219,59 @@ def test_fault_is_denied_during_an_outage(shop, prometheus):
         assert not fired.taken
         assert "real requests to shop/front" in str(denials(fired))
         assert not events(app, Phase.INTENDED)
+
+
+@pytest.mark.parametrize(("allowance", "is_denied"), [(1, True), (60, False)])
+def test_errors_are_excused_only_within_an_active_faults_allowance(shop, prometheus, allowance, is_denied):
+    probed_faults.Blackhole(shop)
+    hole = monkey("hole", f"pod-blackhole, params: {{allowance: {allowance}}}", select="{labels: app=web}", hold="2m")
+    configure(shop, prometheus, monkeys=[*MONKEYS, hole], cluster=probed_faults.CLUSTER)
+    with shop.app() as app:
+        run, prometheus.failing_since["api"] = inject(app, "hole")
+        wait_for(app, "the effect", lambda: len(events(app, Phase.OBSERVED)) > 1)
+        skip_time(shop, app, 20)
+        assert ("probes" in denials(run_monkey(app, "evict"))) is is_denied
+        app.fault_holder.end(run, "the test is over")
+
+
+@pytest.mark.parametrize(("errors_after", "result"), [(1, "inconclusive"), (21, "failed")])
+def test_errors_before_the_injectors_are_active_blame_no_workload(shop, prometheus, errors_after, result):
+    fault = probed_faults.PacketLatency(shop)
+    slow = monkey("slow", "packet-latency", **fault.settings)
+    configure(shop, prometheus, monkeys=[slow], cluster=probed_faults.CLUSTER)
+    active = fault.kubelet.status
+    fault.hold_back_pods()
+
+    def start_injectors_late():
+        until("the injection", lambda: events(app, Phase.INJECTED), BUSY)
+        now = shop.clock.now().timestamp()
+        prometheus.outages.append(("web", now + errors_after))
+        shop.clock.passed += 20
+        fault.kubelet.status = replace(active, since=now + 20)
+
+    with shop.app() as app:
+        with meanwhile(start_injectors_late):
+            run, _ = inject(app, "slow")
+        wait_for(app, "the effect", lambda: any(EffectData.of(each).since for each in events(app, Phase.OBSERVED)))
+        skip_time(shop, app, 5)
+        app.fault_holder.end(run, "the test is over")
+        assert verdict_of(app, run).kind == result
+        assert bool(app.context.ledger.stopped_groups()) is (result == "failed")
+
+
+@pytest.mark.parametrize(("released", "result"), [("api", "inconclusive"), ("mailer", "failed")])
+def test_release_excuses_only_its_callers_on_the_same_node(shop, prometheus, released, result):
+    with shop.app() as app:
+        run, _ = inject(app, "cordon-all")
+        pods = app.fault_holder.evidence.pods
+        wait_for(app, "the pods", lambda: all(pods.callers(key) is not None for key in pods._faults))
+        wait_for(app, "the pods", lambda: all(history.ready for history in pods._histories.values()))
+        new_version = {"spec": {"nodeSelector": {"kubernetes.io/hostname": "node-b"}}}
+        shop.change("Deployment", released, {"spec": {"template": new_version}})
+        assert shop.server.settle(BUSY)
+        prometheus.outages.append(("front", shop.clock.now().timestamp() + 3))
+        skip_time(shop, app, 60)
+        assert verdict_of(app, run).kind == result
 
 
 def test_run_that_a_probe_failed_waits_only_briefly_for_a_scrape(shop, prometheus, monkeypatch):
@@ -459,6 +519,20 @@ def test_worker_must_continue(shop, prometheus, stalls):
         (progress,) = outcome_of(app, run).evidence.progress
     assert (progress.workload, progress.gap, progress.busy) == (MAILER, "", 3)
     assert set(progress.stalled) == set(shop.pods("mailer") if stalls else ())
+
+
+def test_worker_must_continue_after_a_rollout(shop, prometheus):
+    restart = monkey("restart", "rollout-restart", select="{names: [mailer]}")
+    configure(shop, prometheus, counts_requests=False, monkeys=[restart])
+    shop.annotate("Deployment", "mailer", PROGRESS, "jobs_total")
+    with shop.app() as app:
+        run, prometheus.stalls_at = inject(app, "restart")
+        assert shop.server.settle(BUSY)
+        prometheus.idle_workers = tuple(shop.pods("mailer"))
+        wait_for(app, "the first read", lambda: any("jobs_total" in query for query in prometheus.queries))
+        skip_time(shop, app, 300)
+        (progress,) = outcome_of(app, run).evidence.progress
+    assert set(progress.stalled) == set(shop.pods("mailer"))
 
 
 def stall_worker(shop, prometheus, app):
