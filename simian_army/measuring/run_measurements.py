@@ -58,7 +58,7 @@ The other process was comparing the fault's metrics when it exited, and a compar
 
 UNTIMED = Reason(Code.TAKEN_OVER, "the process that timed the fault's `allowance` exited, so requests cannot be judged")
 
-CUT_SHORT = "the run failed or was halted before a probe's late data had arrived"
+CUT_SHORT = "the run failed or was halted before its measurements were complete"
 
 OPT_IN_EVERY = 10.0
 """Seconds between checks that a measured caller is still opted in. Each check lists pods, so not every sample does."""
@@ -469,7 +469,8 @@ class RunMeasurements(Struct):
             must_stop = self._must_stop(run, now, is_drained=is_drained)
             run.record.is_finishing = (is_measured or must_stop) and self.is_judged(run_id) and not run.is_injecting
             if run.record.is_finishing and (must_stop or not run.record.has_open_requests()):
-                self._conclude(run, CUT_SHORT if since_recovery < run.record.lag() else "")
+                is_cut_short = since_recovery < run.record.lag() or (run.is_halted and not is_measured)
+                self._conclude(run, CUT_SHORT if is_cut_short else "")
             else:
                 is_reverting = is_open and bool(problem or endings)
                 self.write(*run.record.events(now=is_reverting))  # the cause must survive a crash

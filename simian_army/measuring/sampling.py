@@ -167,7 +167,9 @@ class SteadyStateRecord(Struct):
         return gaps
 
     def _has_allowance(self) -> bool:
-        return any(timeline.criteria.allowance for timeline in list(self.timelines.values()))
+        """Return True if a fault's allowance covered any of the baseline that has just been measured."""
+        began = self.event_factory.clock.now().timestamp() - EVERY
+        return any(each.criteria.allowance and began < each.allowed_until for each in list(self.timelines.values()))
 
     def find_outage(self, target: Target | None = None, *, has_waited: bool = False) -> str:
         """Describe an outage that forbids the next fault, which has this target; empty if there is none.
@@ -187,7 +189,7 @@ class SteadyStateRecord(Struct):
                 self._add("during", answer)
 
         details = [answer.detail for answer in polled if not (answer.sample.fine or answer.tolerated)]
-        required = [each for each in self._probes(target.id if target else "").values() if not each.latest.tolerated]
+        required = self.required_probes(target.id if target else "")
         details += [record.broken or record.unknown for record in required if record.has_outage]
         return ALREADY_FAILING.format("; ".join(details)) if details else ""
 
@@ -398,14 +400,17 @@ class SteadyStateRecord(Struct):
 
     def broken_at(self) -> float | None:
         """Return the Unix time at which the first violation began, if there was one."""
-        required = [record for record in self._probes().values() if not record.latest.tolerated]
-        return min((record.broken_at for record in required if record.broken_at), default=None)
+        return min((record.broken_at for record in self.required_probes() if record.broken_at), default=None)
 
     def decided_by(self, probe: str) -> list[str]:
         """Return the targets whose faults end if a Service's probe fails. Measured callers outrank bare connections."""
         stream = self.streams.get(probe)
         only_connects = stream is not None and stream.source.unit == "connections"
         return [target for target in self.causes.get(probe, ()) if not (only_connects and self.callers_of(target))]
+
+    def required_probes(self, target: str = "") -> list[ProbeRecord]:
+        """Return the probes that can fail the fault on this target, or else any of the run's faults."""
+        return [record for record in self._probes(target).values() if not record.latest.tolerated]
 
     def _probes(self, target: str = "") -> dict[str, ProbeRecord]:
         """Return the probes that determine the result of the fault on ``target`` (a target ID).
@@ -496,9 +501,9 @@ class SteadyStateRecord(Struct):
 
         ``has_failed`` is True if other evidence has already failed the run.
         """
-        probes = [record for record in self._probes().values() if not record.latest.tolerated]
-        if is_halted and any(record.is_still_failing or record.verdict.is_unresolved for record in probes):
+        if is_halted:
             return since_recovery >= 2 * EVERY  # an outage may end with the revert
+        probes = self.required_probes()
         is_whole_run = any(record.has_outage and record.latest.probe not in self.causes for record in probes)
         if not (has_failed or is_whole_run or self.broken_traffic()):
             return False

@@ -82,6 +82,14 @@ def test_halt_ends_the_measuring_and_the_outage_cannot_pass():
     assert (route.state, seconds < 23) == ("inconclusive", True)
 
 
+def test_halt_ends_the_measuring_of_a_healthy_route_without_a_pass():
+    simulation = Simulation(EVICTION)
+    simulation.halt_at = 12
+    assert simulation.inject() == simulation.follow() == ""
+    assert simulation.now < 18
+    assert simulation.measured.gap
+
+
 def test_outage_after_a_slow_recovery_is_seen():
     route, _ = measure(History(0, "crash", seconds=55, rate=10, harm=Outage(56, 61)))
     assert route.state == "broken"

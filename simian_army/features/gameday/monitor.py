@@ -6,22 +6,22 @@ need the probes' definitions and never receives their secrets.
 
 from __future__ import annotations
 
+import math
 import threading
-from collections.abc import Callable, Iterator, Sequence
-from typing import cast, get_args
+from collections.abc import Callable, Sequence
 
 from msgspec import Struct, field
 
 from simian_army.core.clock import Clock
-from simian_army.core.events import ENDS, AuditEvent, Phase
+from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.fault_evidence import ProbeEvidence
-from simian_army.core.pass_criteria import EffectSource, PassCriteria
-from simian_army.core.payloads.faults import EffectData, EndData, IntentData
+from simian_army.core.payloads.faults import IntentData
 from simian_army.core.values import replace
 from simian_army.measuring import sampling
 from simian_army.measuring.sampling import SteadyStateRecord
-from simian_army.measuring.timeline import SETTLES_WITHIN, FaultTimeline, Milestone
-from simian_army.results.measurements import Conclusion
+from simian_army.measuring.stored_timelines import find_milestones, read_timeline
+from simian_army.measuring.timeline import SETTLES_WITHIN, FaultTimeline
+from simian_army.results.measurements import Answer, Conclusion
 from simian_army.results.outcomes import fault_id
 from simian_army.results.runs import steady_state_result
 
@@ -62,25 +62,28 @@ class SteadyStateMonitor(Struct):
         stop: threading.Event,
         runs: Sequence[str] = (),
         is_halted: Callable[[], bool] = lambda: False,
-        *,
-        has_failed: bool = False,
+        deadline: float = math.inf,
     ) -> Conclusion:
         """Finish monitoring after the last fault, then record and return whether the steady state held.
 
-        The probes keep running until their result is final. Setting ``stop`` ends that wait early.
+        The probes keep running until their result is final. Setting ``stop``, a halt or the monotonic ``deadline`` ends
+        that wait early.
         """
         self._stop_sampling()
         started = self.clock.monotonic()
+        is_settled = False
         while not stop.is_set():
             passed = self.clock.monotonic() - started
             self.record.add_sample("after", passed=passed)
-            must_stop = self.record.must_stop(passed, has_failed=has_failed, is_halted=is_halted())
-            if must_stop or self.record.is_settled(passed, since_recovery=passed):
+            is_settled = self.record.is_settled(passed, since_recovery=passed)
+            must_stop = self.record.must_stop(passed, has_failed=False, is_halted=is_halted())
+            if is_settled or must_stop or self.clock.monotonic() >= deadline:
                 break
             self.clock.wait(stop, sampling.EVERY)
         self.record.close()
-        self.gap = "the measurement was stopped" if stop.is_set() else ""
-        conclusion = self.conclusion = self.record.conclude(self.gap)
+        is_cut_short = stop.is_set() or (not is_settled and is_halted())
+        self.gap = "the measurement was stopped" if is_cut_short else ""
+        conclusion = self.conclusion = self._conclude()
         self.write(*self.record.events(now=True), self.record.conclusion_event(conclusion, runs))
         return conclusion
 
@@ -97,7 +100,7 @@ class SteadyStateMonitor(Struct):
             self.record.speed_up()  # the workloads have just recovered
         elif event.phase is Phase.DENIED:
             self.record.drop_fault(fault)
-        for milestone, at in _milestones(event):
+        for milestone, at in find_milestones(event):
             self.record.note(fault, milestone, at)
 
     def evidence(self, fault: str) -> tuple[ProbeEvidence, ...]:
@@ -108,9 +111,9 @@ class SteadyStateMonitor(Struct):
             conclusion = Conclusion("inconclusive", "", tuple(record.so_far() for record in records))
         return self.record.evidence(conclusion, fault)
 
-    def is_still_failing(self) -> bool:
-        """Return True if a required probe's outage had not ended when it was last measured."""
-        return any(record.is_still_failing and not record.latest.tolerated for record in self.record.probes.values())
+    def still_failing(self) -> list[Answer]:
+        """Return the latest result of each required probe whose outage had not ended when it was last measured."""
+        return [record.latest for record in self.record.required_probes() if record.is_still_failing]
 
     def close(self) -> None:
         """Stop measuring."""
@@ -121,21 +124,20 @@ class SteadyStateMonitor(Struct):
         """If a probe has failed, return the resulting step state and a description of the failure; otherwise None."""
         if not self.problem:
             return None
-        return next(((found.state, self.problem) for found in steady_state_result(self.record.conclude())), None)
+        return next(((found.state, self.problem) for found in steady_state_result(self._conclude())), None)
+
+    def _conclude(self) -> Conclusion:
+        """Return the result so far. Without any fault, a violation must have another cause."""
+        conclusion = self.record.conclude(self.gap)
+        if conclusion.result != "broken" or self.record.timelines:
+            return conclusion
+        reason = sampling.ALREADY_FAILING.format(conclusion.reason)
+        return replace(conclusion, result="inconclusive", reason=reason)
 
     def _start_timeline(self, intent: AuditEvent) -> FaultTimeline:
-        data = IntentData.of(intent)
-        criteria = data.criteria or PassCriteria(allowance=data.allowance)
-        source = data.effect_source if data.effect_source in get_args(EffectSource) else "observation"
-        return FaultTimeline(
-            criteria,
-            cast("EffectSource", source),
-            fault_id(intent.run, intent.target),
-            intent.at.timestamp(),
-            recovery_limit=data.recovery_limit or 0.0,
-            baseline_end=self.baseline_end,
-            settles_within=SETTLES_WITHIN + criteria.lead_in,  # a monitor does not wait for caches to expire
-        )
+        timeline = read_timeline(intent)
+        settles_within = SETTLES_WITHIN + timeline.criteria.lead_in  # a monitor does not wait for caches to expire
+        return replace(timeline, baseline_end=self.baseline_end, settles_within=settles_within)
 
     def _stop_sampling(self) -> None:
         self._over.set()
@@ -147,21 +149,3 @@ class SteadyStateMonitor(Struct):
             self.problem = self.problem or self.record.add_sample("during").text
             self.write(*self.record.events())
             self.clock.wait(self._over, sampling.EVERY)
-
-
-def _milestones(event: AuditEvent) -> Iterator[tuple[Milestone, float]]:
-    """Yield what an event shows about its fault's progress, with Unix times."""
-    at = event.at.timestamp()
-    since = EffectData.of(event).since
-    if event.phase is Phase.INJECTED:
-        yield "redirecting", since or at
-        yield "injected", at
-    elif event.phase is Phase.DELAYED or (event.phase is Phase.OBSERVED and since):
-        yield "took effect", since or at
-    elif event.phase is Phase.OBSERVED:
-        yield "observed", at
-    elif event.phase in (Phase.RESTORED, Phase.STUCK, *ENDS):
-        if not EndData.of(event).reports_recovery:  # a momentary fault has no revert
-            yield "reverting", at - (EndData.of(event).took or 0)
-        if event.phase is not Phase.RESTORED:
-            yield "ended", at

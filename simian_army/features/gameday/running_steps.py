@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import wait
@@ -107,6 +108,7 @@ class RunningSteps(Struct):
     - ``running``: the steps that have started and not ended. There are several if steps overlap.
     - ``monitors``: the active steady-state monitors. ``broken``: why a steady state was violated.
     - ``is_still_failing``: True if a probe was failing when its measurement ended.
+    - ``_deadline``: once the game day has failed, the monotonic time at which all measuring ends.
     """
 
     plan: GameDayPlan
@@ -124,6 +126,7 @@ class RunningSteps(Struct):
     broken: str = ""
     is_still_failing: bool = False
     _broken_at: float | None = None
+    _deadline: float = math.inf
     _read: int = 0
 
     def refresh(self) -> GameDayProgress:
@@ -192,7 +195,6 @@ class RunningSteps(Struct):
         has_steady_state = DAY in self.monitors or self.steady_states(self.day.id, number) is not None
         if progress.started is None:
             return self.start(number)
-        # A step with a steady state must restart, because no probes ran during the interruption.
         if self.day.skipped_by(number) or not (self.record(progress).cut_short or has_steady_state):
             self.log.note(
                 self.day,
@@ -309,15 +311,17 @@ class RunningSteps(Struct):
         with suppress(SimianError):  # the last revert may not have been read yet
             self.refresh()
         monitor = self.monitors.pop(number)
-        if not self.stop.is_set():
+        if any(RESULT_KINDS.get(step.state) == "failed" for step in self.day.steps.values()):
+            self._deadline = min(self._deadline, self.clock.monotonic() + sampling.AFTER)
+        if not self.stop.is_set() and self.clock.monotonic() < self._deadline:
             seconds = max(sampling.AFTER, monitor.record.lag())
             self.log.note(self.day, f"continuing to measure the steady state for at least {seconds:g} s")
         runs = sorted(self._runs_of(number) - monitor.earlier_runs)
-        has_failed = any(RESULT_KINDS.get(step.state) == "failed" for step in self.day.steps.values())
-        conclusion = monitor.finish(self.stop, runs, self._is_halted, has_failed=has_failed)
-        if conclusion.result != "held" and monitor.is_still_failing():
+        conclusion = monitor.finish(self.stop, runs, self._is_halted, self._deadline)
+        if conclusion.result != "held" and monitor.still_failing():
             self.is_still_failing = True
         if conclusion.result == "broken":
+            self._deadline = self.clock.monotonic()  # the other monitors have kept measuring meanwhile
             self.broken = self.broken or conclusion.reason
             self._broken_at = self._broken_at or monitor.record.broken_at()
         return conclusion
@@ -374,10 +378,24 @@ class RunningSteps(Struct):
 
     def _check_health(self) -> Ending | None:
         """Raise the request rate for the next step, and refuse that step if a probe already shows an outage."""
+        if not self.running and (outage := self._await_recovery()):  # an active fault may still cause errors
+            return REFUSED, outage
         for monitor in self.monitors.values():
             monitor.record.ramp_up()
         outages = [outage for monitor in self.monitors.values() if (outage := monitor.record.find_outage())]
         return (REFUSED, outages[0]) if outages else None
+
+    def _await_recovery(self) -> str:
+        """Wait for the probes that earlier steps made fail. Describe one that outlasts its ``recovers_within``."""
+        monitor = self.monitors.get(DAY)
+        started = self.clock.monotonic()
+        while monitor and (failing := [answer for answer in monitor.still_failing() if answer.grace is not None]):
+            waited = self.clock.monotonic() - started
+            if overdue := [answer for answer in failing if waited >= (answer.grace or 0)]:
+                return sampling.ALREADY_FAILING.format(f"{overdue[0].probe} has not recovered from an earlier step")
+            if self._is_halted() or self.clock.wait(self.stop, POLL_INTERVAL):
+                break
+        return ""
 
     def _is_halted(self) -> bool:
         with suppress(SimianError):
@@ -489,8 +507,10 @@ class RunningSteps(Struct):
             return ""
         if skipped_by:
             return SKIPPED
-        # "Stop everything" halts and then reverts, and the revert may reach the fault first
-        is_overtaken = was_stopped_on_purpose(record) and self.halts.since(self.day.released_at)
+        # "Stop everything" halts and then reverts, and the revert may reach the fault first. A halt also ends the
+        # measuring after a fault.
+        is_cut_short = was_stopped_on_purpose(record) or found.kind == "inconclusive"
+        is_overtaken = is_cut_short and self.halts.since(self.day.released_at)
         return HALTED if self.is_attended and (halt or was_halted(record) or is_overtaken) else ""
 
     def _end(self, number: int, state: str, why: str, halts: Sequence[str] = ()) -> Ending | None:

@@ -9,8 +9,10 @@ import pytest
 
 from simian_army.core.events import EventFactory, Run
 from simian_army.core.model import Target
+from simian_army.core.pass_criteria import PassCriteria
 from simian_army.features.gameday.monitor import SteadyStateMonitor
 from simian_army.measuring.sampling import AFTER, SteadyStateRecord
+from simian_army.measuring.timeline import FaultTimeline
 from simian_army.results.measurements import Answer, Sample, SteadyStateResult
 from simian_army.testing import FakeClock
 
@@ -28,4 +30,5 @@ def test_harm_that_shows_soon_after_the_last_fault_counts(lag: float, late: floa
 
     run = Run("day-1", "", clock.now(), "")
     record = SteadyStateRecord(run, EventFactory(clock, "ann"), measure)
+    record.add_fault(FaultTimeline(PassCriteria()))
     assert SteadyStateMonitor(record, clock, lambda *_events: None).finish(Event()).result == result

@@ -8,10 +8,11 @@ import pytest
 from simian_army.app.context import open_context, read_config
 from simian_army.core.events import Phase
 from simian_army.engine.evidence.pod_watch import PodWatch
-from simian_army.features.gameday.running_steps import RunningSteps
+from simian_army.features.gameday.monitor import SteadyStateMonitor
+from simian_army.features.gameday.running_steps import DAY, RunningSteps
 from simian_army.measuring import sampling
 from simian_army.results.outcomes import outcome_kind
-from tests.stories.shop import OPT_IN, events, meanwhile, monkey, workload
+from tests.stories.shop import FAILED, OPT_IN, events, meanwhile, monkey, workload
 from tools.cluster.waiting import BUSY, until
 from tools.command import run_simian
 
@@ -78,3 +79,60 @@ def test_halt_during_an_outage_withdraws_the_last_pass(shop, monkeypatch):
     verdict, outcome = play(shop, monkeypatch, probe, ("web", {"spec": {"replicas": 1}}))
 
     assert (verdict["result"], outcome) == ("inconclusive", "inconclusive")
+
+
+def play_with_outage(shop, monkeypatch, probe, before_step):
+    """Evict two pods in turn, but scale ``web`` down just before one step. Return the day's verdict."""
+    start = RunningSteps.start
+
+    def break_and_start(steps, number):
+        if number == before_step:
+            shop.change("Deployment", "web", {"spec": {"replicas": 1}})
+            until("the probe to fail", steps.monitors[DAY].still_failing, BUSY)
+        return start(steps, number)
+
+    monkeypatch.setattr(RunningSteps, "start", break_and_start)
+    steps = "[{monkey: evict}, {monkey: evict}]"
+    (shop.folder / "day.yaml").write_text(f"name: day\nsteady_state: [{probe}]\nsteps: {steps}")
+    return json.loads(run_simian("gameday", "day.yaml", "--json", cwd=shop.folder).stdout)["verdict"]
+
+
+def test_outage_before_the_first_step_is_no_failure(shop, monkeypatch):
+    verdict = play_with_outage(shop, monkeypatch, "{workload: shop/web, ready: 4}", before_step=1)
+    assert (verdict["result"], shop.evictions()) == ("not tested", 0)
+
+
+def test_next_step_is_not_injected_into_an_outage(shop, monkeypatch):
+    verdict = play_with_outage(shop, monkeypatch, "{workload: shop/web, ready: 4, recovers_within: 1s}", before_step=2)
+    assert (verdict["result"], shop.evictions()) == ("failed", 1)
+
+
+def test_next_step_waits_for_an_allowed_outage_to_end(shop, monkeypatch):
+    evictions_while_waiting = []
+
+    def end_outage(_steps):
+        evictions_while_waiting.append(shop.evictions())
+        shop.change("Deployment", "web", {"spec": {"replicas": 4}})
+        return False
+
+    monkeypatch.setattr(RunningSteps, "_is_halted", end_outage)  # it is first asked during the wait
+    verdict = play_with_outage(shop, monkeypatch, "{workload: shop/web, ready: 4, recovers_within: 5m}", before_step=2)
+    assert (verdict["result"], evictions_while_waiting[0], shop.evictions()) == ("passed", 1, 2)
+
+
+def test_failed_day_does_not_measure_each_steady_state_in_turn(shop, monkeypatch):
+    finish = SteadyStateMonitor.finish
+    seconds_left = []
+
+    def break_and_finish(monitor, stop, runs, is_halted, deadline):
+        shop.change("Deployment", "web", {"spec": {"replicas": 1}})
+        seconds_left.append(deadline - monitor.clock.monotonic())
+        return finish(monitor, stop, runs, is_halted, deadline)
+
+    monkeypatch.setattr(SteadyStateMonitor, "finish", break_and_finish)
+    probes = "steady_state: [{workload: shop/web, ready: 4}]"
+    (shop.folder / "day.yaml").write_text(f"name: day\n{probes}\nsteps: [{{monkey: evict, {probes}}}]")
+
+    assert run_simian("gameday", "day.yaml", cwd=shop.folder).returncode == FAILED
+    of_step, of_day = seconds_left
+    assert of_step > 0 >= of_day
