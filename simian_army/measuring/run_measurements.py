@@ -348,9 +348,9 @@ class RunMeasurements(Struct):
     def resume(self, run: Run) -> Reason:
         """Resume measuring a run that an earlier process started. Call this before taking over the run's faults.
 
-        Does nothing if the ledger has no measurements for the run. If the run was comparing metrics or timing an
-        allowance, which cannot be resumed, return a ``Reason`` to end its faults immediately. Otherwise, return
-        ``NO_REASON``.
+        Does nothing if the ledger has no unfinished measurements for the run. If the run was comparing metrics or
+        timing an allowance, which cannot be resumed, return a ``Reason`` to end its faults immediately. Otherwise,
+        return ``NO_REASON``.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -359,14 +359,16 @@ class RunMeasurements(Struct):
             begun = self._runs.get(run.id)
         if begun and not begun.taken_over:
             return NO_REASON
-        probes = {
-            SteadyStateData.of(event).probe for event in self.context.ledger.query(run=run.id, phase=Phase.MEASURED)
-        }
+        ledger = self.context.ledger
+        # A failed eviction stays open until its workload recovers, although its measuring has finished.
+        concluded = max((event.seq for event in ledger.query(run=run.id, phase=Phase.CONCLUDED)), default=0)
+        unconcluded = ledger.query(run=run.id, phase=Phase.MEASURED, after=concluded)
+        probes = {SteadyStateData.of(event).probe for event in unconcluded}
         if not any(probes):
             return NO_REASON
         # No judge: its knowledge of the groups was lost with the earlier process.
         measure = self.context.steady_states.get(run.entry, _no_probes)
-        intents = self.context.ledger.query(run=run.id, phase=Phase.INTENDED)
+        intents = ledger.query(run=run.id, phase=Phase.INTENDED)
         has_allowance = any(IntentData.of(intent).allowance for intent in intents)
         if has_allowance and isinstance(measure, SendsRequests):
             measure, _ = measure.split()  # drop the HTTP probes, whose failures may be within the allowance

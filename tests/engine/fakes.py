@@ -40,8 +40,9 @@ class FakeLedger:
         self.outcomes += [event for event in events if event.phase is Phase.JUDGED]
         return events
 
-    def query(self, phase: Phase, run: str = "") -> list[AuditEvent]:
-        return [event for event in self.events if event.phase == phase and run in ("", event.run)]
+    def query(self, phase: Phase, run: str = "", after: int = 0) -> list[AuditEvent]:
+        later = [event for event in self.events if not after or event.seq > after]
+        return [event for event in later if event.phase == phase and run in ("", event.run)]
 
     def attempts(self, _since: object) -> list[Attempt]:
         return []

@@ -267,3 +267,19 @@ def test_halt_while_a_polled_probe_may_still_recover_cannot_pass(shop, monkeypat
         judged = outcome(app, run)
 
     assert (judged.outcome, judged.evidence.still_failing) == ("inconclusive", [""])
+
+
+def test_next_process_does_not_measure_a_finished_run_again(shop, monkeypatch):
+    monkeypatch.setattr(sampling, "EVERY", 0.1)
+    monkeypatch.setattr(sampling, "AFTER", 0.3)
+    probe = "[{workload: shop/web, ready: 4}]"
+    shop.configure(monkey("evict", "pod-evict", select="{labels: app=api}", steady_state=probe))
+    with shop.app() as app:
+        run = evict_without_room(shop, app)
+        skip_time(shop, app, 301)
+        assert outcome(app, run).coded_detail.code is Code.NOT_RECOVERED
+        assert app.context.ledger.open_faults()
+
+    with shop.app() as app:
+        app.recovery.recover()
+        assert not app.fault_holder.evidence.measurements.pending()
