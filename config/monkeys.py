@@ -308,7 +308,9 @@ class Select(Section):
     annotations: Query = Field(
         default="", description="Annotation selector, in label selector syntax. Kubernetes only."
     )
-    names: Annotated[Patterns, Some] = Field(default=(), description="Names of targets.")
+    names: Annotated[Patterns, Some] = Field(
+        default=(), description="Names of targets. A pod fault's targets are pods, so use a pattern such as `web-*`."
+    )
     kinds: Annotated[tuple[str, ...], Some] = Field(
         default=(),
         description=(

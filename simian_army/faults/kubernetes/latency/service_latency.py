@@ -115,8 +115,8 @@ class ServiceLatency(ProxyFault):
             yield f"the Service's pods will see proxy pod IPs instead of client IPs (spec.type is {service_type})"
         if find_request(service, self._ready_pods(fault, service), probe_path(fault)) is None:
             yield (
-                "latency will not be measured: the pods have no HTTP readiness probe; set `probe` to an HTTP path or, "
-                "if the Service does not use HTTP, rely on `callers: true`"
+                "latency will not be measured at the Service itself, only at its measured callers: the pods have no "
+                "HTTP readiness probe; if the Service uses HTTP, set `probe` to a path"
             )
 
     def helper_spec(self, service: Json, proxies: Json) -> dict[str, Any]:
