@@ -58,7 +58,7 @@ The other process was comparing the fault's metrics when it exited, and a compar
 
 UNTIMED = Reason(Code.TAKEN_OVER, "the process that timed the fault's `allowance` exited, so requests cannot be judged")
 
-CUT_SHORT = "the run failed or was halted before its measurements were complete"
+CUT_SHORT = "the run failed before a probe's late data had arrived"
 
 OPT_IN_EVERY = 10.0
 """Seconds between checks that a measured caller is still opted in. Each check lists pods, so not every sample does."""
@@ -98,7 +98,7 @@ class MeasuredRun(Struct):
       evictions. The post-fault measurement is then timed from ``struck`` instead of ``ended``.
     - ``recovered``: when the affected workloads were first seen to have recovered, or to have run out of time.
     - ``taken_over``: true if an earlier process measured the first part of the run.
-    - ``has_failed``: other evidence has failed one of its faults. ``is_halted``: a halt applies to a target.
+    - ``has_failed``: other evidence has failed one of its faults. ``halt``: describes a halt of one of its targets.
     - ``blamed``: the callers' probes whose failure has been attributed to this run.
     - ``draining``: the ended faults whose proxy pods may still exist, by target ID. ``drained``: when the last of those
       pods was seen.
@@ -116,7 +116,7 @@ class MeasuredRun(Struct):
     is_injecting: bool = False
     next_opt_in_check: float = 0.0
     has_failed: bool = False
-    is_halted: bool = False
+    halt: str = ""
     blamed: set[str] = field(default_factory=set)
     draining: dict[str, Fault] = field(default_factory=dict)
     drained: float = -math.inf
@@ -438,7 +438,8 @@ class RunMeasurements(Struct):
             due = [run for run in self._runs.values() if run.targets and not run.measuring and now >= run.next_sample]
             for run in due:
                 run.measuring = True
-                run.is_halted = any(halt_of(target).code is Code.HALTED for target in run.targets.values())
+                reasons = map(halt_of, run.targets.values())
+                run.halt = next((reason.text for reason in reasons if reason.code is Code.HALTED), "")
                 run.next_sample = now + sampling.EVERY
             return [run.record.run.id for run in due]
 
@@ -471,8 +472,8 @@ class RunMeasurements(Struct):
             must_stop = self._must_stop(run, now, is_drained=is_drained)
             run.record.is_finishing = (is_measured or must_stop) and self.is_judged(run_id) and not run.is_injecting
             if run.record.is_finishing and (must_stop or not run.record.has_open_requests()):
-                is_cut_short = since_recovery < run.record.lag() or (run.is_halted and not is_measured)
-                self._conclude(run, CUT_SHORT if is_cut_short else "")
+                gap = CUT_SHORT if since_recovery < run.record.lag() else ""
+                self._conclude(run, f"the measuring was stopped: {run.halt}" if run.halt else gap)
             else:
                 is_reverting = is_open and bool(problem or endings)
                 self.write(*run.record.events(now=is_reverting))  # the cause must survive a crash
@@ -488,10 +489,10 @@ class RunMeasurements(Struct):
 
     def _must_stop(self, run: MeasuredRun, now: float, *, is_drained: bool) -> bool:
         since_recovery = -math.inf if run.recovered is None else now - run.recovered
-        must_stop = run.record.must_stop(since_recovery, has_failed=run.has_failed, is_halted=run.is_halted)
+        must_stop = run.record.must_stop(since_recovery, has_failed=run.has_failed, is_halted=bool(run.halt))
         # If a restarted caller recovers when the proxy pods exit, they caused its errors.
         has_restarts = any(timeline.effect_source == "restarts" for timeline in list(run.record.timelines.values()))
-        return must_stop and (is_drained or run.is_halted or not has_restarts)
+        return must_stop and (is_drained or bool(run.halt) or not has_restarts)
 
     def _is_drained(self, run: MeasuredRun, now: float) -> bool:
         """Return True once the run's proxy pods are gone, and their callers have had time to notice.

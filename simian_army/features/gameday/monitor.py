@@ -71,18 +71,15 @@ class SteadyStateMonitor(Struct):
         """
         self._stop_sampling()
         started = self.clock.monotonic()
-        is_settled = False
         while not stop.is_set():
             passed = self.clock.monotonic() - started
             self.record.add_sample("after", passed=passed)
-            is_settled = self.record.is_settled(passed, since_recovery=passed)
             must_stop = self.record.must_stop(passed, has_failed=False, is_halted=is_halted())
-            if is_settled or must_stop or self.clock.monotonic() >= deadline:
+            if must_stop or self.clock.monotonic() >= deadline or self.record.is_settled(passed, since_recovery=passed):
                 break
             self.clock.wait(stop, sampling.EVERY)
         self.record.close()
-        is_cut_short = stop.is_set() or (not is_settled and is_halted())
-        self.gap = "the measurement was stopped" if is_cut_short else ""
+        self.gap = "the measurement was stopped" if stop.is_set() or is_halted() else ""
         conclusion = self.conclusion = self._conclude()
         self.write(*self.record.events(now=True), self.record.conclusion_event(conclusion, runs))
         return conclusion

@@ -246,13 +246,13 @@ def test_nothing_is_restarted_after(shop, front, stop):
 
 
 @pytest.mark.parametrize(
-    "stop",
+    ("stop", "result"),
     [
-        pytest.param(lambda _shop, app: halt(app), id="halt"),
-        pytest.param(lambda shop, _app: shop.label("Service", "web", LATENCY, None), id="lost consent"),
+        pytest.param(lambda _shop, app: halt(app), "inconclusive", id="halt"),  # it also ends the measuring
+        pytest.param(lambda shop, _app: shop.label("Service", "web", LATENCY, None), "passed", id="lost consent"),
     ],
 )
-def test_second_restart_is_cancelled_by(shop, front, stop):
+def test_second_restart_is_cancelled_by(shop, front, stop, result):
     with shop.app() as app:
         run = inject(app)
         wait_for_delay(app, run, front)
@@ -262,7 +262,7 @@ def test_second_restart_is_cancelled_by(shop, front, stop):
         stop(shop, app)
         shop.change("PodDisruptionBudget", "front", {"spec": {"minAvailable": 1}})
         verdict = verdict_of(app, run)
-    assert (verdict.kind, shop.evictions()) == ("passed", 3), verdict
+    assert (verdict.kind, shop.evictions()) == (result, 3), verdict
     assert FRONT in stranded(verdict)[0]
 
 
