@@ -51,7 +51,8 @@ def test_one_person_stops_a_fault_with_the_keyboard_and_another_sees_it(
     with shop.app() as app, running_agent(app):
         expect(page.locator("#line")).to_contain_text(GREEN)
         run_monkey(app, "nodes")
-        expect(other.locator("#line")).to_contain_text(RED)
+        for each in (page, other):  # each tab has its own stream, so either can be updated first
+            expect(each.locator("#line")).to_contain_text(RED)
         stop = page.get_by_role("button", name="Stop this: node-cordon on node-a")
         page.get_by_label("Your name").focus()
         page.keyboard.type("Ada\n")
