@@ -140,7 +140,7 @@ class _OtherFault(Value):
 
     @property
     def excused_period(self) -> Period:
-        """The part of the period whose errors are no reason to deny the next fault."""
+        """The part of the period whose errors do not deny the next fault."""
         return Period(self.period.start, min(self.period.end, self.excuses_until))
 
 
