@@ -94,17 +94,19 @@ def test_without_a_path_only_connections_are_opened(shop, serve):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("command", ["once", "gameday"])
-def test_requests_are_in_flight_when_the_pod_is_evicted(shop, serve, monkeypatch, command):
-    """A server that exits at SIGTERM loses only those requests, so without them it would pass."""
+def test_eviction_waits_until_a_slow_server_has_many_requests(shop, serve, monkeypatch, command):
+    """A server that exits at SIGTERM loses only the requests in flight, so without them it would pass."""
     response_time = 4.0  # so long that a busy machine's stalls hardly matter
     monkeypatch.setattr(sampling, "LONGEST_RAMP_UP", response_time)
     monkeypatch.setattr(traffic, "DEFAULT_TIMEOUT", BUSY)
-    was_in_flight = []
+    arrived_before = []
 
     def respond_slowly():
+        arrived_before.append(shop.evictions() == 0)
+        if command == "gameday" and len(arrived_before) == 1:  # a stall during this first check would deny the fault
+            return 200
         for _ in range(20):  # this server stalls together with the test, and that must not finish its work
             pause(response_time / 20)
-        was_in_flight.append(shop.evictions() > 0)
         return 200
 
     server = serve("web", before=respond_slowly)
@@ -117,7 +119,7 @@ def test_requests_are_in_flight_when_the_pod_is_evicted(shop, serve, monkeypatch
         day = {"name": "a day", "steady_state": [probe], "steps": [step]}
         (shop.folder / "day.yaml").write_text(json.dumps(day))
         gameday(shop.folder / "day.yaml", config=shop.config)
-    assert sum(was_in_flight) >= 12  # about 40 on an idle machine
+    assert sum(arrived_before) >= 15  # about 40 on an idle machine, of which the baseline has two
 
 
 @pytest.mark.slow
