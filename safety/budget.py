@@ -9,10 +9,11 @@ from typing import ClassVar, NamedTuple
 
 from msgspec import field
 
-from simian_army.core.attempts import Attempt
+from simian_army.core.attempts import Attempt, Pause, SpentRate
 from simian_army.core.events import Phase
 from simian_army.core.fixes import AT_LEAST_ONE, join_fixes, more_members
 from simian_army.core.model import Decision, Fix, Target
+from simian_army.core.printed_commands import simian
 from simian_army.core.protocols import Scene
 from simian_army.core.targets import FAIL_OVER, is_whole_group, places_of
 from simian_army.core.text import counted, join_first, plural, span
@@ -103,11 +104,31 @@ class BudgetGuard(Value):
             window_starts.extend(limits.since(now, self.week))
         return min(window_starts, default=now)
 
+    def pauses(self, recent: Sequence[Attempt]) -> list[Pause]:
+        """Return the pause of the fleet, and of each monkey with its own ``concurrent``, if they are paused."""
+        found = (_find_pause(monkey, limits, spent) for monkey, limits, spent in self._budgets(recent))
+        return [pause for pause in found if pause]
+
+    def spent_rates(self, recent: Sequence[Attempt], now: datetime) -> Iterator[SpentRate]:
+        """Yield the hourly and daily limits that allow no more faults. ``recent`` must reach ``looks_back_to``."""
+        for monkey, limits, spent in self._budgets(recent):
+            for name, rate in limits.rates().items():
+                expiries = _expiries(rate, spent, now)
+                if len(expiries) >= rate.limit:
+                    yield SpentRate(monkey, name, rate.limit, expiries[-rate.limit] if rate.limit else None)
+
+    def _budgets(self, recent: Sequence[Attempt]) -> Iterator[tuple[str, Limits, list[Attempt]]]:
+        """Yield each budget's monkey (empty for the fleet), its limits and the faults that count against them."""
+        spent = _spent(recent)
+        yield "", self.fleet, spent
+        for monkey, limits in self.monkeys.items():
+            yield monkey, limits, [attempt for attempt in spent if attempt.entry == monkey]
+
     def _counts(self, scene: Scene) -> Iterator[Count]:
         if scene.fault.is_test:
             yield self._count_tests(scene)
             return
-        spent = [attempt for attempt in scene.recent if attempt.phase is not Phase.DENIED and not attempt.is_test]
+        spent = _spent(scene.recent)
         if run := scene.fault.restart_for:  # the latency fault must not block its own restarts
             spent = [attempt for attempt in spent if attempt.run != run or attempt.is_restart]
         yield from BudgetCounter(self.fleet, scene, spent, self.week, at_least_one=self.at_least_one).counts()
@@ -124,6 +145,31 @@ class BudgetGuard(Value):
         text = f"{counted(running, 'test')} running; {key} allows {self.tests}"
         fix = Fix("setting", f"wait for a test to finish, or raise {key}", key)
         return Count(room=has_room, words=text, final=not has_room, fix=fix, name=key)
+
+
+def _spent(recent: Sequence[Attempt]) -> list[Attempt]:
+    return [attempt for attempt in recent if attempt.phase is not Phase.DENIED and not attempt.is_test]
+
+
+def _slot_holders(spent: Sequence[Attempt]) -> list[Attempt]:
+    """Return the faults that count against ``concurrent``. A run's restarts use the slot of its latency fault."""
+    active = [attempt for attempt in spent if attempt.open]
+    runs_with_slot = {attempt.run for attempt in active if not attempt.is_restart}
+    return [attempt for attempt in active if not (attempt.is_restart and attempt.run in runs_with_slot)]
+
+
+def _find_pause(monkey: str, limits: Limits, spent: Sequence[Attempt]) -> Pause | None:
+    unrecovered = [attempt for attempt in _slot_holders(spent) if attempt.is_unrecovered]
+    if not limits.concurrent or len(unrecovered) < limits.concurrent:
+        return None
+    workloads = dict.fromkeys(attempt.group or attempt.name for attempt in unrecovered)
+    return Pause(monkey, limits.concurrent, tuple(workloads))
+
+
+def _expiries(rate: Rate, spent: Sequence[Attempt], now: datetime) -> list[datetime]:
+    """Return when each fault that counts against a rate will no longer do so, soonest first."""
+    window = rate.period - late_start(rate.period)
+    return sorted(attempt.at + window for attempt in spent if now - attempt.at < window and not attempt.is_restart)
 
 
 def _without_cooldown(count: Count) -> Count:
@@ -180,12 +226,14 @@ class Limits(Value):
     max_percent_namespace: int | None = None
     cooldown: Gap | None = None
 
+    def rates(self) -> dict[str, Rate]:
+        """Return the limits on how often faults may start, by name."""
+        rates = {"per_hour": None if self.per_hour is None else Rate(self.per_hour, HOUR), "per_day": self.per_day}
+        return {name: rate for name, rate in rates.items() if rate is not None}
+
     def since(self, now: datetime, week: WorkingWeek) -> Iterator[datetime]:
         """Yield the start of each limit's time window. For ``per_hour``, for example, this is an hour ago."""
-        if self.per_hour is not None:
-            yield now - HOUR
-        if self.per_day is not None:
-            yield now - self.per_day.period
+        yield from (now - rate.period for rate in self.rates().values())
         if self.cooldown is not None:
             yield week.look_back(now, self.cooldown)
 
@@ -230,14 +278,11 @@ class BudgetCounter(Value):
     def _count_fleet(self) -> Iterator[Count]:
         limits = self.limits
         if limits.concurrent is not None:
-            yield self._count_open("concurrent", "", self._concurrent, limits.concurrent)._replace(final=True)
+            yield self._count_slots(limits.concurrent)._replace(final=True)
         if self.scene.fault.restart_for:  # the run was counted when it began
             return
-        if limits.per_hour is not None:
-            yield self._count_begun("per_hour", Rate(limits.per_hour, HOUR), "hour")
-        if limits.per_day is not None:
-            days = limits.per_day.period // timedelta(days=1)
-            yield self._count_begun("per_day", limits.per_day, "24 h" if days == 1 else f"{days} d")
+        for name, rate in limits.rates().items():
+            yield self._count_begun(name, rate)
 
     def _count_places(self) -> Iterator[Count]:
         limits = self.limits
@@ -263,14 +308,12 @@ class BudgetCounter(Value):
     def _open(self) -> list[Attempt]:
         return [attempt for attempt in self.spent if attempt.open]
 
-    @property
-    def _concurrent(self) -> list[Attempt]:
-        """The active faults that count against ``concurrent``. A run's restarts use the slot of its latency fault."""
-        active = self._open
+    def _count_slots(self, limit: int) -> Count:
         if own_run := self.scene.fault.restart_for:  # the run has its slot, so the limit only caps one batch
-            return [attempt for attempt in active if attempt.run == own_run]
-        runs_with_slot = {attempt.run for attempt in active if not attempt.is_restart}
-        return [attempt for attempt in active if not (attempt.is_restart and attempt.run in runs_with_slot)]
+            return self._count_open("concurrent", "", [each for each in self._open if each.run == own_run], limit)
+        if pause := _find_pause("", self.limits, self.spent):
+            return self._result("concurrent", f"paused: {pause}", room=False)._replace(fix=_to_repair())
+        return self._count_open("concurrent", "", _slot_holders(self.spent), limit)
 
     def _result(self, name: str, text: str, *, room: bool, fix: str = "", final: bool = False) -> Count:
         """Build the result of checking the limit ``name``, appending that name to the message ``text``.
@@ -289,13 +332,16 @@ class BudgetCounter(Value):
 
     def _count_open(self, name: str, where: str, faults: Sequence[Attempt], limit: int) -> Count:
         verb = "is" if len(faults) == 1 else "are"
-        text = f"{counted(len(faults), 'fault')} {verb} active{where}, and the limit is {limit}"
+        text = f"{counted(len(faults), 'fault')} {verb} {_state(faults)}{where}, and the limit is {limit}"
         fix = "" if limit else f"raise {name}: a limit of 0 allows no faults"
-        return self._result(name, text, room=len(faults) < limit, fix=fix)
+        count = self._result(name, text, room=len(faults) < limit, fix=fix)
+        is_lasting = 0 < limit <= sum(attempt.is_unrecovered for attempt in faults)
+        return count._replace(fix=_to_repair()) if is_lasting else count
 
-    def _count_begun(self, name: str, rate: Rate, period: str) -> Count:
-        window = rate.period - late_start(rate.period)
-        begun = sum(self.scene.now - attempt.at < window for attempt in self.spent if not attempt.is_restart)
+    def _count_begun(self, name: str, rate: Rate) -> Count:
+        begun = len(_expiries(rate, self.spent, self.scene.now))
+        days = rate.period // timedelta(days=1)
+        period = {0: "hour", 1: "24 h"}.get(days, f"{days} d")
         text = f"{counted(begun, 'fault')} started in the last {period}, and the limit is {rate.limit}"
         fix = f"wait, or raise {name}" if rate.limit else f"raise {name}: a limit of 0 allows no faults"
         return self._result(name, text, room=begun < rate.limit, fix=fix, final=True)
@@ -360,8 +406,10 @@ class BudgetCounter(Value):
         if not limit:
             return self._result(name, text, room=False)._replace(fix=self._share_fix(name, percent, size))
 
-        text += f", and {_others(len(other_targets))} active"
-        return self._result(name, text, room=len(other_targets) < limit)
+        text += f", and {_others(len(other_targets))} {_state(faults)}"
+        count = self._result(name, text, room=len(other_targets) < limit)
+        is_lasting = not count.room and all(attempt.is_unrecovered for attempt in faults)
+        return count._replace(fix=_to_repair()) if is_lasting else count
 
     def _share_limit(self, name: str, percent: int, size: int) -> tuple[int, str]:
         """Return how many of ``size`` members a percentage allows, and a note if ``at_least_one`` decides that."""
@@ -419,7 +467,7 @@ class BudgetCounter(Value):
         limit, note = self._share_limit(name, percent, health.wanted)
         text = (
             f"at most {limit} of {self._members(health.wanted, where)} may be stopped at a time ({percent}%){note}; "
-            f"this fault would stop {stopped}, and {_others(len(other_targets))} active"
+            f"this fault would stop {stopped}, and {_others(len(other_targets))} {_state(faults)}"
         )
         count = self._result(name, text, room=len(other_targets) + stopped <= limit)
         if stopped <= limit:
@@ -498,8 +546,8 @@ class BudgetCounter(Value):
         size = None if health is None or health.whole is None else health.wanted
         # Some faults stop only a limited number of members at a time.
         stopped = len(members) if scene.most_unavailable is None else min(scene.most_unavailable, len(members))
-        already_faulted = {attempt.target for attempt in self._open if attempt.group == group}
-        other_count = len(already_faulted - members.keys())
+        others = [attempt for attempt in self._open if attempt.group == group and attempt.target not in members]
+        other_count = len({attempt.target for attempt in others})
 
         smallest_limit = min(percent, 1)  # one member, or none at 0%
         limit = max((size or 0) * percent // 100, smallest_limit)
@@ -522,7 +570,7 @@ class BudgetCounter(Value):
         else:
             reason = f"this fault would stop {stopped} of {size} {noun} in {group}"
             if other_count:
-                reason += f" while {_others(other_count)} active there"
+                reason += f" while {_others(other_count)} {_state(others)} there"
             reason += f", but {limit_name} allows only {limit}"
         yield Refusal(reason, fix)
 
@@ -649,6 +697,16 @@ def in_place(target: Target) -> Place:
     if _has_group(target):
         return Place(f"in {target.group}")
     return Place(f"among the {plural(target.kind)} here", is_named=False)
+
+
+def _state(faults: Sequence[Attempt]) -> str:
+    """Return the word for open faults. A failed eviction is over, although its workload has not recovered."""
+    states = {"awaiting recovery" if attempt.is_unrecovered else "active" for attempt in faults}
+    return " or ".join(sorted(states)) or "active"
+
+
+def _to_repair() -> Fix:
+    return Fix("other", f"repair the failing workloads, which `{simian('status')}` lists")
 
 
 def _others(count: int) -> str:

@@ -1,4 +1,4 @@
-"""The ledger's summaries of past faults and of stopped groups, which the guards read."""
+"""Summaries of past faults, of stopped groups and of the budget that those faults have spent."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from msgspec import field
 from simian_army.core.events import Phase
 from simian_army.core.reasons import Code
 from simian_army.core.targets import Places
+from simian_army.core.text import counted
 from simian_army.core.values import RenamedValue, Value
 
 
@@ -51,6 +52,8 @@ class Attempt(RenamedValue):
     - ``platform``: the target's platform, such as ``aws``.
     - ``is_restart``: True for an eviction that restarts a caller of a latency fault in the same run.
     - ``is_rehearsed``: True for the fault of an earlier step in a game day's dry run, which never happened.
+    - ``is_unrecovered``: True for a momentary fault, such as an eviction, that failed and is still open because its
+      workload has not recovered. It is no longer active, but counts against the budget as if it were.
     """
 
     run: str
@@ -72,6 +75,7 @@ class Attempt(RenamedValue):
     platform: str = "kubernetes"
     is_restart: bool = False
     is_rehearsed: bool = False
+    is_unrecovered: bool = False
 
     @property
     def blocked(self) -> tuple[str, ...]:
@@ -81,3 +85,32 @@ class Attempt(RenamedValue):
             return ()
         own = () if stop.only_callers_failed else (self.group or self.name or self.target,)
         return tuple(dict.fromkeys((*own, *stop.callers, *stop.groups)))
+
+
+class Pause(Value):
+    """Unrecovered failures hold all ``concurrent`` slots of a monkey, or of the fleet if ``monkey`` is empty.
+
+    Waiting does not end a pause: one of the ``workloads`` has to recover, or be deleted.
+    """
+
+    monkey: str
+    slots: int
+    workloads: tuple[str, ...]
+
+    def __str__(self) -> str:
+        """Count the workloads without naming them, because other tenants read this in denials."""
+        verbs = "has not recovered, and holds" if len(self.workloads) == 1 else "have not recovered, and hold"
+        slots = "the only slot" if self.slots == 1 else f"all {self.slots} slots"
+        return f"{counted(len(self.workloads), 'failed workload')} {verbs} {slots}"
+
+
+class SpentRate(Value):
+    """The limit ``name``, such as ``per_day``, allows a monkey or the fleet no more faults ``until`` that time.
+
+    ``until`` is None for a limit of 0.
+    """
+
+    monkey: str
+    name: str
+    limit: int
+    until: datetime | None

@@ -75,7 +75,8 @@ class SimulatedLedger(Struct):
             if attempt.is_test and not attempt.open:
                 continue  # no guard counts finished tests
             ends = deadlines.get((attempt.run, attempt.target))
-            if not attempt.open or attempt.phase is Phase.STUCK or ends is None:
+            needs_repair = attempt.phase is Phase.STUCK or attempt.is_unrecovered
+            if not attempt.open or needs_repair or ends is None:
                 self._past.append(attempt)
             elif attempt.is_test:
                 ends = min(ends, self._expected_end(attempt))

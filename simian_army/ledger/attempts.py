@@ -12,7 +12,9 @@ from msgspec import Struct, field
 from simian_army.core.attempts import Attempt
 from simian_army.core.events import ENDS, Phase
 from simian_army.core.model import Halt
+from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.fleet import HaltData
+from simian_army.core.severity import is_bad_outcome
 from simian_army.core.values import constructor, replace
 from simian_army.ledger.database import Connection, Row
 from simian_army.ledger.fault_tables import FaultKey, read_open_faults, stopped_groups
@@ -45,6 +47,12 @@ WHERE events.run = open_faults.run AND events.target = open_faults.target AND ev
 AND events.phase = 'stuck'
 GROUP BY events.run, events.target
 """
+_OUTCOMES_OF_OPEN = """
+SELECT events.* FROM open_faults CROSS JOIN events
+WHERE events.run = open_faults.run AND events.target = open_faults.target AND events.phase || '' = 'judged'
+ORDER BY events.seq
+"""
+_OPEN_INTENTS = "SELECT events.* FROM open_faults JOIN events ON events.seq = open_faults.seq"
 # length(name) = 0, because with name = '' SQLite would read all events without a name
 _LATEST_HALT = """
 SELECT * FROM events WHERE phase IN ('halted', 'resumed') AND length(name) = 0 ORDER BY seq DESC LIMIT 1
@@ -125,6 +133,7 @@ class FaultHistory(Struct):
         """Return the current state of the faults whose INTENDED events are in the rows ``seqs``."""
         open_phases = {key: to_phase(phase) for key, phase in read_open_faults(connection).items()}
         stuck_since = _find_stuck_since(connection) if Phase.STUCK in open_phases.values() else {}
+        unrecovered = _find_unrecovered(connection) if open_phases else set()
         found = {}
         for first in range(0, len(seqs), _PAGE):
             numbers = ", ".join(map(str, seqs[first : first + _PAGE]))
@@ -133,6 +142,8 @@ class FaultHistory(Struct):
                 fault = self._to_attempt(row)
                 if key in open_phases:
                     fault = replace(fault, phase=open_phases[key], open=True, since=stuck_since.get(key))
+                if key in unrecovered:
+                    fault = replace(fault, is_unrecovered=True)
                 found[row["seq"]] = fault
         return found
 
@@ -168,6 +179,14 @@ def _find_stuck_since(connection: Connection) -> Mapping[FaultKey, datetime]:
     """Return the time of the first STUCK event for each active fault that has one."""
     rows = connection.rows(_STUCK_SINCE)
     return {(row["run"], row["target"]): datetime.fromisoformat(row["since"]) for row in rows}
+
+
+def _find_unrecovered(connection: Connection) -> set[FaultKey]:
+    """Return the open momentary faults whose latest outcome is a failure."""
+    latest = {(row["run"], row["target"]): row for row in connection.rows(_OUTCOMES_OF_OPEN)}
+    failed = {key for key, row in latest.items() if is_bad_outcome(from_row(row))}
+    intents = map(from_row, connection.rows(_OPEN_INTENTS) if failed else ())
+    return failed & {(intent.run, intent.target) for intent in intents if not IntentData.of(intent).is_held}
 
 
 def find_halt(connection: Connection) -> Halt | None:

@@ -150,3 +150,22 @@ def test_unknown_event_blocks_its_target_until_its_run_is_settled(place, settlem
         ledger.append(settlement)
         assert stopped(ledger) == []
         assert ledger.verify() == []
+
+
+def test_a_failed_eviction_is_unrecovered_until_it_ends_even_if_it_is_analysed(place: Place) -> None:
+    def unrecovered() -> list[str]:
+        return [attempt.target for attempt in ledger.attempts(LONG_AGO) if attempt.is_unrecovered]
+
+    def evicted(target: str) -> AuditEvent:
+        return note(Phase.INTENDED, "r1", target, data={**begun().data, "undo": None})
+
+    held = note(Phase.INTENDED, "r1", "held", data={**begun().data, "undo": {}})
+    with opened(place) as ledger:
+        ledger.append(evicted("failed"), evicted("waiting"), evicted("unclear"), held)
+        assert unrecovered() == []
+        ledger.append(judged("bad", "failed"), judged("inconclusive", "unclear"), judged("bad", "held"))
+        assert unrecovered() == ["failed"]
+        ledger.append(note(Phase.ANALYSED, "r1"))
+        assert unrecovered() == ["failed"]
+        ledger.append(note(Phase.CLOSED, target="failed"))
+        assert unrecovered() == []
