@@ -176,7 +176,7 @@ class LazyCommands(TyperGroup):
         command.name = cmd_name
         collect_configs(command)
         if is_restricted_session():
-            from simian_army.cli.common.allowlist import restrict
+            from simian_army.actions.allowlist import restrict
 
             restrict(command, cmd_name)
         return command

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from msgspec import field
 
+from simian_army.actions.allowlist import ALLOWED
 from simian_army.app.context import Context, open_context
 from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.console.access import LONGEST_REASON
@@ -55,6 +56,14 @@ class Console(Value):
         """True if `console.start` lets users take risky actions, such as starting a game day or lifting a halt."""
         return self.context.loaded.settings.console.start
 
+    def refusal_of(self, command: str) -> str:
+        """Return why the console does the work of a command for no user, or an empty string if it may."""
+        if not self.may_start:
+            return MAY_NOT_START
+        if self.context.loaded.settings.operators.restricted and command not in ALLOWED:
+            return f"in a restricted fleet, only an administrator can do this, with `{simian(command)}`"
+        return ""
+
     @contextmanager
     def fleet(self) -> Iterator[Fleet]:
         """Yield a ``Fleet``, which gives access to the platforms, monkeys and guards.
@@ -72,18 +81,19 @@ class Visit(Value):
     """One button press in the console. ``actor`` is the user's name, as returned by ``console_actor``.
 
     ``values`` combines the query parameters of the button's URL with the form fields, such as ``reason``.
-    ``is_verified`` is True if the name comes from a valid ticket.
+    ``is_verified`` is True if the name comes from a valid ticket. ``command`` is that of the button's ``Action``.
     """
 
     console: Console
     actor: str
     values: Mapping[str, str]
     is_verified: bool = False
+    command: str = ""
 
     def require_start(self) -> None:
-        """Raise ``Refused`` unless this user may start faults."""
-        if not self.console.may_start:
-            raise Refused(MAY_NOT_START)
+        """Raise ``Refused`` unless this user may do more with this button than stop faults."""
+        if refusal := self.console.refusal_of(self.command):
+            raise Refused(refusal)
         if self.console.context.loaded.settings.operators.restricted and not self.is_verified:
             raise Refused(
                 f"this action needs a verified name; run `{simian('console')}` again to get a new ticket, or "
@@ -153,11 +163,12 @@ class Action(Value):
     """A handler for POST requests to ``path``. It runs in a thread, and may raise ``SimianError``.
 
     If ``starts`` is True, the action is allowed only when `console.start` is enabled. In a restricted fleet, it
-    also needs a ticket.
+    also needs a ticket, and operators must be allowed to run ``command``, which does the same in a terminal.
     """
 
     path: str
     do: Callable[[Visit], Answer]
+    command: str
     starts: bool = True
 
 

@@ -146,7 +146,7 @@ def monkeys_view(console: Console) -> View:
     """Create the view that lists the configured monkeys."""
     button = RunButton(console)
     console.closing.callback(button.wait_for_runs)
-    actions = [Action("/monkeys/run", button.press)]
+    actions = [Action("/monkeys/run", button.press, "once")]
     return View("/monkeys", "Monkeys", "monkeys.html", partial(_read, button), is_live=True, actions=actions)
 
 

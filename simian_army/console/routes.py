@@ -107,7 +107,7 @@ def _do(console: Console, action: Action, form: Mapping[str, str]) -> Answer:
     # A ticket can outlive the policy, and without the policy any operator could have signed it.
     is_verified = bool(name) and not find_policy_problem(is_stopping=not action.starts)
     actor = console_actor(name or values.get("name", ""), is_verified=is_verified)
-    visit = Visit(console, actor, values, is_verified)
+    visit = Visit(console, actor, values, is_verified, action.command)
     if action.starts:
         visit.require_start()
     return action.do(visit)

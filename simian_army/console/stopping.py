@@ -184,8 +184,8 @@ def _resume(visit: Visit) -> Answer:
 
 
 ACTIONS = (
-    Action("/revert", _stop_run, starts=False),
-    Action("/revert-namespace", _stop_namespace, starts=False),
-    Action("/halt", _stop_everything, starts=False),
-    Action("/resume", _resume),
+    Action("/revert", _stop_run, "revert", starts=False),
+    Action("/revert-namespace", _stop_namespace, "revert", starts=False),
+    Action("/halt", _stop_everything, "halt", starts=False),
+    Action("/resume", _resume, "resume"),
 )

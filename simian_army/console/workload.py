@@ -127,10 +127,10 @@ def workload_view(console: Console, source: CoverageSource) -> View:
     findings = WorkloadFindings(console.context)
     read = partial(_read, button, source, plot, test_plots, findings=findings, read=runs, injector=injector)
     actions = (
-        Action("/test", button.press),
-        Action("/analyse", _analyse),
-        Action("/inject/preview", inject.preview),
-        Action("/inject", partial(inject.confirm, injector)),
+        Action("/test", button.press, "test"),
+        Action("/analyse", _analyse, "analyse"),
+        Action("/inject/preview", inject.preview, "inject"),
+        Action("/inject", partial(inject.confirm, injector), "inject"),
     )
     return View("/workload", "Workload", "workload.html", read, is_live=True, actions=actions, in_navigation=False)
 
@@ -182,6 +182,7 @@ def _read(  # noqa: PLR0913 - each part of the page has its own cache
         "faults": inject.offered_faults(console, workload.platform, workload.id),
         "injection": inject.latest_injection(injector, workload.id, read),
         "is_testable": any(test in workload.cells for test in TESTS),
+        "test_refusal": console.refusal_of("test"),
         "is_testing": button.is_running(workload.id),
         "test_state": button.state(workload.id),
         "levels": LEVELS,

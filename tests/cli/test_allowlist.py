@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 import typer
 
+from simian_army.actions.allowlist import ALLOWED
 from simian_army.cli.commands import COMMANDS, app
-from simian_army.cli.common.allowlist import ALLOWED
 from simian_army.core.errors import Refused
 from simian_army.core.params import admin_params
 from tests.stories.operators.fleet import session_of

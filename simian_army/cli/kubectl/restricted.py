@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from simian_army.actions.allowlist import require_allowed
 from simian_army.cli.commands import app
-from simian_army.cli.common.allowlist import require_allowed
 from simian_army.core.operators import TICKET_COMMAND
 from simian_army.core.remote_user import RemoteUser, set_remote_user
 from simian_army.platforms.kubernetes.operator_policy import find_policy_problem

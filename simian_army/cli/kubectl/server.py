@@ -14,9 +14,9 @@ from functools import partial
 from queue import Full, Queue
 from typing import TYPE_CHECKING
 
+from simian_army.actions.allowlist import VARIABLES
 from simian_army.cli import run_program
 from simian_army.cli.commands import app
-from simian_army.cli.common.allowlist import VARIABLES
 from simian_army.cli.kubectl.protocol import (
     SILENCE_LIMIT,
     Channel,

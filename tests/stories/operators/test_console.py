@@ -7,7 +7,10 @@ from http import HTTPStatus
 
 import pytest
 
+from simian_army.actions.allowlist import ALLOWED
 from simian_army.app.context import open_context, read_config
+from simian_army.console import now
+from simian_army.console.model import Action, Answer
 from simian_army.console.tickets import LIFETIME, issue_ticket
 from simian_army.core.events import BY_INJECT, Phase
 from simian_army.core.model import Fault
@@ -15,6 +18,7 @@ from tests.console.visitor import visiting
 from tests.stories.failures import find_targets, record_failure
 from tests.stories.operators.fleet import policy, restrict
 from tests.stories.shop import EVICT_PODS, KEY
+from tools.cluster.waiting import until
 
 pytestmark = pytest.mark.slow
 
@@ -88,3 +92,23 @@ def test_parameters_for_administrators_are_refused_also_in_a_retest(shop, visito
     for fields in ({"retest": run}, {"fault": "dns-fault", "set-to": "other.example"}):
         refusal = visitor.post("/inject", target=WEB, ticket=ticket(shop), **fields)
         assert (refusal.status, "administrator" in refusal.text) == (HTTPStatus.FORBIDDEN, True)
+
+
+def test_resilience_test_starts_for_nobody(shop, visitor):
+    refusal = visitor.post("/test", id=WEB, ticket=ticket(shop))
+    assert refusal.status == HTTPStatus.FORBIDDEN
+    assert "simian test" in refusal.text
+    assert actors(shop, Phase.FIRED) == []
+
+    address = f"/workload?id={WEB}"
+    until("the printed command", lambda: "simian test shop/web" in visitor.get(address).text)
+    assert 'formaction="/test' not in visitor.get(address).html
+
+
+def test_new_action_is_refused_until_its_command_is_listed(shop, monkeypatch):
+    monkeypatch.setattr(now, "ACTIONS", [Action("/new", lambda _visit: Answer("Done"), "new")])
+    restrict(shop, EVICT_PODS, more="console: {start: true}")
+    with policy(shop), visiting(shop) as visitor:
+        assert visitor.post("/new", ticket=ticket(shop)).status == HTTPStatus.FORBIDDEN
+        monkeypatch.setitem(ALLOWED, "new", ())
+        assert visitor.post("/new", ticket=ticket(shop)).status == HTTPStatus.OK

@@ -1,4 +1,4 @@
-"""The commands and parameters that an operator may use. Whatever is not listed here is for administrators."""
+"""The commands and parameters that operators may use, in a terminal or the console. The rest is for administrators."""
 
 from __future__ import annotations
 
