@@ -8,7 +8,7 @@ from __future__ import annotations
 import io
 import os
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import chdir, contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import dataclass
 from pathlib import Path
@@ -26,9 +26,22 @@ class Done:
     stderr: str
 
 
+class _Terminal(io.StringIO):
+    def isatty(self) -> bool:
+        return True
+
+
 def run_simian(*words: str, cwd: Path, typed: str = "", **env: str) -> Done:
     """Run ``simian`` with these arguments in a folder, with extra environment variables and ``typed`` as input."""
-    out = io.StringIO()
+    return _run(words, cwd, typed, env, io.StringIO())
+
+
+def run_in_terminal(*words: str, cwd: Path, columns: int = 100) -> Done:
+    """Run ``simian`` as if stdout were a terminal of this width, without colours."""
+    return _run(words, cwd, "", {"COLUMNS": str(columns), "NO_COLOR": "1"}, _Terminal())
+
+
+def _run(words: Sequence[str], cwd: Path, typed: str, env: Mapping[str, str], out: io.StringIO) -> Done:
     err = io.StringIO()
     code = 0
     with (

@@ -19,13 +19,13 @@ from simian_army.core.text import quoted, suggest
 from simian_army.core.times import TimeForm, format_time
 from simian_army.core.values import Value, replace
 from simian_army.engine.conformity.pod_monkeys import pod_of
-from simian_army.forecast.coverage import short_name
 from simian_army.platforms.kubernetes.callers import CallerSearch
 from simian_army.platforms.kubernetes.kinds import PLATFORM
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.results.coverage import why_outdated
 from simian_army.results.dependency_impact import Dependent, Impact, host_of, is_host, parse_dependency
 from simian_army.results.latest_results import read_test_results
+from simian_army.results.phrases import short_names
 from simian_army.results.resilience.dependency_effects import effects_of
 from simian_army.results.resilience.history import PastTest, WorkloadTests
 from simian_army.results.resilience.published import PublishedTest
@@ -100,7 +100,8 @@ class _Workload(Value):
 
     @property
     def row(self) -> Dependent:
-        return Dependent(self.target.group, short_name(self.target), self.target.scope, owners_of(pod_of(self.target)))
+        group = self.target.group
+        return Dependent(group, short_names(group), self.target.scope, owners_of(pod_of(self.target)))
 
     def measured(self, host: str, now: datetime) -> Dependent | None:
         if not (past := self.stored.get(host)) or not (effects := effects_of(past.test.facts)):

@@ -222,7 +222,7 @@ def print_coverage(found: Coverage) -> None:
         _print_table([head.upper() for head in text.heads(found)], list(text.rows(found)))
     if owners := text.owner_rows(found.workloads):
         output.say("")
-        output.grid([head.upper() for head in text.OWNER_HEADS], owners)
+        output.table([head.upper() for head in text.OWNER_HEADS], owners)
     if reasons := text.reason_rows(found):
         output.say(f"\n{text.REASONS}", "bold")
     for state, tests, workloads, reason in reasons:
@@ -249,7 +249,7 @@ def _print_table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
     for part in parts:
         if part is not parts[0]:
             output.say("")
-        output.grid([heads[each] for each in part], ([row[each] for each in part] for row in rows))
+        output.table([heads[each] for each in part], ([row[each] for each in part] for row in rows))
 
 
 def _print_weaknesses(found: Coverage) -> None:

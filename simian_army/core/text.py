@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import codecs
 import re
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from datetime import timedelta
 from difflib import SequenceMatcher, get_close_matches
@@ -184,6 +185,18 @@ def join_first(texts: Sequence[str], most: int, separator: str = ", ") -> str:
     more = len(texts) - most
     rest = f"{separator if ';' in separator else ' '}and {more} more" if more > 0 else ""
     return separator.join(texts[:most]) + rest
+
+
+def tally(labels: Iterable[str], most: int = 5) -> str:
+    """Count the items of a long list by their labels, such as owners or reasons: ``7 cooling down, 1 opted out``.
+
+    The largest counts come first. Several labels beyond the first ``most`` are added up as ``3 others``.
+    """
+    counts = Counter(labels).most_common()
+    texts = [f"{count} {label}" for label, count in counts]
+    if len(counts) > most + 1:
+        texts[most:] = [counted(sum(count for _, count in counts[most:]), "other")]
+    return ", ".join(texts)
 
 
 def typed(text: str) -> str:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime
 
@@ -29,6 +28,7 @@ from simian_army.results.coverage import (
     unresolved_weaknesses,
 )
 from simian_army.results.latest_results import Denial, PastResult
+from simian_army.results.phrases import workload_names
 from simian_army.results.resilience.history import WorkloadTests
 from simian_army.results.resilience.self_reports import SelfReport
 from simian_army.safety.protected import protection
@@ -133,13 +133,14 @@ class CoverageTable(Value):
 
     def build(self, workloads: Collection[Target], gaps: Sequence[str], cluster: str) -> Coverage:
         """Return the table for these workloads. See ``Coverage`` for the other arguments."""
-        rows = _with_unique_names([self._row(workload) for workload in workloads])
+        names = workload_names(map(group_label, workloads))
+        rows = [self._row(workload, names[group_label(workload)]) for workload in workloads]
         rows.sort(key=lambda row: (not row.weaknesses, not row.is_counted, row.name))
-        names = {name for row in rows for name in row.cells}
-        columns = [*(test for test in TESTS if test in names), *sorted(names.difference(TESTS))]
+        tests = {test for row in rows for test in row.cells}
+        columns = [*(test for test in TESTS if test in tests), *sorted(tests.difference(TESTS))]
         return Coverage(self.context.fleet, self.now, columns, rows, gaps, cluster)
 
-    def _row(self, workload: Target) -> WorkloadCoverage:
+    def _row(self, workload: Target, name: str) -> WorkloadCoverage:
         group = group_label(workload)
         is_in_cluster = workload.platform == KUBERNETES
         has_template = is_in_cluster and workload.kind != "pod"
@@ -177,7 +178,7 @@ class CoverageTable(Value):
         weaknesses = list(unresolved_weaknesses(tests, results))
         return WorkloadCoverage(
             id=group,
-            name=short_name(workload),
+            name=name,
             namespace=workload.scope,
             platform=workload.platform,
             owners=owners_of(candidate.member),
@@ -247,23 +248,8 @@ class CoverageTable(Value):
         return denial or (self.budget.denial(scene) if target.kind == "pod" else None)
 
 
-def short_name(workload: Target) -> str:
-    """Return a workload's name as users type it, such as ``shop/web``."""
-    name = workload.group.removeprefix(f"{workload.scope}/").partition("/")[2] or workload.name
-    return f"{workload.scope}/{name}" if workload.scope else name
-
-
 def _with_reason(cell: Cell, reason: str) -> Cell:
     """Return a test's cell, with the reason why it has no current result."""
     is_due = cell.state in ("never run", "outdated") or cell.is_outdated
     details = dict.fromkeys(filter(None, (cell.detail, reason)))
     return replace(cell, detail="; ".join(details)) if is_due else cell
-
-
-def _with_unique_names(rows: Sequence[WorkloadCoverage]) -> list[WorkloadCoverage]:
-    """Return the rows, with each duplicate name replaced by the workload's full ID.
-
-    For example, a Deployment and a StatefulSet can have the same name.
-    """
-    counts = Counter(row.name for row in rows)
-    return [row if counts[row.name] == 1 else replace(row, name=row.id) for row in rows]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from datetime import timedelta
 
@@ -84,6 +85,13 @@ def short_names(text: str) -> str:
     return _KUBERNETES_WORKLOAD.sub(r"\1/", _AWS_GROUP.sub("", text))
 
 
+def workload_names(workloads: Iterable[str]) -> dict[str, str]:
+    """Map workloads' full names to their short ones. Workloads that would share a short name keep their full names."""
+    names = {workload: short_names(workload) for workload in workloads}
+    counts = Counter(names.values())
+    return {workload: name if counts[name] == 1 else workload for workload, name in names.items()}
+
+
 def describe_measuring_gap(reason: str, *, has_counters: bool) -> str:
     """Return the warning for a workload that gets no test requests. Counters in Prometheus may still measure it."""
     return f"not measured by test requests: {reason}" if has_counters else f"not measured: {reason}"
@@ -99,7 +107,7 @@ def monkey_text(entry: str) -> str:
 
 def name_list(names: Iterable[str]) -> str:
     """Return short names as ``a``, ``a and b`` or ``a, b and 3 more``."""
-    distinct = list(dict.fromkeys(map(short_names, names)))
+    distinct = list(workload_names(names).values())
     return " and ".join(distinct) if len(distinct) == 2 else join_first(distinct, 2)
 
 

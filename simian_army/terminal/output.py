@@ -36,6 +36,9 @@ if TYPE_CHECKING:
 TITLE_WIDTH = 9
 """The width, in characters, of the left margin in which ``section()`` prints its title."""
 
+MAX_ROWS = 10
+"""The longest list that gets one row per item. A longer one becomes counts (``tally``), so that it fits the screen."""
+
 GAP = "  "
 NARROW = 32
 """The minimum width for wrapping a table's last column. With less room, its text is printed below each row."""
@@ -266,33 +269,32 @@ def _wrapped(line: str, hang: int | None) -> list[str]:
 # --- tables, JSON and files
 
 
+def is_terminal() -> bool:
+    """Return whether stdout is a terminal, as opposed to a pipe or a file."""
+    return sys.stdout is not None and sys.stdout.isatty()
+
+
 def table(heads: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
-    """Print a table. The last column wraps, or moves below its row if the terminal is too narrow."""
-    lines = [[" ".join(str(cell).split()) for cell in row] for row in rows]
-    widths = [max(map(len, column)) for column in zip(heads, *lines, strict=True)]
+    """Print a table. In a pipe, each row is one line, so that grep finds all of it.
+
+    In a terminal, the last column wraps between words, or moves below its row if there is too little room.
+    """
+    lines = [list(heads), *([" ".join(safe_line(str(cell)).split()) for cell in row] for row in rows)]
+    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
     start = sum(widths[:-1]) + len(GAP) * (len(widths) - 1)
-    below = start + min(widths[-1], NARROW) > width()
-    for number, cells in enumerate([list(heads), *lines]):
+    is_wrapped = is_terminal()
+    is_below = is_wrapped and start + min(widths[-1], NARROW) > width()
+    for number, cells in enumerate(lines):
         style = "" if number else "bold"
-        aligned = [cell.ljust(size) for cell, size in zip(cells, widths, strict=True)]
-        if below and number:
+        aligned = list(map(str.ljust, cells, widths))
+        if not is_wrapped:
+            say_unwrapped(GAP.join(aligned).rstrip(), style)
+        elif is_below and number:
             say(GAP.join(aligned[:-1]).rstrip(), style, hang=4)
             if cells[-1]:
                 say(f"    {cells[-1]}", style, hang=4)
         else:
-            say(GAP.join(aligned).rstrip(), style, hang=min(start, 4) if below else start)
-
-
-def grid(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> None:
-    """Print a table of short values without wrapping its rows, even on a narrow terminal, as kubectl does."""
-    lines = [heads, *(list(map(safe_line, row)) for row in rows)]
-    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
-    first, *rest = (GAP.join(map(str.ljust, cells, widths)).rstrip() for cells in lines)
-    _print(first, "bold")
-    if _captured.get():
-        replay((Line(line, "", err=False) for line in rest), "")
-    else:  # one write, because a table may have thousands of rows
-        typer.echo(without_commands("\n".join(rest)))
+            say(GAP.join(aligned).rstrip(), style, hang=min(start, 4) if is_below else start)
 
 
 def dump(value: Any) -> None:

@@ -24,7 +24,7 @@ PRINTERS = {
     "unwrapped": output.say_unwrapped,
     "section": lambda text: output.section("title", [text]),
     "table": lambda text: output.table(["A", "B"], [["a", text]]),
-    "grid": lambda text: output.grid(["A", "B"], [["::error::", text]]),
+    "table cells": lambda text: output.table(["A", "B"], [["::error::", text]]),
     "json": lambda text: output.dump({"text": text}),
 }
 

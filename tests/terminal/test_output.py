@@ -33,7 +33,16 @@ def test_a_long_line_continues_below_its_text(width: int, capsys: pytest.Capture
     assert " ".join("".join(f"{line} " for line in lines).split()) == f"denied {REASON.strip()}"
 
 
-def test_the_last_column_wraps_or_goes_below(width: int, capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.usefixtures("width")
+def test_each_row_is_one_line_in_a_pipe(capsys: pytest.CaptureFixture[str]) -> None:
+    output.table(("run", "what"), [("abc", REASON), ("d", "two\nlines")])
+    assert capsys.readouterr().out.splitlines() == ["run  what", f"abc  {REASON.strip()}", "d    two lines"]
+
+
+def test_the_last_column_wraps_or_goes_below(
+    width: int, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(output, "is_terminal", lambda: True)
     rows = [(1, "2026-03-04 12:00:00", "pod shop/web-5f6d8c-x2x9p", REASON), (2, "2026-03-04 12:00:01", "", "done")]
     output.table(("seq", "at (UTC)", "target", "what"), rows)
     lines = capsys.readouterr().out.splitlines()

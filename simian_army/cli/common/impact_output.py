@@ -14,7 +14,7 @@ def print_impact(impact: Impact) -> None:
     for title, workloads in ((text.MEASURED, impact.measured), (text.SELF_REPORTED, impact.self_reported)):
         if workloads:
             output.say(f"{title}: if {impact.dependency} fails", "bold")
-            output.grid([head.upper() for head in text.heads(workloads)], text.rows(workloads, impact.at))
+            output.table([head.upper() for head in text.heads(workloads)], text.rows(workloads, impact.at))
             output.say("")
     if impact.untested:
         output.say(text.UNTESTED, "bold")

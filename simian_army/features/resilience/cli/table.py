@@ -23,7 +23,7 @@ def print_table(report: ResilienceReport, *, is_brief: bool) -> None:
     tables = [whole] if _fits(whole) else [table for each in dependencies for table in _narrow_tables(each)]
     for heads, *rows in tables:
         output.say("")
-        output.grid(list(map(safe_line, heads)), rows)
+        output.table(list(map(safe_line, heads)), rows)
     if not is_brief:
         for remark in dependency_table.remarks(dependencies):
             output.say(remark, hang=0)

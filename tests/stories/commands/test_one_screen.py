@@ -1,0 +1,35 @@
+"""However large the fleet is, each everyday command fits on one screen."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.stories.large_fleet import LargeFleet, open_large_fleet
+
+pytestmark = pytest.mark.slow
+
+LINES = 30
+COLUMNS = 100
+
+SCREENS = [
+    # the command, whether the fleet is paused, and a text that shows that the command has done its job
+    ("conform payments/api", False, "payments"),
+]
+"""The commands share one fleet, so those that inject a fault come last."""
+
+
+@pytest.fixture(scope="module", params=[200, 2000])
+def fleet(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[LargeFleet]:
+    with open_large_fleet(tmp_path_factory.mktemp("fleet"), request.param) as fleet:
+        yield fleet
+
+
+@pytest.mark.parametrize(("command", "is_paused", "expected"), SCREENS)
+def test_command_fits_on_one_screen(fleet: LargeFleet, command: str, is_paused: bool, expected: str) -> None:
+    fleet.configure(is_paused=is_paused)
+    done = fleet.terminal(*command.split())
+    screen = done.stdout + done.stderr
+    print(screen)
+    assert expected in screen
+    assert len(screen.splitlines()) <= LINES
+    assert [line for line in screen.splitlines() if len(line) > COLUMNS] == []
