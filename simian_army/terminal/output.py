@@ -279,7 +279,7 @@ def table(heads: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
 
     In a terminal, the last column wraps between words, or moves below its row if there is too little room.
     """
-    lines = [list(heads), *([" ".join(safe_line(str(cell)).split()) for cell in row] for row in rows)]
+    lines = [list(heads), *([safe_line(" ".join(str(cell).split())) for cell in row] for row in rows)]
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
     start = sum(widths[:-1]) + len(GAP) * (len(widths) - 1)
     is_wrapped = is_terminal()
