@@ -33,7 +33,7 @@ from simian_army.results.measurements import measurements_in
 from simian_army.results.phrases import monkey_text
 from simian_army.results.real_work import stalled_workers
 from simian_army.results.record import FaultRecord
-from simian_army.results.view_reader import RunViews, read_request
+from simian_army.results.view_reader import RunViews
 
 MARGIN = timedelta(minutes=5)
 """How long before or after an incident a fault can be active and still count as a possible cause.
@@ -390,9 +390,12 @@ def namespaces_of(intent: AuditEvent) -> set[str]:
 
 
 def who_is_behind(ledger: SqlLedger, run: str) -> str:
-    """Describe who started a run, such as "monkey pods, requested by ana@laptop". Return "" for an unknown run."""
+    """Describe who started a run and why, such as "ana@laptop with monkey pods (OPS-43)"; "" for an unknown run."""
     fired = next(ledger.read({"run": run, "phase": Phase.FIRED}), None) or next(ledger.read({"run": run}), None)
     if fired is None:
         return ""
-    request = read_request(ledger, [fired])
-    return f"{monkey_text(fired.entry)}, {f'requested by {request.actor}' if request else f'run by {fired.actor}'}"
+    view = RunViews(ledger, fired.at).of([fired])
+    if view.record.fired.is_scheduled:
+        return f"the schedule of {monkey_text(fired.entry)}"
+    reason = f" ({view.reason})" if view.reason else ""
+    return f"{view.started_by} with {monkey_text(fired.entry)}{reason}"

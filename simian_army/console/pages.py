@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 
 from jinja2 import Environment
@@ -11,6 +11,7 @@ from markupsafe import Markup
 
 from simian_army.app.actors import LONGEST_NAME
 from simian_army.console.access import LONGEST_REASON
+from simian_army.console.attribution import who_is_behind
 from simian_army.console.model import MAY_NOT_START, Answer, Console, View
 from simian_army.core.errors import SimianError
 from simian_army.core.printed_commands import SHELL_COMMANDS, simian
@@ -18,7 +19,6 @@ from simian_army.core.text import join_first, span
 from simian_army.core.values import Value
 from simian_army.features.resilience.report import page as resilience_page
 from simian_army.report.templating import environment, hash_of
-from simian_army.results.phrases import monkey_text
 
 STATIC = Path(__file__).with_name("static")
 
@@ -66,6 +66,7 @@ class Pages(Value):
             "waivable": context.loaded.settings.safety.waivable,
             "now": context.clock.now(),
             "zone": context.zone,
+            "by": partial(who_is_behind, context.ledger),
         }
         return Markup(_environment().get_template(template).render({**everywhere, **values}))  # noqa: S704 - escaped
 
@@ -86,7 +87,5 @@ def policy() -> str:
 @cache
 def _environment() -> Environment:
     templates = environment("simian_army.console", resilience_page.TEMPLATES)
-    templates.globals.update(
-        span=span, monkey_text=monkey_text, join_first=join_first, simian=simian, shell_commands=SHELL_COMMANDS
-    )
+    templates.globals.update(span=span, join_first=join_first, simian=simian, shell_commands=SHELL_COMMANDS)
     return templates

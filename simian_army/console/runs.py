@@ -26,7 +26,6 @@ class ShownRun(Value):
     """
 
     id: str
-    monkey: str
     at: datetime
     faults: str
     state: Answer
@@ -78,7 +77,6 @@ def show_run(view: RunView) -> ShownRun:
     kind = result.kind if result else ""
     return ShownRun(
         id=record.run,
-        monkey=record.entry,
         at=record.began or view.events[0].at,
         faults=faults_of(record),
         state=state_of(view),

@@ -32,7 +32,6 @@ from simian_army.console.attribution import (
     read_outcomes,
     targets_in,
     was_planned_for,
-    who_is_behind,
 )
 from simian_army.console.current_callers import find_current_callers
 from simian_army.console.fleet_state import FleetState
@@ -173,7 +172,6 @@ def _answer(console: Console, name: str, moment: datetime) -> Mapping[str, objec
         "others": [fault for fault in near if not (fault.way or fault.path)],
         "earlier": [fault for fault in faults if fault.way and MARGIN < fault.distance(moment) <= AROUND],
         "most": MOST,
-        "by": partial(who_is_behind, ledger),
         "prospect": prospect,
         "other_configuration": other_configuration(context.fleet_access),
         "advice": partial(why.advice, commands=commands),

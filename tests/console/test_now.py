@@ -59,8 +59,7 @@ def test_a_fault_is_red_with_who_and_until_when_and_its_button_has_the_agent_und
         page = visitor.get()
         end = intent.data["deadline"][11:19]
         assert (
-            f"{RED} node-cordon on node-a, until {end} UTC. Started by monkey nodes, run by {intent.actor}."
-            in page.text
+            f"{RED} node-cordon on node-a, until {end} UTC. Started by {intent.actor} with monkey nodes." in page.text
         )
         assert "Also affects: shop/Deployment/web." in page.text
 
@@ -110,7 +109,7 @@ def test_a_run_that_somebody_asked_the_agent_for_names_them(shop: Shop, visitor:
         settings = dict(app.context.fleet_access.settings.digests)
         AgentClient(app.context.ledger, asking, shop.clock, settings).request("once", "nodes")
         until("the node to be cordoned", shop.cordoned, 60, 0.05)
-        assert "Started by monkey nodes, requested by ann@laptop." in visitor.get().text
+        assert "Started by ann@laptop with monkey nodes." in visitor.get().text
 
 
 @pytest.mark.slow
