@@ -32,11 +32,12 @@ from simian_army.core.payloads.findings import FindingData
 from simian_army.core.payloads.results import CauseRow
 from simian_army.core.payloads.runs import RunData
 from simian_army.core.plugins import CONFORMITY
+from simian_army.core.printed_commands import for_this_machine
 from simian_army.core.text import one_line, quoted
 from simian_army.core.values import Value, replace
 from simian_army.features.resilience.report.page import HELPERS
 from simian_army.report import coverage as text
-from simian_army.report.findings.recorded import problems_in
+from simian_army.report.findings.recorded import is_settled, problems_in, target_of
 from simian_army.report.runs import read_section
 from simian_army.report.web_page import Figure, time_line_of
 from simian_army.results.coverage import TESTED, TESTS, Cell, WorkloadCoverage
@@ -68,20 +69,19 @@ class WorkloadFindings:
         self._context = context
         self._cached: tuple[list[int], list[ConformityRun]] = ([], [])
 
-    def of(self, workload: str) -> list[ConformityRun]:
-        """Return the runs that found problems in a workload such as ``shop/Deployment/web``, with only those."""
+    def of(self, workload: WorkloadCoverage) -> list[ConformityRun]:
+        """Return the runs that found problems in a workload, with only its problems that are still current."""
         version = [self._context.ledger.last_seq(phase) for phase in (Phase.FIRED, Phase.FOUND)]
         if version != self._cached[0]:
             self._cached = version, list(self._read())
 
-        scope, _, rest = workload.partition("/")
-        kind, _, name = rest.partition("/")
-        target = f"{kind.lower()} {scope}/{name}"
+        target = target_of(workload)
         runs = []
         for run in self._cached[1]:
-            own = [each for each in run.findings if each.target.name == target or each.group == workload]
-            if own:
-                runs.append(replace(run, findings=own))
+            own = (each for each in run.findings if each.target.name == target or each.group == workload.id)
+            current = (each for each in own if not is_settled(each, run.at, workload))
+            if findings := [each | FindingData(remedy=for_this_machine(each.remedy)) for each in current]:
+                runs.append(replace(run, findings=findings))
         return runs
 
     def _read(self) -> Iterator[ConformityRun]:
@@ -175,7 +175,7 @@ def _read(  # noqa: PLR0913 - each part of the page has its own cache
             if test not in has_rows or cell.state not in TESTED
         ],
         "runs": {run.id: run for run in read(filter(None, tested))},
-        "conformity": findings.of(workload.id),
+        "conformity": findings.of(workload),
         "next_run": _next_run(console.context, workload, around),
         "to_analyse": block.run if block else _run_to_analyse(console.context, workload),
         "block": explain_block(console.context.ledger, block) if block else None,

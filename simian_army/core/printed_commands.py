@@ -252,6 +252,11 @@ def for_others(command: str) -> str:
     return command.replace(option, f" -c {CONFIG}") if option else command
 
 
+def for_this_machine(command: str) -> str:
+    """Undo ``for_others``, so that a stored command can be pasted here."""
+    return command.replace(f" -c {CONFIG}", config_option())
+
+
 def installation(*packages: str) -> str:
     """Return the command that installs packages into the current Python environment."""
     names = " ".join(map(quote, packages))

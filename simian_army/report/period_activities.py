@@ -2,22 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from datetime import datetime
 
-from simian_army.core.events import Phase
+from simian_army.core.events import AuditEvent, Phase, target_name
+from simian_army.core.payloads.findings import FindingData
 from simian_army.core.payloads.runs import RunData
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.report.findings.recorded import problems_in
+from simian_army.report.findings.recorded import is_settled, problems_in, target_of
 from simian_army.report.model import STATUS_OF_KIND, BrokenRule, Conformity, PastGameDay
+from simian_army.results.coverage import WorkloadCoverage
 from simian_army.results.game_day_progress import read_progress
 
 
-def read_conformity(ledger: SqlLedger, since: datetime) -> Conformity | None:
+def read_conformity(ledger: SqlLedger, since: datetime, rows: Mapping[str, WorkloadCoverage]) -> Conformity | None:
     """Return the problems that each read-only monkey found in its latest run, or None if none ran in the period.
 
     A run on a single target reveals nothing about the others, so it is ignored. A problem that several monkeys report
-    counts once.
+    counts once. ``rows`` has the workloads' current coverage by ID, to leave out what a later result has settled.
     """
     latest = {}
     for event in ledger.read({"phase": Phase.FIRED}, since=since):
@@ -27,7 +29,8 @@ def read_conformity(ledger: SqlLedger, since: datetime) -> Conformity | None:
     if not latest:
         return None
 
-    found = (event for fired in latest.values() for event in ledger.query(run=fired.run, phase=Phase.FOUND))
+    by_target = {target_of(row): row for row in rows.values()}
+    found = (event for fired in latest.values() for event in _current_findings(ledger, fired, by_target))
     targets: dict[tuple[str, str], dict[str, None]] = {}
     for problems in problems_in(found):  # the most severe come first
         for finding in problems.findings:
@@ -48,3 +51,12 @@ def read_game_days(ledger: SqlLedger, since: datetime) -> Iterator[PastGameDay]:
         result = day.verdict
         headline = result.explanation.headline
         yield PastGameDay(day.id, day.name, day.by, day.started, STATUS_OF_KIND[result.kind], result.label, headline)
+
+
+def _current_findings(
+    ledger: SqlLedger, fired: AuditEvent, by_target: Mapping[str, WorkloadCoverage]
+) -> Iterator[AuditEvent]:
+    for event in ledger.query(run=fired.run, phase=Phase.FOUND):
+        workload = by_target.get(target_name(event))
+        if not (workload and is_settled(FindingData.of(event), fired.at, workload)):
+            yield event

@@ -196,7 +196,7 @@ def read_period(  # noqa: PLR0913 - the last three are optional
         fixed=tuple(workload.name for workload in workloads if _is_fixed(workload)),
         weeks=tuple(_weeks(by_week, since, until)),
         gaps=tuple(filter(None, ("" if workloads else summary, denied, unreadable))),
-        conformity=read_conformity(ledger, since),
+        conformity=read_conformity(ledger, since, rows),
         game_days=tuple(read_game_days(ledger, since)),
     )
     return _with_coverage(report, coverage) if coverage else report

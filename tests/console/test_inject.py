@@ -14,7 +14,7 @@ from simian_army.core.events import Phase
 from simian_army.core.payloads.faults import IntentData
 from tests.console.runs import events, with_and_without_agent
 from tests.console.visitor import Reply, Visitor, visiting
-from tests.stories.failures import DELETE_WEB, run_that_fails
+from tests.stories.failures import DELETE_WEB, run_that_fails, simian
 from tests.stories.shop import Shop, agent_if, finish, run_monkey
 from tools.cluster.waiting import until
 
@@ -149,6 +149,40 @@ def test_retest_closes_a_failure(shop: Shop, agent: bool) -> None:
 
         until("the failure to close", lambda: "retest=" not in visitor.get("/workload", id=WEB).html, 60)
     assert [event.entry for event in events(shop, Phase.INTENDED)] == ["pods", "pods"]
+
+
+@with_and_without_agent
+def test_every_page_says_who_started_a_run_and_why(shop: Shop, agent: bool) -> None:
+    with agent_if(shop, agent), visiting(shop) as visitor:
+        confirm(visitor, preview(visitor, fault="scale-down", hold="20m", reason="OPS-43", **{"set-to": "3"}))
+        pages = [visitor.get(), visitor.get("/history"), visitor.get("/was-it-us", workload="shop/web")]
+        visitor.post("/halt")
+    for page in pages:
+        assert "Started by Ada (console) with simian inject (OPS-43)" in page.text
+
+
+def test_retest_settles_the_finding_about_its_failure(shop: Shop) -> None:
+    def period_report() -> str:
+        return simian(shop, "report", "--since", "1d").stdout
+
+    shop.configure(
+        DELETE_WEB, "{name: rules, use: conformity, on: kubernetes, schedule: {manual: true}}", more=MAY_INJECT
+    )
+    with shop.app() as app:
+        run = run_that_fails(shop, app)
+        run_monkey(app, "rules")
+    with visiting(shop) as visitor:
+        before = visitor.get("/workload", id=WEB).text
+        assert "last-fault" in before
+        assert "CONFIG" not in before
+        assert "last-fault" in period_report()
+
+        visitor.post(f"/analyse?run={run}", why1="no free node")
+        confirm(visitor, preview(visitor, retest=run))
+        until("the failure to close", lambda: "retest=" not in visitor.get("/workload", id=WEB).html, 60)
+
+        assert "last-fault" not in visitor.get("/workload", id=WEB).text
+        assert "last-fault" not in period_report()
 
 
 def test_late_recovery_without_an_agent_does_not_deny_the_preview(shop: Shop) -> None:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from datetime import datetime
 
 from simian_army.core.events import AuditEvent, target_name
 from simian_army.core.payloads.findings import FindingData
 from simian_army.core.values import Value
+from simian_army.results.coverage import TESTS, WorkloadCoverage
 
 _RANKS = {"error": 0, "warning": 1}
 
@@ -26,6 +28,22 @@ def problems_in(events: Iterable[AuditEvent]) -> tuple[TargetProblems, ...]:
         if finding.state == "fix":
             by_target.setdefault(target_name(event), []).append(finding)
     return tuple(TargetProblems(target, tuple(findings)) for target, findings in by_target.items())
+
+
+def target_of(workload: WorkloadCoverage) -> str:
+    """Return what findings call a workload, such as ``deployment shop/web``."""
+    scope, _, rest = workload.id.partition("/")
+    kind, _, name = rest.partition("/")
+    return f"{kind.lower()} {scope}/{name}"
+
+
+def is_settled(finding: FindingData, found_at: datetime, workload: WorkloadCoverage) -> bool:
+    """Return True if a finding about a workload's fault history has been overtaken by a later result."""
+    faults = {kind: cell for kind, cell in workload.cells.items() if kind not in TESTS}
+    if finding.rule == "last-fault":
+        return not any(weakness.test in faults and weakness.at <= found_at for weakness in workload.weaknesses)
+    passes = (cell.at for cell in faults.values() if cell.state == "passed")
+    return finding.rule == "untested" and any(at and at > found_at for at in passes)
 
 
 def split_info(problems: Sequence[TargetProblems]) -> tuple[list[TargetProblems], list[TargetProblems]]:
