@@ -61,10 +61,11 @@ class CountersSection(ProbeSection):
         le=timedelta(minutes=2),
         description="How long to wait for a late sample. Raise it for remote write or federation.",
     )
-    proxy_timeout: Duration = Field(
-        default=timedelta(seconds=PROXY_TIMEOUT),
-        le=timedelta(minutes=3),
-        description="How long the proxy lets a request hang before it counts an error. Each run waits that long.",
+    proxy_timeout: Duration | None = Field(
+        default=None,
+        le=timedelta(minutes=10),
+        description="How long the proxy lets a request hang, including its retries, before it counts an error. Each "
+        "run waits that long. The default is `3m` for `ingress-nginx`, and otherwise `1m`.",
     )
     timeout: Duration | None = Field(
         default=timedelta(seconds=5),
@@ -81,6 +82,13 @@ class CountersSection(ProbeSection):
         if self.requests and self.counted_by:
             return RequestSource(self.counted_by, (Selectors(self.requests, self.errors),))
         return None
+
+    @property
+    def longest_hang(self) -> float:
+        """The seconds of ``proxy_timeout``, or of its default for the preset."""
+        if self.proxy_timeout is not None:
+            return self.proxy_timeout.total_seconds()
+        return PRESETS[self.preset].proxy_timeout if self.preset else PROXY_TIMEOUT
 
     def _missing_keys(self, kind: str) -> Iterator[tuple[str, str, str]]:
         yield from self._check_login(kind)

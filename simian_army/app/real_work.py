@@ -68,7 +68,7 @@ class Counters(Value):
             loaded.settings.safety.max_tolerance,
             matchers,
             section.sample_delay.total_seconds(),
-            section.proxy_timeout.total_seconds(),
+            section.longest_hang,
         )
 
     @property

@@ -62,6 +62,8 @@ class UserRequests(Value, omit_defaults=True):
     - ``clumped_errors``: the errors beyond the steady ones, in the scrapes that had clearly more than those.
     - ``is_recurring``: none of those clumps was larger than three in the hour before the fault.
     - ``later_errors``: the errors since the last scrape before a later fault on the same workload.
+    - ``is_ambiguous``: many requests have a status that the proxy gives to both successes and errors. This is no
+      ``gap``, because the errors that once failed a run would still show in its retest.
     """
 
     workload: str
@@ -91,6 +93,12 @@ class UserRequests(Value, omit_defaults=True):
     clumped_errors: int = 0
     is_recurring: bool = False
     later_errors: int = 0
+    is_ambiguous: bool = False
+
+    @property
+    def is_conclusive(self) -> bool:
+        """True if these counters would have shown any outage, so that they can earn a plain pass."""
+        return not self.gap and not self.is_ambiguous and self.counted_by != "server"
 
     @property
     def is_still_failing(self) -> bool:

@@ -56,6 +56,9 @@ The seconds keep very regular traffic from vanishing because of one late scrape.
 CLEAR_DEVIATIONS = 3.1
 """A count that is this many standard deviations above an outage's rules that outage out, at the usual ``CHANCE``."""
 
+AMBIGUOUS_SHARE = 0.1
+"""The share of requests with an ambiguous status from which the others no longer represent a Service's traffic."""
+
 
 def count_requests(  # noqa: PLR0913 - the limits have defaults
     subject: UserRequests,
@@ -116,14 +119,25 @@ def find_current_outage(
 def _await_scrapes(scrapes: Scrapes, fault: Period, end: float, now: float, limits: WaitLimits) -> ScrapePending | None:
     """Return the wait for each target's last scrape before ``end``, unless all have arrived or are overdue."""
     interval = scrapes.interval
-    gone_before = fault.start - (OVERDUE + 1) * interval - limits.sample_delay  # one scrape may have failed
-    awaited = [time for time in scrapes.latest if gone_before < time <= end - interval]
+    awaited = [time for time in _find_live_scrapes(scrapes, fault, limits.sample_delay) if time <= end - interval]
     until = end + limits.sample_delay
     if not awaited or now >= until:
         return None
     expected = max(awaited) + interval
     # Otherwise, a target that is no longer scraped would cause a query every second.
     return ScrapePending(expected if now < expected + limits.sample_delay else until, until)
+
+
+def _find_live_scrapes(scrapes: Scrapes, fault: Period, sample_delay: float) -> list[float]:
+    """Return the last scrape of each target that still exists. If all are stale, Prometheus may just have restarted."""
+    gone_before = fault.start - (OVERDUE + 1) * scrapes.interval - sample_delay  # one scrape may have failed
+    return [time for time in scrapes.latest if time > gone_before] or scrapes.latest
+
+
+def _is_ambiguous(window: Count, steps: Sequence[Count]) -> bool:
+    """Return True if ambiguous statuses could hide an outage. A long window dilutes a brief one, so steps count too."""
+    counts = [window, *(step for step in steps if step.ambiguous >= FEWEST_ERRORS)]
+    return any(count.ambiguous >= AMBIGUOUS_SHARE * max(1, count.requests) for count in counts)
 
 
 class _Counters(Value):
@@ -173,7 +187,7 @@ class _Counters(Value):
             gap = "vanished traffic"
         if follows_fault or not self.baseline.all_steps:
             gap = "earlier fault" if self.baseline.all_steps else "no baseline"
-        counted = replace(self.compare(subject, window), gap=gap)
+        counted = replace(self.compare(subject, window), gap=gap, is_ambiguous=_is_ambiguous(window, steps))
         if not window.errors:
             return counted
 

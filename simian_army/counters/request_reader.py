@@ -102,5 +102,6 @@ class RequestReader(Value):
             for selector in selectors.errors:
                 errors |= {frozenset(series.labels.items()): series for series in read(service.fill(selector))}
             unrouted = read(self.source.unrouted) if self.source.unrouted else []
-            return RequestSamples(requests, list(errors.values()), unrouted)
+            ambiguous = read(service.fill(selectors.ambiguous)) if selectors.ambiguous else []
+            return RequestSamples(requests, list(errors.values()), unrouted, ambiguous)
         return RequestSamples((), ())

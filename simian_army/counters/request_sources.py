@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from simian_army.core.real_work import CountedBy
 from simian_army.core.text import quoted
 from simian_army.core.values import Value
+from simian_army.counters.waiting import PROXY_TIMEOUT
 from simian_army.platforms.promql import Placeholder, Query, parse
 
 PLACEHOLDERS = ("namespace", "service", "port", "group", "ingress")
@@ -53,10 +54,11 @@ class CountedService(Value):
 
 
 class Selectors(Value):
-    """The selectors for a Service's ``requests``, and for the ``errors`` among them."""
+    """The selectors for a Service's ``requests``, and for the ``errors`` and ``ambiguous`` statuses among them."""
 
     requests: Query
     errors: tuple[Query, ...]
+    ambiguous: Query | None = None
 
 
 class RequestSource(Value):
@@ -80,7 +82,7 @@ class Preset(Value):
     """A proxy's counter.
 
     ``services`` lists the ways in which its labels can name a Service. A series counts errors if it matches any of the
-    ``failures``.
+    ``failures``. If it matches ``ambiguous``, it counts both successes and errors.
     """
 
     counted_by: CountedBy
@@ -88,6 +90,8 @@ class Preset(Value):
     services: tuple[str, ...]
     failures: tuple[str, ...]
     unrouted: str = ""
+    ambiguous: str = ""
+    proxy_timeout: float = PROXY_TIMEOUT
 
     def source(self) -> RequestSource:
         """Return the preset's selectors."""
@@ -95,7 +99,8 @@ class Preset(Value):
         for service in self.services:
             requests = parse_selector(f"{self.metric}{{{service}}}")
             errors = (parse_selector(f"{self.metric}{{{service}, {failure}}}") for failure in self.failures)
-            variants.append(Selectors(requests, tuple(errors)))
+            ambiguous = parse_selector(f"{self.metric}{{{service}, {self.ambiguous}}}") if self.ambiguous else None
+            variants.append(Selectors(requests, tuple(errors), ambiguous))
         return RequestSource(self.counted_by, tuple(variants), self.unrouted)
 
 
@@ -116,13 +121,12 @@ PRESETS: Mapping[str, Preset] = {
         metric="traefik_service_requests_total",
         # IngressRoutes are not covered, because their services are named after a hash of the route.
         # `shop/api-v2` and `shop-api/v2` get the same name if they use the same port.
-        # Traefik reads gRPC's status from a header, and counts 2 (UNKNOWN) without one. That could be a success whose
-        # status is in a trailer, or Traefik's own 502, so gRPC is left out.
-        services=(
-            f'service=~"{_TRAEFIK_SERVICE}", protocol!~"grpc.*"',
-            f'exported_service=~"{_TRAEFIK_SERVICE}", protocol!~"grpc.*"',
-        ),
-        failures=('code=~"5..|499"',),
+        services=(f'service=~"{_TRAEFIK_SERVICE}"', f'exported_service=~"{_TRAEFIK_SERVICE}"'),
+        # A gRPC call's code is its gRPC status: DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE and DATA_LOSS are errors.
+        failures=('code=~"5..|499|4|13|14|15"',),
+        # Traefik reads that status from a header, and counts 2 (UNKNOWN) without one. That could be a success whose
+        # status is in a trailer, or Traefik's own 502.
+        ambiguous='code="2"',
         unrouted='traefik_entrypoint_requests_total{code=~"404|503"}',
     ),
     "ingress-nginx": Preset(
@@ -135,6 +139,7 @@ PRESETS: Mapping[str, Preset] = {
         ),
         # With --report-status-classes, 499 becomes `4xx`, so abandoned requests are not counted as errors.
         failures=('status=~"5..|499"',),
+        proxy_timeout=3 * PROXY_TIMEOUT,  # by default, it tries a request three times
     ),
     "istio": Preset(
         counted_by="client",

@@ -31,11 +31,15 @@ JITTER = 1.05
 
 
 class RequestSamples(Value):
-    """The series of a Service's ``requests``, the ``errors`` among them, and the proxy's ``unrouted`` requests."""
+    """The series of a Service's ``requests``, the ``errors`` among them, and the proxy's ``unrouted`` requests.
+
+    The ``ambiguous`` series are among the requests too. Their status is given to both successes and errors.
+    """
 
     requests: Sequence[Series]
     errors: Sequence[Series]
     unrouted: Sequence[Series] = ()
+    ambiguous: Sequence[Series] = ()
 
 
 class Count(Value):
@@ -50,6 +54,7 @@ class Count(Value):
     errors: int
     unrouted: int
     is_complete: bool
+    ambiguous: int = 0
 
 
 class _Target(Value):
@@ -63,6 +68,7 @@ class _Target(Value):
     requests: list[float]
     errors: list[float]
     unrouted: list[float]
+    ambiguous: list[float]
     lossy: set[float]
     weight: float
 
@@ -80,8 +86,8 @@ class Scrapes(Value):
     @classmethod
     def of(cls, samples: RequestSamples, interval: float, fault_start: float) -> Scrapes:
         """Group the series by their target."""
-        groups: dict[tuple[str, ...], tuple[list[Series], ...]] = defaultdict(lambda: ([], [], []))
-        for position, found in enumerate((samples.requests, samples.errors, samples.unrouted)):
+        groups: dict[tuple[str, ...], tuple[list[Series], ...]] = defaultdict(lambda: ([], [], [], []))
+        for position, found in enumerate((samples.requests, samples.errors, samples.unrouted, samples.ambiguous)):
             for series in found:
                 key = tuple(series.labels.get(label, "") for label in ("job", "instance", "pod"))
                 groups[key][position].append(series)
@@ -105,7 +111,7 @@ class Scrapes(Value):
 
     def count(self, start: float, end: float) -> Count:
         """Count from each target's last scrape before ``start`` to its last scrape before ``end``."""
-        requests = errors = unrouted = 0.0
+        requests = errors = unrouted = ambiguous = 0.0
         weight = weighted_seconds = missing_weight = longest = 0.0
         earliest = end
         latest = start
@@ -118,6 +124,7 @@ class Scrapes(Value):
             requests += target.requests[last] - target.requests[first]
             errors += target.errors[last] - target.errors[first]
             unrouted += target.unrouted[last] - target.unrouted[first]
+            ambiguous += target.ambiguous[last] - target.ambiguous[first]
             if first < last:
                 earliest = min(earliest, times[first])
                 latest = max(latest, times[last])
@@ -130,7 +137,8 @@ class Scrapes(Value):
 
         is_complete = weighted_seconds > 0 and missing_weight < MISSING_SHARE * weight
         seconds = weighted_seconds / weight if is_complete else longest
-        return Count(Period(earliest, latest), seconds, round(requests), round(errors), round(unrouted), is_complete)
+        span = Period(earliest, latest)
+        return Count(span, seconds, round(requests), round(errors), round(unrouted), is_complete, round(ambiguous))
 
 
 def _build_target(samples: RequestSamples, interval: float) -> _Target:
@@ -145,10 +153,11 @@ def _build_target(samples: RequestSamples, interval: float) -> _Target:
     requests, lossy_requests = _accumulate(samples.requests, times, interval, ceiling, shifts)
     errors, lossy_errors = _accumulate(samples.errors, times, interval, ceiling, shifts)
     unrouted, _ = _accumulate(samples.unrouted, times, interval, float("inf"), shifts)
+    ambiguous, _ = _accumulate(samples.ambiguous, times, interval, ceiling, shifts)
     # A target's first scrape always has requests of unknown age, which matter only if some of them failed.
     lossy = (lossy_requests - {times[0]}) | lossy_errors
     weight = max(1.0, requests[-1]) / max(interval, times[-1] - times[0])
-    return _Target(times, requests, errors, unrouted, lossy, weight)
+    return _Target(times, requests, errors, unrouted, ambiguous, lossy, weight)
 
 
 def _largest_increase(series: Series) -> float:

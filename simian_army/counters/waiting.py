@@ -13,7 +13,7 @@ SAMPLE_DELAY = 4.0
 """The seconds that a local Prometheus may take to store a scrape."""
 
 PROXY_TIMEOUT = 60.0
-"""A proxy counts a hung request only when it gives up, which ingress-nginx and AWS's load balancers do after 60 s."""
+"""A proxy counts a hung request only when it gives up, which AWS's load balancers and many others do after 60 s."""
 
 AFTER_FAILURE = 30.0
 """The seconds for which a run that has already failed still measures, to learn whether the outage continues."""

@@ -55,13 +55,12 @@ def stalled_workers(evidence: FaultEvidence) -> list[WorkerProgress]:
 def measured_services(evidence: FaultEvidence) -> list[UserRequests]:
     """Return the Services whose counters can earn their workload a plain pass."""
     doubtful = doubtful_workloads(evidence)
-    complete = [each for each in evidence.user_requests if not each.gap and each.counted_by != "server"]
-    return [each for each in complete if each.workload not in doubtful]
+    return [each for each in evidence.user_requests if each.is_conclusive and each.workload not in doubtful]
 
 
 def doubtful_workloads(evidence: FaultEvidence) -> set[str]:
     """Return the workloads that may have had an uncounted outage, which no other counter can rule out."""
-    return {each.workload for each in evidence.user_requests if each.gap in UNCOUNTED_OUTAGE}
+    return {each.workload for each in evidence.user_requests if each.gap in UNCOUNTED_OUTAGE or each.is_ambiguous}
 
 
 def has_counters(evidence: FaultEvidence) -> bool:

@@ -144,6 +144,8 @@ def _describe_gap(counter: UserRequests | WorkerProgress) -> str:
         if counter.has_other_members:
             return "the target group also has other members"
         return _BALANCER_GAPS.get(counter.gap) or _GAPS[counter.gap]
+    if isinstance(counter, UserRequests) and counter.is_ambiguous and not counter.gap:
+        return "many have gRPC status 2 (UNKNOWN), which Traefik records for both successes and errors"
     return SEVERAL_CLUSTERS if counter.spans_clusters else _GAPS.get(counter.gap, counter.gap)
 
 
@@ -171,7 +173,7 @@ def _unproven_services(fault: FaultEvidence) -> Iterator[UserRequests]:
         if service.gap == "no series" and has_other_evidence and not service.spans_clusters:
             continue
         is_relevant = service.workload not in measured or service.gap in _ALWAYS_SHOWN or service.spans_clusters
-        if is_relevant and (service.gap or service.counted_by == "server"):
+        if is_relevant and not service.is_conclusive:
             yield service
 
 

@@ -50,7 +50,7 @@ FAULT_PHASES = frozenset({Phase.INTENDED, *ENDS}) - {Phase.DENIED}
 TOLERANCE = 1.0
 """A fault that ends within this many seconds of its deadline counts as having lasted its full duration."""
 
-SCRAPE_WAIT = timedelta(seconds=430)
+SCRAPE_WAIT = timedelta(seconds=850)
 """How long a run waits for the longest ``proxy_timeout``, and for two scrapes at an interval of two minutes."""
 
 CLOUDWATCH_WAIT = timedelta(minutes=10)

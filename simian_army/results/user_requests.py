@@ -16,7 +16,7 @@ RequestJudgement: TypeAlias = Literal["failed", "inconclusive", "lost requests",
   outage that has no baseline, resembles earlier clumps of errors, or may belong to a later fault.
 - ``lost requests``: unusually many errors, which do not fail the run.
 - ``unchanged``: no unusual errors, in counters that can earn a plain pass.
-- ``unproven``: no unusual errors, but the counters have a ``gap``, or the server itself counted them.
+- ``unproven``: no unusual errors, but the counters could have missed an outage.
 """
 
 CHANCE = 0.001
@@ -50,7 +50,7 @@ def judge_requests(counted: UserRequests, allowance: float = 0.0) -> RequestJudg
     A gap only withholds a pass: errors that were counted and compared with a baseline can still fail the run.
     """
     if not counted.seconds or not _is_unusual(counted):
-        return "unproven" if counted.gap or counted.counted_by == "server" else "unchanged"
+        return "unchanged" if counted.is_conclusive else "unproven"
     if counted.was_failing:
         return "inconclusive"
     if _is_harm(counted, allowance):

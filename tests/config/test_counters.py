@@ -53,7 +53,7 @@ def test_own_selectors_are_filled_for_each_service(tmp_path: Path) -> None:
 def test_traefik_preset_selects_every_providers_name_in_one_query(name: str, *, is_counted: bool) -> None:
     service = CountedService("shop", "api", ("80", "http"), "shop/Deployment/api", ("www.example.com",))
     selector = service.fill(PRESETS["traefik"].source().variants[0].requests)
-    pattern = json.loads(selector.partition("=~")[2].partition(", ")[0])
+    pattern = json.loads(selector.partition("=~")[2].removesuffix("}"))
     assert bool(re.fullmatch(pattern, name)) is is_counted
 
 
@@ -97,3 +97,19 @@ def test_unknown_key_lists_only_keys_that_the_section_accepts(tmp_path):
     with pytest.raises(ConfigError, match="available: .*preset") as caught:
         load_with(tmp_path, {"counters": json.dumps(SERVER | {"zzz": 1})})
     assert "alertmanager" not in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("keys", "seconds"),
+    [
+        ({"preset": "traefik"}, 60),
+        ({"preset": "ingress-nginx"}, 180),
+        ({"preset": "ingress-nginx", "proxy_timeout": "1m"}, 60),
+        ({"preset": "ingress-nginx", "proxy_timeout": "0s"}, 0),
+        ({"proxy_timeout": "10m"}, 600),
+    ],
+)
+def test_wait_for_hung_requests(tmp_path: Path, keys: dict[str, str], seconds: float) -> None:
+    counters = load_with(tmp_path, {"counters": json.dumps(SERVER | keys)}).settings.counters
+    assert counters
+    assert counters.longest_hang == seconds

@@ -358,3 +358,25 @@ def test_new_service_has_no_baseline() -> None:
     assert (counted.gap, judge_requests(counted)) == ("no baseline", "inconclusive")
     counted = count([counter(steady, range(1080, 1800, 60))])
     assert (counted.gap, judge_requests(counted)) == ("no baseline", "unproven")
+
+
+def test_reading_waits_if_every_target_is_stale() -> None:
+    times = [time for time in OFTEN if not 1100 < time < 1230]  # Prometheus was down
+    counted, _ = follow([counter(steady, times)], [counter(lambda time: failing(time, 1210), times)])
+    assert judge_requests(counted) == "failed"
+
+
+@pytest.mark.parametrize(
+    ("total", "is_ambiguous"),
+    [
+        pytest.param(lambda time: time, False, id="a twentieth"),
+        pytest.param(lambda time: 3 * time, True, id="over a tenth"),
+        pytest.param(lambda time: 5 * outage(time), True, id="briefly"),
+    ],
+)
+def test_many_ambiguous_statuses_withhold_a_pass(total: Callable[[int], int], is_ambiguous: bool) -> None:
+    ambiguous = counter(total, OFTEN)
+    samples = RequestSamples([counter(lambda time: 20 * time, OFTEN), ambiguous], (), ambiguous=[ambiguous])
+    counted = count_requests(API, samples, FAULT, (), now=1800)
+    assert isinstance(counted, UserRequests)
+    assert judge_requests(counted) == ("unproven" if is_ambiguous else "unchanged")

@@ -43,6 +43,8 @@ BURSTS = (
     f'{TRAEFIK}{{service="shop-api-http@kubernetes",code="499"}}',
     f'{TRAEFIK}{{service="shop-api-80@kubernetes",code="404"}}',
     f'{TRAEFIK}{{service="shop-api-80@kubernetes",code="2",protocol="grpc"}}',
+    f'{TRAEFIK}{{service="shop-api-80@kubernetes",code="5",protocol="grpc"}}',
+    f'{TRAEFIK}{{service="shop-api-80@kubernetes",code="14",protocol="grpc"}}',
     f'{TRAEFIK}{{service="shop-www-api-80@kubernetesingressnginx",code="502"}}',
     f'{TRAEFIK}{{service="shop-www-admin-api-80@kubernetesingressnginx",code="502"}}',
     f'{TRAEFIK}{{service="shop-api-http-80@kubernetesgateway",code="502"}}',
@@ -85,7 +87,7 @@ def measure(url: str, preset: str, namespace: str, name: str, *matchers: str) ->
 @pytest.mark.parametrize(
     ("preset", "name", "requests", "errors"),
     [
-        ("traefik", "api", 90, 50),
+        ("traefik", "api", 120, 60),
         ("traefik", "cart", 30, 0),
         ("ingress-nginx", "api", 40, 10),
         ("ingress-nginx", "cart", 40, 10),
@@ -101,8 +103,13 @@ def test_preset_counts_only_its_service(prometheus: str, preset: str, name: str,
     assert counted.usual_requests == counted.seconds
 
 
+@pytest.mark.parametrize(("matcher", "is_ambiguous"), [('code=~"200|2"', True), ('code!="2"', False)])
+def test_only_grpc_status_unknown_is_ambiguous(prometheus: str, matcher: str, is_ambiguous: bool) -> None:
+    assert measure(prometheus, "traefik", "shop", "api", matcher).is_ambiguous == is_ambiguous
+
+
 def test_matchers_narrow_every_query(prometheus: str) -> None:
-    assert measure(prometheus, "traefik", "shop", "api", 'code!="502"').errors == 10
+    assert measure(prometheus, "traefik", "shop", "api", 'code!="502"').errors == 20
     assert measure(prometheus, "traefik", "shop", "api", 'cluster="other"').gap == "no series"
 
 

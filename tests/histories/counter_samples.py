@@ -10,9 +10,9 @@ from statistics import fmean, pvariance
 
 from scipy.special import pdtrc
 
-from tests.histories.criteria import ABOUT_HARM, FALSE_FAILURE, SERIOUS_NOT_FAILED, SERIOUS_PASS
+from tests.histories.criteria import ABOUT_HARM, FALSE_FAILURE, SERIOUS_NOT_FAILED, SERIOUS_PASS, WEAK_PASS
 from tests.histories.trials import LONGEST_RUN, Truth
-from tests.histories.truth import HANG, PAST, RECOVERY_LIMIT, UNREADABLE, Burst, History, Outage, draw_poisson
+from tests.histories.truth import PAST, RECOVERY_LIMIT, UNREADABLE, Burst, History, Outage, draw_poisson
 
 MINUTE = 60
 HOUR = 3600
@@ -23,6 +23,8 @@ SCATTERED = 10
 ORDINARY = 0.0001
 """Healthy runs also show a count that is more likely than this, so waiting longer for it would break their limit."""
 
+AMBIGUOUS = 0.2
+"""This share of ambiguous statuses is clearly more than the tenth that rules out a plain pass."""
 
 BURST_SECONDS = 10
 """Bursty traffic changes its rate this often. One period in ten is a burst, which has six times the usual rate."""
@@ -35,7 +37,8 @@ class Scrape:
     """What one proxy counted from its previous scrape until ``at``.
 
     ``harm`` has the requests that the fault failed, each counted once, and ``uncounted`` those that the proxy missed.
-    ``sent`` is the mean number of requests that users sent in that time.
+    ``sent`` is the mean number of requests that users sent in that time. ``ambiguous`` requests have a status that
+    shows neither a success nor an error.
     """
 
     at: float
@@ -44,6 +47,7 @@ class Scrape:
     harm: int
     uncounted: float
     sent: float
+    ambiguous: int = 0
 
 
 class Traffic:
@@ -78,7 +82,7 @@ def draw_scrapes(history: History, purpose: str = "counters") -> list[list[Scrap
 
     def scrape(start: float, end: float, bursts: tuple[Burst, ...]) -> Scrape:
         sent = served = traffic.sent(start, end)
-        errors = harm = uncounted = 0
+        errors = harm = uncounted = ambiguous = 0
         for outage in outages:
             if end < outage.start or start > outage.end + outage.hang:
                 continue
@@ -89,12 +93,16 @@ def draw_scrapes(history: History, purpose: str = "counters") -> list[list[Scrap
                 continue
             counted = traffic.sent(max(start - outage.hang, outage.start), min(end - outage.hang, outage.end))
             failed = draw_poisson(draw, outage.share * counted)
-            errors += failed * history.attempts
+            ambiguous += failed * history.attempts if outage.is_ambiguous else 0
+            errors += 0 if outage.is_ambiguous else failed * history.attempts
             harm += failed if outage is history.harm else 0
         errors += draw_poisson(draw, served * error_share)
         if bursts:
             errors += sum(burst.errors for burst in bursts if start < burst.at <= end)
-        return Scrape(end, draw_poisson(draw, served * (1 - error_share)), errors, harm, uncounted, sent)
+        succeeded = served * (1 - error_share)
+        ambiguous += draw_poisson(draw, succeeded * history.ambiguous_share)
+        successes = draw_poisson(draw, succeeded * (1 - history.ambiguous_share))
+        return Scrape(end, successes, errors, harm, uncounted, sent, ambiguous)
 
     created = history.disturbed_at if history.disturbance == "young Service" else -math.inf
     proxies = []
@@ -123,11 +131,7 @@ def find_truth(history: History, proxies: list[list[Scrape]], lag: float = 0.0) 
     ``lag`` is the seconds from a scrape until it can be read.
     """
     interval = history.scrape_interval
-    exemptions = dict[str, str]()
-    if any(_is_young(outage, interval) for outage in history.outages):
-        exemptions[FALSE_FAILURE] = "young outage"
-    if history.disturbance == "clumps" and not _have_clumps_recurred(history):
-        exemptions[FALSE_FAILURE] = "new clump"
+    exemptions = _exempt_harmless(history)
 
     is_visible = is_serious = is_permitted = is_unfixed = False
     if harm := history.harm:
@@ -143,6 +147,9 @@ def find_truth(history: History, proxies: list[list[Scrape]], lag: float = 0.0) 
         is_unfixed = not permitted and errors >= 10 + 6 * math.sqrt(steady_errors)
         if not harm.is_counted:
             is_visible = _has_clearly_vanished(history, seen)
+        if harm.is_ambiguous:
+            is_visible = is_visible and _is_often_ambiguous(history, seen)
+            is_serious = is_unfixed = False
 
         if history.disturbance == "dropped sum":
             exemptions |= dict.fromkeys((SERIOUS_PASS, SERIOUS_NOT_FAILED), "dropped sum")
@@ -155,7 +162,19 @@ def find_truth(history: History, proxies: list[list[Scrape]], lag: float = 0.0) 
 
 def healthy_wait(history: History) -> float:
     """Return the seconds after the recovery in which a healthy run gets all of its scrapes."""
-    return HANG + 2 * history.scrape_interval
+    return history.longest_hang + 2 * history.scrape_interval
+
+
+def _exempt_harmless(history: History) -> dict[str, str]:
+    """Return the criteria that nobody could meet if this history's fault is harmless, each with the reason."""
+    exemptions = dict[str, str]()
+    if any(_is_young(outage, history.scrape_interval) for outage in history.outages):
+        exemptions[FALSE_FAILURE] = "young outage"
+    if history.disturbance == "clumps" and not _have_clumps_recurred(history):
+        exemptions[FALSE_FAILURE] = "new clump"
+    if history.ambiguous_share >= AMBIGUOUS:
+        exemptions[WEAK_PASS] = "ambiguous statuses"
+    return exemptions
 
 
 def _readable_until(history: History) -> float:
@@ -164,7 +183,7 @@ def _readable_until(history: History) -> float:
         return max(history.disturbed_at, history.seconds)
     if history.disturbance not in UNREADABLE:
         return math.inf
-    is_back_in_time = history.disturbed_at + history.disturbed_for <= history.seconds + HANG
+    is_back_in_time = history.disturbed_at + history.disturbed_for <= history.seconds + history.longest_hang
     if is_back_in_time:
         return math.inf
     last_read = history.disturbed_at - history.scrape_interval
@@ -180,9 +199,16 @@ def _busiest_rate(history: History, proxies: list[list[Scrape]]) -> float:
     return max(history.rate, fmean(rates) * history.scrape_targets / history.scrape_interval)
 
 
+def _is_often_ambiguous(history: History, seen: list[Scrape]) -> bool:
+    """Return True if many statuses are always ambiguous, or if most were in a scrape that a healthy run reads."""
+    read = [scrape for scrape in seen if scrape.at <= history.seconds + history.longest_hang]
+    has_spike = any(scrape.ambiguous >= max(20, 2 * (scrape.successes + scrape.errors)) for scrape in read)
+    return history.ambiguous_share >= AMBIGUOUS or has_spike
+
+
 def _has_clearly_vanished(history: History, seen: list[Scrape]) -> bool:
     """Return True if the uncounted requests add up to 10 s, and to seven standard deviations of their scrapes."""
-    lacking = [scrape for scrape in seen if scrape.uncounted and scrape.at <= history.seconds + HANG]
+    lacking = [scrape for scrape in seen if scrape.uncounted and scrape.at <= history.seconds + history.longest_hang]
     seconds = len(lacking) * history.scrape_interval / history.scrape_targets
     variance = history.rate * seconds + (history.variation * history.rate) ** 2 * seconds * min(seconds, MINUTE)
     if history.is_bursty:
@@ -235,7 +261,7 @@ def _starts_slowly(history: History, proxies: list[list[Scrape]]) -> bool:
     seconds = len(seen) * history.scrape_interval / history.scrape_targets
 
     earlier_errors = sum(scrape.errors for scrapes in proxies for scrape in scrapes if -HOUR < scrape.at <= 0)
-    requests = sum(scrape.successes + scrape.errors for scrape in seen)
+    requests = sum(scrape.successes + scrape.errors + scrape.ambiguous for scrape in seen)
     steady_errors = max(requests * history.error_share, min(earlier_errors, SCATTERED) * seconds / HOUR)
     errors = sum(scrape.errors for scrape in seen)
     return not any(scrape.harm for scrape in seen) or pdtrc(errors - 1, steady_errors) >= ORDINARY

@@ -11,6 +11,7 @@ from simian_army.core.retests import EarlierFailure
 from simian_army.core.values import replace as replace_value
 from simian_army.counters.request_counts import count_requests, find_current_outage
 from simian_army.counters.request_reader import HISTORY
+from simian_army.counters.request_sources import PRESETS
 from simian_army.counters.samples import Period
 from simian_army.counters.scrapes import RequestSamples
 from simian_army.counters.waiting import SAMPLE_DELAY, ScrapePending, WaitLimits
@@ -18,7 +19,7 @@ from simian_army.platforms.prometheus_series import Series
 from simian_army.results.real_work import counter_name
 from tests.histories.counter_samples import Scrape, draw_scrapes, find_truth, healthy_wait, is_cluster_named
 from tests.histories.trials import EPOCH, WORKLOAD, Trial, evidence_of, follow_counters, judge
-from tests.histories.truth import RECOVERY_LIMIT, History, Outage
+from tests.histories.truth import RECOVERY_LIMIT, History, Outage, draw_monitoring
 
 STORED_AFTER = 0.5
 """The seconds from a scrape until a query returns it."""
@@ -26,6 +27,9 @@ STORED_AFTER = 0.5
 
 def run(history: History, retested: EarlierFailure | None) -> Trial:
     """Measure a history as the engine does, and return the verdict."""
+    history = draw_monitoring(history)
+    preset = PRESETS["ingress-nginx" if history.tries > 1 else "traefik"]
+    limits = WaitLimits(RECOVERY_LIMIT, proxy_timeout=preset.proxy_timeout)
     proxies = draw_scrapes(history)
     truth = find_truth(history, proxies, STORED_AFTER)
     series = _store(history, proxies)
@@ -41,12 +45,12 @@ def run(history: History, retested: EarlierFailure | None) -> Trial:
         return Trial(history, truth, "denied")
 
     def read(now: float) -> UserRequests | ScrapePending:
-        counted = count_requests(subject, _read(series, now), fault, others, now, limits=WaitLimits(RECOVERY_LIMIT))
+        counted = count_requests(subject, _read(series, now), fault, others, now, limits=limits)
         if isinstance(counted, ScrapePending):  # skip the reads that would come too early
             return replace_value(counted, expected=counted.expected + STORED_AFTER + 0.01)
         return counted
 
-    counted, now = follow_counters(history, subject, read)
+    counted, now = follow_counters(history, subject, read, retry_for=limits.proxy_timeout)
     if counted is None:
         return Trial(history, truth, "endless")
 
@@ -63,7 +67,9 @@ def _read(series: list[Series], now: float) -> RequestSamples:
         last = bisect_left(each.samples, now - STORED_AFTER, key=itemgetter(0))
         if first < last:
             found.append(Series(each.labels, each.samples[first:last]))
-    return RequestSamples(found, [each for each in found if each.labels["status"] == "502"])
+    errors = [each for each in found if each.labels["status"] == "502"]
+    ambiguous = [each for each in found if each.labels["status"] == "2"]
+    return RequestSamples(found, errors, ambiguous=ambiguous)
 
 
 def _store(history: History, proxies: list[list[Scrape]]) -> list[Series]:
@@ -89,15 +95,15 @@ def _count(history: History, scrapes: list[Scrape], labels: dict[str, str], *, i
     """Return one proxy's counters. Like a real one, it has no series for errors until the first."""
     disturbance = history.disturbance if is_disturbed else ""
     day = 86_400 * history.rate if disturbance == "dropped sum" else 0
-    totals = {"200": round(day), "502": round(day * 0.001)}  # a sum over pods has counted for much longer
-    samples = {"200": [], "502": []}
+    totals = {"200": round(day), "502": round(day * 0.001), "2": 0}  # a sum over pods has counted for much longer
+    samples = {status: [] for status in totals}
     for scrape in scrapes:
         is_hit = history.disturbed_at is not None and 0 <= scrape.at - history.disturbed_at < history.scrape_interval
         if is_hit and disturbance == "proxy restart":
-            totals = {"200": 0, "502": 0}
+            totals = dict.fromkeys(totals, 0)
         is_stopped = history.disturbance == "Prometheus restart" and history.is_unreadable(scrape.at)
         is_missed = (is_hit and disturbance == "missed scrape") or is_stopped
-        for status, increase in (("200", scrape.successes), ("502", scrape.errors)):
+        for status, increase in (("200", scrape.successes), ("502", scrape.errors), ("2", scrape.ambiguous)):
             totals[status] += increase
             if is_hit and disturbance == "dropped sum":  # one of four pods has stopped
                 totals[status] -= totals[status] // 4

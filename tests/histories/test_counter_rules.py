@@ -1,15 +1,16 @@
 """Without any one of the rules for counters, the generated histories miss a criterion."""
 
 import math
-from functools import partial
 
 import pytest
 
 from simian_army.counters import baseline, clumps, request_counts, scrapes
+from simian_army.counters.request_sources import PRESETS
 from simian_army.counters.waiting import WaitLimits
 from simian_army.results import retests, user_requests
 from tests.histories import counters, trials
 from tests.histories.disabled_rules import assert_needed, disturbed_by, harmed, harmless, returning
+from tests.histories.truth import draw_monitoring
 
 pytestmark = pytest.mark.slow
 
@@ -22,6 +23,18 @@ def keeping(steps):
 
 def hangs_partly(history):
     return harmed(history) and history.harm.hang and history.harm.share < 1
+
+
+def has_ambiguous_harm(history):
+    return harmed(history) and draw_monitoring(history).harm.is_ambiguous
+
+
+def restarted_before_harm(history):
+    return history.harm and history.disturbance == "Prometheus restart" and draw_monitoring(history).disturbed_at < 0
+
+
+def recent_scrapes(found, fault, _sample_delay):
+    return [time for time in found.latest if time > fault.start - 2.5 * found.interval]
 
 
 def is_permitted_but_retried(history):
@@ -46,8 +59,21 @@ def barely_fails(history):
 RULES = {
     "deny during an outage": (counters, "find_current_outage", returning(None), disturbed_by("ongoing outage")),
     "errors began before": (request_counts, "EXPLAINED", math.inf, disturbed_by("ongoing outage")),
-    "wait for hung requests": (counters, "WaitLimits", partial(WaitLimits, proxy_timeout=0), hangs_partly),
-    "repeat a failed read": (trials, "PROXY_TIMEOUT", 0, lambda h: h.harm and h.disturbance == "failed queries"),
+    "wait for hung requests": (counters, "WaitLimits", returning(WaitLimits(proxy_timeout=0)), hangs_partly),
+    "wait for each try": (
+        counters,
+        "PRESETS",
+        dict.fromkeys(PRESETS, PRESETS["traefik"]),
+        lambda h: hangs_partly(h) and draw_monitoring(h).tries > 1,
+    ),
+    "wait if every target is stale": (request_counts, "_find_live_scrapes", recent_scrapes, restarted_before_harm),
+    "ambiguous statuses": (request_counts, "AMBIGUOUS_SHARE", math.inf, has_ambiguous_harm),
+    "repeat a failed read": (
+        counters,
+        "follow_counters",
+        lambda *args, **_keywords: trials.follow_counters(*args, retry_for=0),
+        lambda h: h.harm and h.disturbance == "failed queries",
+    ),
     "clumps that recur": (clumps, "RECURRENCES", math.inf, lambda h: not h.harm and h.disturbance == "clumps"),
     "retries": (user_requests, "_fits_without_retries", returning(False), is_permitted_but_retried),
     "measure until healthy": (Counters, "_have_errors_stopped", returning(True), endless),

@@ -90,7 +90,11 @@ def evidence_of(history: History, retested: EarlierFailure | None, **measured: o
 
 
 def follow_counters(
-    history: History, subject: UserRequests, read: Callable[[float], UserRequests | ScrapePending], start: float = EPOCH
+    history: History,
+    subject: UserRequests,
+    read: Callable[[float], UserRequests | ScrapePending],
+    start: float = EPOCH,
+    retry_for: float = PROXY_TIMEOUT,
 ) -> tuple[UserRequests | None, float]:
     """Read counters from the recovery on, as the engine does, for a fault that took effect at the Unix time ``start``.
 
@@ -99,7 +103,7 @@ def follow_counters(
     now = recovered = start + history.seconds
     halt = start + history.disturbed_at if history.disturbance == "halt" else math.inf
     unread = replace(subject, gap="prometheus down")
-    schedule = ReadSchedule(unread, retry_until=now + PROXY_TIMEOUT)
+    schedule = ReadSchedule(unread, retry_until=now + retry_for)
     cutoff = math.inf
     while now <= recovered + LONGEST_RUN:
         schedule.add(unread if history.is_unreadable(now - start) else read(now), now)

@@ -56,7 +56,8 @@ HANG = 60.0
 class Outage:
     """A ``share`` of the requests that are sent in this period fail, after hanging for ``hang`` seconds.
 
-    Unless it ``is_counted``, the proxy counts them neither as requests nor as errors.
+    Unless it ``is_counted``, the proxy counts them neither as requests nor as errors. If it ``is_ambiguous``, the proxy
+    counts them under a status that successes can have too.
     """
 
     start: float
@@ -64,6 +65,7 @@ class Outage:
     share: float = 1.0
     hang: float = 0.0
     is_counted: bool = True
+    is_ambiguous: bool = False
 
 
 @dataclass(frozen=True)
@@ -87,6 +89,8 @@ class History:
     - ``disturbed_at``: when a release starts its first pod, the workload shrinks, a sum drops, a scrape is missed,
       the Service is created, a server stops or the fleet is halted. ``disturbed_for``: how long that server is away.
     - ``is_rough``: False if the history, and each of its retests, has only smooth traffic and complete evidence.
+    - ``tries``: how often the proxy tries a request that hangs.
+    - ``ambiguous_share``: the successes that the proxy counts under a status that errors can have too.
     - ``retested_after``: for a retest, the seconds since the failed run. That run's harm is among the ``outages``.
     """
 
@@ -112,6 +116,12 @@ class History:
     attempts: int = 1
     more_errors: float = 0.0
     disturbed_for: float = 0.0
+    tries: int = 1
+    ambiguous_share: float = 0.0
+
+    @property
+    def longest_hang(self) -> float:
+        return HANG * self.tries
 
     @property
     def error_share(self) -> float:
@@ -167,6 +177,27 @@ def draw_smooth_history(seed: int) -> History:
     """Return a seed's history without rough traffic. These never change, so a test can name one by its seed."""
     draw = random.Random(seed)
     return _disturb(draw, _draw_undisturbed(draw, seed))
+
+
+def draw_monitoring(history: History) -> History:
+    """Add what only Prometheus's counters meet: the quirks of a proxy, and a restart that began before the fault."""
+    if not history.is_rough:
+        return history
+    draw = random.Random(f"{history.seed} proxy")
+    harm = history.harm
+    proxy = draw.random()
+    if proxy < 0.1:  # ingress-nginx
+        history = replace(history, tries=3, harm=harm and replace(harm, hang=3 * harm.hang))
+    elif proxy < 0.2:  # gRPC behind Traefik
+        history = replace(history, ambiguous_share=draw.choice((0.0, 0.02, 0.3, 1.0)))
+        if harm and harm.is_counted and draw.random() < 0.5:
+            history = replace(history, harm=replace(harm, is_ambiguous=True))
+
+    if history.disturbance == "Prometheus restart" and draw.random() < 0.5:
+        stopped = -draw.randint(3, 5) * history.scrape_interval
+        returned = round(history.seconds - draw.uniform(0, 2), 1)
+        history = replace(history, disturbed_at=stopped, disturbed_for=returned - stopped)
+    return history
 
 
 def _draw_undisturbed(draw: random.Random, seed: int) -> History:

@@ -58,10 +58,23 @@ def labels(facts):
         (counted(counted_by="server", errors=200), "failed"),
         (counted(gap="little traffic"), UNMEASURED),
         (counted(gap="prometheus down"), UNMEASURED),
+        (counted(is_ambiguous=True), UNMEASURED),
+        (counted(is_ambiguous=True, errors=200), "failed"),
     ],
 )
 def test_real_requests_decide_without_test_requests(counter, expected):
     assert labels(fault(user_requests=(counter,))) == [expected, expected]
+
+
+def test_ambiguous_statuses_outweigh_another_service():
+    grpc = replace(counted(is_ambiguous=True), service="web-grpc")
+    facts = fault(user_requests=(counted(), grpc))
+    assert labels(facts) == [UNMEASURED, UNMEASURED]
+    assert "gRPC" in explain_outcome(judged(facts)).users
+
+
+def test_requests_earn_a_plain_pass_despite_ambiguous_statuses():
+    assert labels(fault(probes=(route(),), user_requests=(counted(is_ambiguous=True),))) == ["passed", "passed"]
 
 
 def test_crash_allowance_covers_real_errors():
@@ -257,6 +270,7 @@ STALL = {"progress": (STALLED,)}
         (OUTAGE, {"user_requests": (counted(MAILER),)}, "closed"),
         (OUTAGE, {"user_requests": (counted(MAILER, errors=200, tolerance=15, keeps_allowance=False),)}, "closed"),
         (OUTAGE, {"user_requests": (counted(MAILER, gap="little traffic"),)}, "not measured"),
+        (OUTAGE, {"user_requests": (counted(MAILER, is_ambiguous=True),)}, "closed"),
         (OUTAGE, {"user_requests": (counted(MAILER, "server"),)}, "not measured"),
         (OUTAGE, {"probes": (route(MAILER),)}, "not measured"),
         ({"user_requests": (counted(MAILER, errors=200, fewest_to_fail=20),)}, FEW_ERRORS, "not passed"),
