@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 
 from msgspec import Struct, field
 
@@ -123,6 +124,7 @@ class GroupRecoveryCheck(Struct):
     measurements: RunMeasurements
     verdicts: PendingVerdicts
     _pending: dict[Key, RecoveringFault] = field(default_factory=dict)
+    _handing_over: set[Key] = field(default_factory=set)
     _lock: threading.Lock = field(default_factory=threading.Lock)
     _checking: bool = False
     _closed: bool = False
@@ -135,9 +137,10 @@ class GroupRecoveryCheck(Struct):
         """
         unjudged = [(open_fault, phase, data) for open_fault, phase, data in updates if not open_fault.judged]
         ended = list[EndedFault]()
-        for open_fault, phase, data in unjudged:
-            ended += self._start(open_fault, phase, data)
-        return self.verdicts.add(ended)
+        with self._hand_over([open_fault for open_fault, _, _ in unjudged]):
+            for open_fault, phase, data in unjudged:
+                ended += self._start(open_fault, phase, data)
+            return self.verdicts.add(ended)
 
     def overdue(self, open_fault: OpenFault) -> list[AuditEvent]:
         """Check whether a group has missed its deadline to recover from an irreversible fault, such as an eviction.
@@ -147,8 +150,22 @@ class GroupRecoveryCheck(Struct):
         pending = self._recovering(open_fault, open_fault.held.until)
         if open_fault.judged or self.context.clock.monotonic() - pending.since <= pending.limit:
             return []
-        open_fault.judged = True
-        return self.verdicts.add([self._late(pending, open_fault.problem)])
+        with self._hand_over([open_fault]):
+            return self.verdicts.add([self._late(pending, open_fault.problem)])
+
+    @contextmanager
+    def _hand_over(self, faults: Sequence[OpenFault]) -> Iterator[None]:
+        """Count these faults as unjudged until another table has them, so that their run's probes keep measuring."""
+        keys = {open_fault.held.key for open_fault in faults}
+        with self._lock:
+            self._handing_over |= keys
+        for open_fault in faults:
+            open_fault.judged = True
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._handing_over -= keys
 
     def catch_up(self) -> None:
         """Resume recovery checks for faults that have ended, but whose outcome an earlier process did not record.
@@ -194,7 +211,8 @@ class GroupRecoveryCheck(Struct):
     def unjudged(self, run: str = "") -> int:
         """Return how many ended faults have no outcome yet, in the given run or, by default, in all runs."""
         with self._lock:
-            return sum(run in ("", run_id) for run_id, _ in self._pending.keys() | self.verdicts.waiting())
+            keys = self._handing_over | self._pending.keys() | self.verdicts.waiting()
+        return sum(run in ("", run_id) for run_id, _ in keys)
 
     def unchecked(self) -> bool:
         """Return True if any fault has ended but is still waiting for its first recovery check."""
@@ -360,7 +378,6 @@ class GroupRecoveryCheck(Struct):
         return None
 
     def _start(self, open_fault: OpenFault, phase: Phase, data: EndData) -> Iterator[EndedFault]:
-        open_fault.judged = True
         pending = self._recovering(open_fault, self.context.clock.monotonic())
         if phase is not Phase.REVERTED:
             yield self._without_revert(pending, phase, data)
