@@ -17,7 +17,6 @@ from botocore.model import ServiceModel
 
 from simian_army.cli.commands import LazyCommands
 from simian_army.core.remote_user import is_restricted_session
-from simian_army.engine.evidence import cloud_workloads
 from simian_army.faults.kubernetes.secret_fault import secret_backup
 from simian_army.ledger import sqlite
 from simian_army.recovery.watchdog import heartbeat
@@ -37,8 +36,6 @@ def take_shortcuts() -> None:
     secret_backup._COST["n"] = 2
     # The first held fault of each agent waits for two heartbeats.
     heartbeat.INTERVAL = 0.1
-    # Each stopped task without a health check would be watched for 30 s.
-    cloud_workloads.NEW_TASK_WATCH = 0.0
     # Each session would parse megabytes of AWS service models again.
     botocore.session.create_loader = lambda _data_path=None: LOADER
     # Each session would inspect and rename some hundred event handlers again.

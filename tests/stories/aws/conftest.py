@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from simian_army.embedded.aws import CloudServer
+from simian_army.engine.evidence import cloud_workloads
 from tests.platforms.aws.world import World, quick_botocore
 from tests.stories.aws.estate import Estate
 
@@ -18,3 +19,9 @@ def estate(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Estate]:
         estate = Estate(World(server))
         estate.configure()
         yield estate
+
+
+@pytest.fixture
+def unwatched_new_tasks(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Skip the 30 s for which a new task without a health check must stay up."""
+    monkeypatch.setattr(cloud_workloads, "NEW_TASK_WATCH", 0.0)

@@ -15,7 +15,7 @@ from tests.stories.aws.estate import Estate
 from tests.stories.shop import DONE, FAILED, INCONCLUSIVE
 from tools.command import Done
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("unwatched_new_tasks")]
 
 STOP = ("inject", "task-stop", "shop/web")
 OUT_OF_MEMORY = "OutOfMemoryError: Container killed due to memory usage"

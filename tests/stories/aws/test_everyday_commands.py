@@ -13,7 +13,7 @@ from tests.stories.aws.estate import Estate
 from tests.stories.shop import DONE, FAILED
 from tools.command import run_simian
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("unwatched_new_tasks")]
 
 
 @pytest.mark.parametrize("name", ["web", "asg/web"])

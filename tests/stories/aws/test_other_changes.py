@@ -15,7 +15,7 @@ from tests.platforms.aws.trouble import answering
 from tests.stories.aws.estate import Estate
 from tests.stories.shop import DONE, FAILED, INCONCLUSIVE
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("unwatched_new_tasks")]
 
 NO_IMAGE = "The image id '[ami-0de1e7ed]' does not exist."
 

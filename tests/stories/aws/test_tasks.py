@@ -16,6 +16,8 @@ from tests.platforms.aws.world import HOME, NORTH, World, quick_botocore
 from tests.stories.shop import DONE, FAILED, INCONCLUSIVE, KEY, REFUSED, monkey
 from tools.command import Done, run_simian
 
+pytestmark = pytest.mark.usefixtures("unwatched_new_tasks")
+
 TASKS = monkey("tasks", "task-stop", on="aws")
 RULES = "{name: rules, use: conformity, on: aws, schedule: {every: 1d}}"
 
