@@ -8,13 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
-from typing import Annotated, Literal, TypeAlias
+from typing import Annotated, Any, Literal, TypeAlias, TypeVar
 
 import msgspec
-from msgspec import Meta, field
+from msgspec import NODEFAULT, Meta, field, structs
 
 from simian_army.core.conversion import decode
 from simian_army.core.fault_evidence import PARTLY_MEASURED, Qualifier
+from simian_army.core.log import warn
 from simian_army.core.values import Value, replace
 
 MAX_SIZE = 256 * 1024
@@ -130,14 +131,16 @@ class NamespaceSummary(Value):
     texts: Mapping[str, str] = field(default_factory=dict)
 
 
+_Entry = TypeVar("_Entry", Screening, Denial, PastFault)
+
+
 def encode_summary(summary: NamespaceSummary, code_texts: Mapping[str, str]) -> str:
     """Return the summary as JSON of at most ``MAX_SIZE`` bytes, with the texts of the codes that it uses.
 
     If it is too large, omit the faults on indirect dependencies first, then the oldest faults of each workload, and
-    then the last workloads. Also omit any workload that would make readers reject the summary, for example because its
-    owner's kind is invalid.
+    then the last workloads. An invalid value would make readers reject the whole summary, so it is left out and logged.
     """
-    workloads = [workload for workload in summary.workloads if _is_valid(workload)]
+    workloads = [valid for workload in summary.workloads if (valid := _valid_workload(workload))]
     texts = {code: code_texts[code] for code in sorted(set(_codes(workloads)))}
 
     def encode(listed: Sequence[WorkloadSummary]) -> bytes:
@@ -174,9 +177,44 @@ def check_time(moment: datetime) -> None:
         raise ValueError("invalid time")
 
 
-def _is_valid(workload: WorkloadSummary) -> bool:
+def _valid_workload(workload: WorkloadSummary) -> WorkloadSummary | None:
+    """Return a workload without its invalid values, or None if its kind or name is invalid."""
+    name = f"{workload.kind}/{workload.name}"
+    if not _is_valid(WorkloadSummary(workload.kind, workload.name), WorkloadSummary):
+        warn("omitted a workload from the summary", workload=name, why="its kind or name is invalid")
+        return None
+
+    def valid_entries(entries: Sequence[_Entry]) -> tuple[_Entry, ...]:
+        return tuple(valid for entry in entries if (valid := _valid_entry(entry, name)))
+
+    return replace(
+        workload,
+        screenings=valid_entries(workload.screenings),
+        denial=_valid_entry(workload.denial, name) if workload.denial else None,
+        faults=valid_entries(workload.faults),
+        indirect_faults=valid_entries(workload.indirect_faults),
+    )
+
+
+def _valid_entry(entry: _Entry, workload: str) -> _Entry | None:
+    """Return an entry with its invalid optional fields blanked, or None if a required field is invalid."""
+    if _is_valid(entry, type(entry)):
+        return entry
+    for spec in structs.fields(entry):
+        if _is_valid(getattr(entry, spec.name), spec.type):
+            continue
+        blank = "" if spec.default is NODEFAULT else spec.default
+        if not _is_valid(blank, spec.type):
+            warn("omitted an entry from the summary", workload=workload, why=f"its {spec.name} is invalid")
+            return None
+        warn("blanked a field in the summary", workload=workload, why=f"its {spec.name} is invalid")
+        entry = replace(entry, **{spec.name: blank})
+    return entry
+
+
+def _is_valid(value: object, kind: Any) -> bool:
     try:
-        decode(msgspec.json.encode(workload), WorkloadSummary)
+        decode(msgspec.json.encode(value), kind)
     except msgspec.ValidationError:
         return False
     return True

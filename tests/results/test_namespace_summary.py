@@ -5,11 +5,13 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from structlog.testing import capture_logs
 
 from simian_army.core.values import replace
 from simian_army.features.summaries.texts import TEXTS
 from simian_army.results.namespace_summary import (
     MAX_SIZE,
+    Denial,
     NamespaceSummary,
     PastFault,
     Screening,
@@ -63,6 +65,29 @@ def test_invalid_name_does_not_spoil_the_other_entries() -> None:
     workloads = (WorkloadSummary("Not a kind", "a"), WorkloadSummary("Deployment", "b"))
     summary = decode_summary(encode_summary(NamespaceSummary(1, "test", workloads), TEXTS))
     assert (summary.workloads, summary.omitted_workloads) == (workloads[1:], 1)
+
+
+def published(workload: WorkloadSummary) -> tuple[WorkloadSummary, int]:
+    """Return a workload as readers get it, and the number of warnings that were logged."""
+    with capture_logs() as logs:
+        (found,) = decode_summary(encode_summary(NamespaceSummary(1, "test", (workload,)), TEXTS)).workloads
+    return found, len(logs)
+
+
+@pytest.mark.parametrize(("name", "value"), [("monkey", "two words"), ("target", "<b>"), ("via", ("no kind",))])
+def test_invalid_optional_field_is_blanked(name: str, value: object) -> None:
+    found, warnings = published(WorkloadSummary("Deployment", "web", faults=(replace(FAULTS[0], **{name: value}),)))
+    assert found.faults == (replace(FAULTS[0], **{name: type(value)()}),)
+    assert warnings == 1
+
+
+def test_invalid_required_field_drops_only_its_entry() -> None:
+    faults = (replace(FAULTS[0], run="two words"), FAULTS[1])
+    screenings = (replace(SCREENING, monkey="two words"), SCREENING)
+    denial = Denial(NOON, "abcdefghij", "pods", ("two words",))
+    found, warnings = published(WorkloadSummary("Deployment", "web", screenings, denial, faults))
+    assert found == WorkloadSummary("Deployment", "web", (SCREENING,), faults=(FAULTS[1],))
+    assert warnings == 3
 
 
 @pytest.mark.parametrize(

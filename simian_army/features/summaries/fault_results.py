@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from simian_army.core.causes import CauseCode
-from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.events import BY_INJECT, AuditEvent, Phase
 from simian_army.core.fault_evidence import WorkloadResult
 from simian_army.core.grouping import group_by
 from simian_army.core.payloads.faults import IntentData
@@ -91,7 +91,8 @@ def _entries(
             result = overall.kind
             code = _result_code(fault, group, overall)
         # A monkey may be named after the tenant whose namespace it selects.
-        monkey = run.entry if intent.scope in ("", workload.namespace) else ""
+        may_name_monkey = intent.scope in ("", workload.namespace)
+        monkey = run.entry if may_name_monkey and run.entry != BY_INJECT else ""
         is_final = group in stored and result != "running"
         qualifier = stored[group].qualifier if is_final else ""
         entry = PastFault(fault.injected, run.run, monkey, fault.kind, fault.name, role, result, code)
