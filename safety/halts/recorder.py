@@ -25,8 +25,9 @@ Details: TypeAlias = tuple[str, str, str]
 class HaltRecorder(Struct):
     """Creates HALTED and RESUMED ledger events for halts that are set with a file or an annotation.
 
-    The events record the halt's source, author and reason. They are only an audit trail: unlike the HALTED event that
-    `simian halt` writes, they do not halt the fleet. They can be recognised by the ``name`` field in their data.
+    The events record the halt's source, author and reason, but not who lifted it. They are only an audit trail:
+    unlike the HALTED event that `simian halt` writes, they do not halt the fleet. They can be recognised by the
+    ``name`` field in their data.
 
     Each event's key includes the source and the time, so a halt is recorded once even if several processes see it.
     """
@@ -94,12 +95,11 @@ class HaltRecorder(Struct):
         return self.event_factory.create(Phase.HALTED, payload=data, key=key)
 
     def _resumed_event(self, state: SourceState, scope: str) -> AuditEvent:
-        author, halt_reason, since = self._recorded.pop((state.source.name, scope))
+        _, halt_reason, since = self._recorded.pop((state.source.name, scope))
         place = f" for {scope}" if scope else ""
         data = HaltData(
             reason=f"the halt was lifted{place} (source: {state.source.where}); original reason for halting: "
             f"{halt_reason}",
-            author=author,
             source=state.source.name,
             scope=scope,
             place=state.source.where,

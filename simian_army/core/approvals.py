@@ -40,7 +40,7 @@ class ApprovalObject(NamedTuple):
 class Approval(Value):
     """The parsed approval annotation, or an operator's approval. ``runs`` holds the IDs of the runs that it approves.
 
-    For an annotation, ``by`` is its field manager, and ``at`` is the time of the write, as recorded by the API server.
+    For an annotation, ``by`` names its field manager, and ``at`` is the API server's time of the write.
     They are informational, and do not prove who gave the approval. For an operator, ``by`` is a verified name.
     """
 
@@ -49,10 +49,7 @@ class Approval(Value):
     at: datetime | None = None
 
     def __str__(self) -> str:
-        """Return the operator's name or the annotation's field manager, and the time if it is known.
-
-        An example is ``kubectl-annotate at 2026-03-04 12:00:05 UTC``.
-        """
+        """Return who approved, and the time if it is known."""
         when = f" at {format_time(self.at)}" if self.at else ""
         return f"{self.by or 'an unknown user'}{when}"
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
+UNKNOWN_USER = "an unknown user"
+
 
 class RemoteUser(NamedTuple):
     """The user on whose behalf this process runs a command.
@@ -44,3 +46,13 @@ def set_remote_user(user: RemoteUser | None) -> None:
     """Set the user for the whole process, which runs only their one command."""
     global _user  # noqa: PLW0603 - like the standard streams, this describes the process's terminal
     _user = user
+
+
+def unknown_user(field_manager: str) -> str:
+    """Name the author of an annotation. Clients choose their own field managers, so one is never shown as a user.
+
+    A name that this function has returned is left as it is.
+    """
+    if field_manager.partition(" (")[0] == UNKNOWN_USER:
+        return field_manager
+    return f"{UNKNOWN_USER} (field manager {field_manager})" if field_manager else UNKNOWN_USER

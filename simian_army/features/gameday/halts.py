@@ -11,7 +11,7 @@ from msgspec import Struct, field
 from simian_army.core.backends import Ledger
 from simian_army.core.events import Phase
 from simian_army.core.model import Halt
-from simian_army.core.payloads.fleet import HaltData
+from simian_army.core.payloads.fleet import HaltData, author_of
 from simian_army.results.game_day_progress import GameDayProgress
 from simian_army.results.game_days import HALTED
 
@@ -44,9 +44,7 @@ class HaltHistory(Struct):
             if event.phase is Phase.RESUMED:
                 self._in_force.pop((source, scope), None)
                 continue
-            halt = self._in_force[source, scope] = Halt(
-                data.author or event.actor, data.reason, event.at, source, scope
-            )
+            halt = self._in_force[source, scope] = Halt(author_of(event), data.reason, event.at, source, scope)
             self._latest = self._latest if scope else (event.seq, halt)
         self._read = last_row
 

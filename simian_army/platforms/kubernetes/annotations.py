@@ -12,6 +12,7 @@ from msgspec import Struct, field, structs
 from simian_army.core.approvals import APPROVE, Approval, ApprovalObject
 from simian_army.core.conversion import create_decoder
 from simian_army.core.errors import Gone
+from simian_army.core.remote_user import unknown_user
 from simian_army.core.text import limited
 from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.client import KubernetesClient
@@ -23,7 +24,7 @@ from simian_army.platforms.kubernetes.request import Call
 class ManagedFields(Struct, rename="camel"):
     """An entry in ``managedFields``: who wrote which fields, and when."""
 
-    manager: str = "an unknown user"
+    manager: str = ""
     time: Annotated[datetime, msgspec.Meta(tz=True)] | None = None
     fields_v1: Any = field(default=None, name="fieldsV1")
 
@@ -65,13 +66,12 @@ def text_under(metadata: AnnotatedObject, key: str) -> str | None:
 
 
 def last_writer(meta: AnnotatedObject, key: str) -> ManagedFields:
-    """Return the field manager that last set an annotation or label.
+    """Return the field manager that last set an annotation or label, named as ``unknown_user`` does.
 
-    This does not prove who made the change, because clients choose their own field manager names. Parentheses are
-    removed, so that such a name cannot imitate one like ``ada (kubectl, verified)``.
+    Parentheses are removed, so that a field manager cannot imitate a name like ``ada (kubectl, verified)``.
     """
     writer = next((entry for entry in meta.managed_fields or () if _has_written(entry, key)), ManagedFields())
-    return structs.replace(writer, manager=re.sub(r"[()]", "", writer.manager))
+    return structs.replace(writer, manager=unknown_user(re.sub(r"[()]", "", writer.manager)))
 
 
 def _has_written(entry: ManagedFields, key: str) -> bool:

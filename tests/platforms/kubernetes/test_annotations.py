@@ -24,6 +24,7 @@ from tests.platforms.kubernetes.stub import FakeApi, connected, meta, obj, statu
 from tests.stub_server import Reply, Request, serving
 
 T = TypeVar("T")
+KUBECTL = "an unknown user (field manager kubectl-annotate)"
 NAME = "simian-army-halt"
 
 
@@ -49,7 +50,8 @@ def test_the_annotation_halts_until_exactly_it_is_cleared(ground: Ground, halts:
         annotate(ground, f"{path}/{NAME}", text)
         halt = halts.on_configmap(ground.scope, NAME)
         assert halt is not None
-        assert (halt.reason, halt.author) == (reason, "kubectl-annotate" if has_managers else "an unknown user")
+        assert halt.reason == reason
+        assert halt.author == (KUBECTL if has_managers else "an unknown user")
         assert abs(halt.at - datetime.now(UTC)) < timedelta(minutes=1)  # noqa: TID251 - the server's own time
         found.append(halt)
     with pytest.raises(Conflict):
@@ -141,8 +143,8 @@ def test_an_approval_has_its_runs_author_and_time() -> None:
     writes = [write_of("helm", "other"), write_of("kubectl-annotate", APPROVE)]
     found = approval(annotated({APPROVE: "abc, def\n\tghi,"}, managedFields=writes))
     time = datetime(2026, 3, 4, 12, 0, 5, tzinfo=UTC)
-    assert found == Approval(frozenset({"abc", "def", "ghi"}), "kubectl-annotate", time)
-    assert str(found) == "kubectl-annotate at 2026-03-04 12:00:05 UTC"
+    assert found == Approval(frozenset({"abc", "def", "ghi"}), KUBECTL, time)
+    assert str(found) == f"{KUBECTL} at 2026-03-04 12:00:05 UTC"
     longest = "x" * MAX_LENGTH
     found = approval(annotated({APPROVE: f"{longest} abc"}, managedFields=writes[:1]))
     assert found is not None
