@@ -102,9 +102,7 @@ def add_engine(fleet: Fleet, start_watchdog: Callable[[], None] | None = None) -
     event_writers: list[Listener] = []
     with ExitStack() as closing:
         if kubernetes := kubernetes_of(platforms):
-            telling = kubernetes_events(
-                context.loaded, kubernetes, context.clock, lambda run: context.ledger.query(run=run)
-            )
+            telling = kubernetes_events(context.loaded, kubernetes, context.clock, context.ledger)
             event_writers.append(closing.enter_context(telling))
         context.listeners.extend(event_writers)
         pod_sources = {KUBERNETES: cache(partial(_pod_source, fleet, kubernetes))} if kubernetes else {}

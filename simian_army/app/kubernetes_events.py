@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import datetime
 from functools import partial
@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, TypeAlias
 
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import actor
+from simian_army.core.backends import Ledger
 from simian_army.core.clock import Clock
 from simian_army.core.events import AuditEvent, EventFactory, Listener, Phase, Run
 from simian_army.core.fault_events import intent_data
@@ -22,6 +23,8 @@ from simian_army.engine.callers import read_references
 from simian_army.monitoring.kubernetes_events.message import NEWS
 from simian_army.monitoring.kubernetes_events.writer import EventWriter
 from simian_army.results.revert_failures import RevertFailure
+from simian_army.results.view import RunView, view_ended_run
+from simian_army.results.view_reader import RunViews
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
@@ -29,9 +32,6 @@ if TYPE_CHECKING:
 
 TOLD = NEWS | {Phase.INTENDED, Phase.JUDGED}
 """The fault phases that Kubernetes Events are built from."""
-
-ReadRun: TypeAlias = Callable[[str], Iterable[AuditEvent]]
-"""A function that returns a run's ledger events so far."""
 
 TellRevert: TypeAlias = Callable[[Run, Fault, datetime, Reason | RevertFailure], None]
 """A callback that reports an attempt to revert a fault.
@@ -42,15 +42,21 @@ It receives the run, the fault, the fault's deadline, and either why the fault w
 
 @contextmanager
 def kubernetes_events(
-    loaded: LoadedConfig, kubernetes: Kubernetes, clock: Clock, read_run: ReadRun = lambda _run: ()
+    loaded: LoadedConfig, kubernetes: Kubernetes, clock: Clock, ledger: Ledger | None = None
 ) -> Iterator[Listener]:
     """Yield a listener that writes Kubernetes Events about faults. On exit, wait a few seconds for pending Events.
 
-    The listener calls ``read_run`` to look up a run's earlier events in the ledger. If you omit ``read_run``, pass
-    every event of the run to the listener.
+    The listener looks up a run's earlier events and its starter in ``ledger``. Without one, pass every event of the run
+    to the listener.
     """
     lock = threading.Lock()
     writers: list[EventWriter] = []
+
+    def read_run(run: str) -> Iterable[AuditEvent]:
+        return ledger.query(run=run) if ledger else ()
+
+    def view(events: Sequence[AuditEvent]) -> RunView:
+        return RunViews(ledger, clock.now()).of(events) if ledger else view_ended_run(events)
 
     def handle(event: AuditEvent) -> None:
         if not event.target or event.phase not in TOLD:
@@ -58,7 +64,9 @@ def kubernetes_events(
         with lock:
             if not writers:  # started on the first fault event, because most commands inject no faults
                 find_workloads = partial(read_references, kubernetes)
-                writer = EventWriter(loaded.settings.fleet, read_run, kubernetes.write_event, clock, find_workloads)
+                writer = EventWriter(
+                    loaded.settings.fleet, read_run, kubernetes.write_event, clock, find_workloads, view
+                )
                 writer.start()
                 writers.append(writer)
         writers[0].handle(event)

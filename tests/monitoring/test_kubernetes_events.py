@@ -21,6 +21,7 @@ from simian_army.core.values import replace
 from simian_army.monitoring.kubernetes_events.message import LONGEST_MESSAGE, events_of_failures, events_of_run
 from simian_army.monitoring.kubernetes_events.writer import EventWriter
 from simian_army.results.outcomes import outcome_data, revise
+from simian_army.results.view import view_ended_run
 from simian_army.testing import FakeClock
 from tests.results.evidence import CART, WEB, evidence, workload
 from tests.safety.scenes import NOW, node, pod
@@ -45,7 +46,7 @@ def run_on(target: Target, *ends: tuple[Phase, dict[str, str]], clock: FakeClock
 
 
 def told(events: list[AuditEvent]) -> list[tuple[str, str]]:
-    return [(event.reason, event.message) for event in events_of_run("shop-eu", events, events)]
+    return [(event.reason, event.message) for event in events_of_run("shop-eu", view_ended_run(events), events)]
 
 
 def test_a_fault_that_was_stopped_says_by_whom_on_one_line() -> None:
@@ -58,7 +59,7 @@ def test_a_fault_that_was_stopped_says_by_whom_on_one_line() -> None:
 
 def test_a_fault_that_cannot_be_reverted_is_a_warning() -> None:
     events = run_on(node(), (Phase.STUCK, {"detail": "the server refuses it"}))
-    stuck = list(events_of_run("shop-eu", events, events[-1:]))
+    stuck = list(events_of_run("shop-eu", view_ended_run(events), events[-1:]))
     assert [(event.reason, event.is_warning) for event in stuck] == [("FaultStuck", True)]
     assert (
         "has not yet been able to revert a fault that it injected (node-cordon on node n1): the server refuses it"

@@ -24,7 +24,7 @@ from simian_army.results.outcome_explanations import explain_for_owner
 from simian_army.results.outcomes import workload_results
 from simian_army.results.record import MAY_NAME_BYSTANDERS, FaultRecord, RunRecord, detail_of
 from simian_army.results.revert_failures import RevertFailure
-from simian_army.results.view import view_ended_run
+from simian_army.results.view import RunView
 
 MOST_TARGETS = 10
 """If a run has more targets than this, its start and end Events are written per workload instead of per target.
@@ -52,15 +52,12 @@ FindWorkloads: TypeAlias = Callable[[Collection[str]], Mapping[str, ObjectRefere
 """Looks up workloads by their full names, such as ``shop/Deployment/web``. Deleted workloads are left out."""
 
 
-def events_of_run(fleet: str, run: Sequence[AuditEvent], new: Iterable[AuditEvent]) -> Iterator[ObjectEvent]:
-    """Yield the Kubernetes Events to write for the ledger records in ``new``.
-
-    ``run`` provides the context: it holds all of the run's ledger records so far, including the new ones.
-    """
-    intents = {event.target: event for event in run if event.phase is Phase.INTENDED}
+def events_of_run(fleet: str, run: RunView, new: Iterable[AuditEvent]) -> Iterator[ObjectEvent]:
+    """Yield the Kubernetes Events to write for the ledger records in ``new``, which ``run`` already includes."""
+    intents = {event.target: event for event in run.events if event.phase is Phase.INTENDED}
     intents = {target: event for target, event in intents.items() if IntentData.of(event).platform == "kubernetes"}
     callers = {target: _callers_by_name(intent) for target, intent in intents.items()}
-    news = _News(fleet, view_ended_run(run).record, intents, callers)
+    news = _News(fleet, run.record, run.started_by, intents, callers)
     for event in new:
         if event.phase in NEWS and event.target in news.intents:
             yield from news.about_workloads(event) if news.is_large else news.about_target(event)
@@ -101,6 +98,7 @@ class _News(Value):
 
     fleet: str
     record: RunRecord
+    started_by: str
     intents: Mapping[str, AuditEvent]
     callers: Mapping[str, Mapping[str, Caller]]
 
@@ -167,7 +165,7 @@ class _News(Value):
             command = IntentData.of(self.intents[event.target]).spare
         elif event.phase is Phase.STUCK:
             aim, command = _repair(event, fault_target)
-        origin = "scheduled" if self.record.fired.is_scheduled else f"by {event.actor}"
+        origin = "scheduled" if self.record.fired.is_scheduled else f"by {self.started_by}"
         who = f"fleet {self.fleet}, run {event.run}" + (f", {origin}" if event.phase is Phase.INJECTED else "")
         end = f" ({who}){f'. {aim}: {command}' if command else ''}"
         has_failed = event.phase in ENDS and (verdict := _verdict(faults[0])) is not None and verdict.kind == "failed"

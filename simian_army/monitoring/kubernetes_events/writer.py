@@ -16,6 +16,7 @@ from simian_army.core.grouping import group_by
 from simian_army.core.log import warn
 from simian_army.core.ports.kubernetes import ObjectEvent
 from simian_army.monitoring.kubernetes_events.message import FindWorkloads, events_of_failures, events_of_run
+from simian_army.results.view import RunView, view_ended_run
 
 MOST_WAITING = 10_000  # queued ledger events; beyond this, the oldest are dropped
 GATHER = 1.0  # seconds for which updates are batched: a run may affect many pods of one workload
@@ -29,7 +30,8 @@ class EventWriter(Struct):
 
     Writes that the API server rejects are logged only once per namespace.
 
-    ``read_run`` returns a run's ledger events so far; ``write`` writes one Event, or raises ``SimianError``.
+    ``read_run`` returns a run's ledger events so far, and ``view`` the view of a run with these events. ``write``
+    writes one Event, or raises ``SimianError``.
     """
 
     fleet: str
@@ -37,6 +39,7 @@ class EventWriter(Struct):
     write: Callable[[ObjectEvent], None]
     clock: Clock
     find_workloads: FindWorkloads
+    view: Callable[[Sequence[AuditEvent]], RunView] = view_ended_run
     _queue: deque[AuditEvent] = field(default_factory=lambda: deque(maxlen=MOST_WAITING))
     _written: deque[str] = field(default_factory=lambda: deque(maxlen=1000))
     _refused: set[str] = field(default_factory=set)  # namespaces, each of which is logged once
@@ -88,7 +91,7 @@ class EventWriter(Struct):
             waiting = [event for event in news if event.seq not in numbers]
             events = [*known, *waiting]
             failures = events_of_failures(self.fleet, events, news, self.find_workloads)
-            for object_event in chain(events_of_run(self.fleet, events, news), failures):
+            for object_event in chain(events_of_run(self.fleet, self.view(events), news), failures):
                 if object_event.name not in self._written:
                     self._written.append(object_event.name)
                     self._write(object_event)
