@@ -28,6 +28,7 @@ from simian_army.engine.model import CheckedFault
 from simian_army.platforms.kubernetes.settings import IN_CLUSTER
 
 OUTSIDE = "this process runs outside the cluster, where Services are usually unreachable"
+NOT_BY_HAND = "not listed in safety.by_hand.faults"
 
 
 class FaultPreview(Value):
@@ -94,7 +95,7 @@ def find_unmeasured(app: App, monkey: ConfiguredMonkey, fault: Fault) -> Iterato
 
 
 def find_obstacles(fleet: Fleet) -> Mapping[str, str]:
-    """Return each fault of the fleet's platforms, with the setting or permission that it lacks; empty if none.
+    """Return each fault of the fleet's platforms, with the settings and permissions that it lacks; empty if none.
 
     Only Kubernetes can be queried for permissions.
     """
@@ -106,4 +107,8 @@ def find_obstacles(fleet: Fleet) -> Mapping[str, str]:
         for name in names
         if cluster and kinds[name].platform == KUBERNETES
     }
-    return {name: checks[name].result() if name in checks else "" for name in names}
+    obstacles = {name: checks[name].result() if name in checks else "" for name in names}
+    for name in names:
+        if not fleet.context.loaded.settings.safety.by_hand_limits.allows(name):
+            obstacles[name] = "; ".join(filter(None, [NOT_BY_HAND, obstacles[name]]))
+    return obstacles

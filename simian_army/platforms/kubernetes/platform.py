@@ -237,10 +237,11 @@ class Kubernetes(FaultPorts):
         yield from checks.preemption(needs)
 
     def find_obstacle(self, kind: FaultKind) -> str:
-        """Return the setting or the permissions that a fault lacks, and how to supply them; empty if it has all."""
+        """Return the settings and the permissions that a fault lacks, and how to supply them; empty if it has all."""
         # A fleet has the same permissions in all of its namespaces.
         namespace, *_ = Scopes((self.settings.namespaces,)).exact() or ("",)
-        return next(self.missing_settings(kind), "") or self.describe_missing_permissions(kind, namespace)
+        obstacles = [*self.missing_settings(kind), self.describe_missing_permissions(kind, namespace)]
+        return "; ".join(filter(None, obstacles))
 
     def describe_missing_permissions(self, kind: FaultKind, namespace: str) -> str:
         """Return the permissions that a fault lacks in a namespace, and how to grant them; empty if it has all."""
