@@ -34,7 +34,7 @@ from simian_army.core.fault_options import LONGEST_HOLD
 from simian_army.core.manual_pages import manual_page
 from simian_army.core.measure_options import MeasureOptions
 from simian_army.core.older_names import EXPECTATIONS
-from simian_army.core.params import admin_params
+from simian_army.core.params import find_admin_values
 from simian_army.core.plugins import installed
 from simian_army.core.remote_user import is_restricted_session
 from simian_army.core.text import quoted, span, suggest_or_list
@@ -253,7 +253,8 @@ def _check_step(where: str, step: StepSection, known: KnownNames) -> Iterator[tu
             "reduce the step's `hold`, or use `fault` instead of `monkey`",
         )
     if is_restricted_session():
-        yield from ((f"{where}.{key}", FOR_ADMINISTRATORS, "remove it") for key in _administrators_keys(step))
+        hint = "remove it, or use a configured monkey that sets it"
+        yield from ((f"{where}.{key}", FOR_ADMINISTRATORS, hint) for key in _administrators_keys(step))
     for key, text, hint in _check_settings(step, known):
         yield f"{where}.{key}", text, hint
     if step.fault and step.fault not in known.faults:
@@ -274,7 +275,7 @@ def _administrators_keys(step: StepSection) -> Iterator[str]:
     if step.monkey and step.restart_callers:  # neither the monkey's limits nor safety.by_hand cover those evictions
         yield "restart_callers"
     if plugin := installed("fault").get(step.fault or ""):
-        yield from (f"params.{name}" for name in admin_params(plugin.options.params) if name in step.params)
+        yield from (f"params.{name}" for name in find_admin_values(plugin.options.params, step.params))
 
 
 def _check_settings(step: StepSection, known: KnownNames) -> Iterator[tuple[str, str, str]]:

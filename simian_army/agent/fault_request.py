@@ -11,8 +11,8 @@ from simian_army.core.errors import UsageError
 from simian_army.core.events import BY_INJECT
 from simian_army.core.fault_options import LONGEST_HOLD, FaultOptions
 from simian_army.core.model import Json
-from simian_army.core.operators import for_administrators
-from simian_army.core.params import admin_params, declared_params
+from simian_army.core.operators import parameter_refusal
+from simian_army.core.params import admin_params, declared_params, find_admin_values
 from simian_army.core.payloads.fleet import RequestData
 from simian_army.core.plugins import pick
 from simian_army.core.printed_commands import simian
@@ -98,9 +98,10 @@ class FaultRequest(Value):
         self._check_hold(options)
 
     def _check_params(self, options: FaultOptions) -> None:
-        for name, param in admin_params(options.params).items():
-            if is_restricted_session() and (param.required or name in self.params):
-                raise for_administrators(f"set the parameter `{name}` of {self.fault}")
+        if is_restricted_session():
+            required = [name for name, param in admin_params(options.params).items() if param.required]
+            for name in [*required, *find_admin_values(options.params, self.params)]:
+                raise parameter_refusal(self.fault, name)
         for problem in options.find_param_problems(self.fault, self.params):
             if problem.name and problem.name not in self.params:
                 param = declared_params(options.params)[problem.name]

@@ -19,7 +19,7 @@ from simian_army.core.kubernetes.pods import members_of
 from simian_army.core.measure_options import MeasureOptions
 from simian_army.core.model import Fault, Needs, Selector, Target
 from simian_army.core.operators import for_administrators
-from simian_army.core.params import admin_params
+from simian_army.core.params import find_admin_values
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.results import OutcomeData, SteadyStateData
 from simian_army.core.plugins import pick
@@ -112,7 +112,7 @@ def check_operators_retest(ledger: Ledger, run: str, configured: Container[str])
             continue
         if event.entry not in (BY_INJECT, BY_STEP):
             raise for_administrators(f"retest run {run}, which neither a configured monkey nor an operator could start")
-        if reserved := admin_params(pick("fault", intent.fault).options.params).keys() & intent.params.keys():
+        if reserved := find_admin_values(pick("fault", intent.fault).options.params, intent.params):
             raise for_administrators(f"retest run {run}, because it set the parameter `{min(reserved)}`")
 
 

@@ -16,8 +16,10 @@ from simian_army.console.monkeys import RunButton, read_hold, read_target
 from simian_army.console.runs import NAMED_FAULTS, RunReader
 from simian_army.core.errors import Refused, UsageError
 from simian_army.core.fault_options import FaultOptions
+from simian_army.core.model import Json
 from simian_army.core.needs import Need
-from simian_army.core.params import Param, admin_params, code_params, declared_params, show
+from simian_army.core.operators import parameter_refusal
+from simian_army.core.params import Param, admin_params, code_params, declared_params, find_admin_values, show
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.plugins import installed, pick
@@ -68,7 +70,7 @@ def offered_faults(console: Console, platform: str, workload: str) -> Mapping[st
     offered = dict[str, OfferedFault]()
     for name in settings.console.faults:
         options = installed("fault")[name].options
-        if options.platform != platform:
+        if options.platform != platform or not limits.allows(name):
             continue
         reserved = _reserved_params(console, options)
         params = {key: param for key, param in declared_params(options.params).items() if key not in reserved}
@@ -129,15 +131,26 @@ def _read_request(visit: Visit) -> FaultRequest:
     fault = visit.values.get("fault", "")
     _require_listed(visit, fault)
     options = pick("fault", fault).options
-    for name, param in _reserved_params(visit.console, options).items():
-        if param.required or visit.values.get(f"set-{name}", "").strip():
-            command = _inject_command(fault, read_target(visit), [name])
-            why = "it chooses content or a host" if param.admin_only else "it runs code"
-            raise Refused(f"the console does not accept `{name}`, because {why}; an administrator can run `{command}`")
     params = _read_params(visit, options)
+    _require_permitted(visit, fault, options, params)
     for problem in options.find_param_problems(fault, params):
         raise UsageError(f"{problem.text}; {problem.hint}")
     return FaultRequest(fault, read_target(visit), params, read_hold(visit), reason=visit.reason, waiver=visit.waiver())
+
+
+def _require_permitted(visit: Visit, fault: str, options: FaultOptions, params: Json) -> None:
+    """Raise ``Refused`` if the fault needs, or the form sets, a parameter that is for administrators."""
+    for name, param in _reserved_params(visit.console, options).items():
+        if param.required or name in params:
+            command = _inject_command(fault, read_target(visit), [name])
+            why = "is for administrators" if param.admin_only else "runs code"
+            raise Refused(
+                f"the console does not accept `{name}`, because it {why}; "
+                f"configure a monkey, or have an administrator run `{command}`"
+            )
+    if visit.context.loaded.settings.operators.restricted:
+        for name in find_admin_values(options.params, params):
+            raise parameter_refusal(fault, name)
 
 
 def _read_params(visit: Visit, options: FaultOptions) -> dict[str, object]:

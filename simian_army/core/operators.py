@@ -24,3 +24,11 @@ TICKET_COMMAND = "console-ticket"
 def for_administrators(what: str) -> Refused:
     """Return the error for an operator who tried to do ``what``, such as "use --force"."""
     return Refused(f"operators may not {what}; an administrator can run this command")
+
+
+def parameter_refusal(fault: str, name: str) -> Refused:
+    """Return the error for an operator who gave a parameter a value that is for administrators."""
+    return Refused(
+        f"only an administrator may set the parameter `{name}` of {fault} to such a value; operators can run a "
+        "configured monkey that sets it"
+    )

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from datetime import timedelta
 from typing import Annotated, Any, Literal, NamedTuple, TypeAlias, Union, get_args, get_origin
 
@@ -43,10 +44,11 @@ class Param(PublicValue):
       with an equal value closes a failure.
     - ``is_secret``: dry runs hide the value.
     - ``runs_code``: the value chooses code to run, as an image or a command does, so the console does not accept it.
-    - ``admin_only``: the value chooses content or a host. Operators may set neither such a parameter nor one that runs
-      code.
+    - ``admin_only``: the value chooses content or a host, or overrides a protection. Operators may set neither such a
+      parameter nor one that runs code.
     - ``narrows``: omitting the parameter widens the fault or changes its target, so a blank value is refused. It
       usually comes from an unset variable.
+    - ``admin_if``: returns True for the valid values that operators may not set, if they may set the others.
     """
 
     type: Any
@@ -64,6 +66,7 @@ class Param(PublicValue):
     runs_code: bool = False
     admin_only: bool = False
     narrows: bool = False
+    admin_if: Callable[[Any], bool] | None = None
 
     def __str__(self) -> str:
         """Return the description, allowed values and default on one line."""
@@ -179,8 +182,18 @@ def code_params(params: Params) -> dict[str, Param]:
 
 
 def admin_params(params: Params) -> dict[str, Param]:
-    """Return the parameters that operators may not set, because they choose code, content or a host."""
+    """Return the parameters that operators may not set to any value."""
     return {name: param for name, param in declared_params(params).items() if param.admin_only} | code_params(params)
+
+
+def find_admin_values(declared: Params, given: Json) -> list[str]:
+    """Return the names of the given parameters that only an administrator may set to their given values."""
+    names = [name for name in admin_params(declared) if name in given]
+    for name, param in declared_params(declared).items():
+        with suppress(ValueError):  # ``find_problems`` rejects an invalid value
+            if param.admin_if and name in given and param.admin_if(param.read(given[name])):
+                names.append(name)
+    return names
 
 
 def find_problems(kind: str, declared: Params, given: Json) -> Iterator[ParamProblem]:

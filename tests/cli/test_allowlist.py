@@ -8,7 +8,7 @@ import typer
 from simian_army.actions.allowlist import ALLOWED
 from simian_army.cli.commands import COMMANDS, app
 from simian_army.core.errors import Refused
-from simian_army.core.params import admin_params
+from simian_army.core.params import admin_params, find_admin_values
 from tests.stories.operators.fleet import session_of
 from tools.built_in import built_in_faults
 from tools.command import run_simian
@@ -67,10 +67,28 @@ def test_indirect_spellings_are_refused(tmp_path, words):
     assert (done.returncode, "administrator" in done.stderr) == (Refused.exit_code, True)
 
 
-def test_parameters_that_choose_code_content_or_a_host():
+def test_parameters_for_administrators():
     options = {name: plugin.options for name, plugin in built_in_faults().items()}
     assert {f"{fault} {name}" for fault, each in options.items() for name in admin_params(each.params)} == {
         *("cpu-hog image", "memory-hog image", "pod-failure image", "exec argv"),
         *("config-fault value", "secret-fault value", "node-taint key", "node-taint value", "service-latency probe"),
         *("dns-fault to", "dependency-latency cluster_domain", "zone-shift all_pods_of"),
+        *(f"{fault} accept" for fault, each in options.items() if "accept" in each.params),
     }
+
+
+@pytest.mark.parametrize(
+    ("fault", "params", "reserved"),
+    [
+        ("zone-outage", {"max_percent": 34}, []),
+        ("zone-outage", {"max_percent": 35}, ["max_percent"]),
+        ("zone-outage", {"max_percent": "many"}, []),
+        ("zone-shift", {"max_percent": 50}, []),
+        ("zone-shift", {"max_percent": 51}, ["max_percent"]),
+        ("instance-latency", {"sources": ["10.0.0.0/8", "10.0.0.1", "S3"]}, []),
+        ("instance-latency", {"sources": ["S3", "db.example.com"]}, ["sources"]),
+        ("instance-terminate", {"accept": ["scale-in-protection"]}, ["accept"]),
+    ],
+)
+def test_values_for_administrators(fault, params, reserved):
+    assert find_admin_values(built_in_faults()[fault].options.params, params) == reserved

@@ -55,7 +55,8 @@ _ON_TIME = timedelta(seconds=15)
 
 _CLOCK_SKEW = timedelta(minutes=15)  # AWS rejects requests from a clock that is further off
 _SMALLEST_SHARE = 0.1  # a smaller share of slow requests could be noise
-_NAMED_SOURCE = re.compile(r"ALL|DYNAMODB|S3|([a-z0-9][a-z0-9-]*\.)+[a-z][a-z0-9-]*")
+_DOMAIN_NAME = re.compile(r"([a-z0-9][a-z0-9-]*\.)+[a-z][a-z0-9-]*")
+_NAMED_SOURCE = re.compile(f"ALL|DYNAMODB|S3|{_DOMAIN_NAME.pattern}")
 
 
 class InstanceLatency(AwsFault):
@@ -78,6 +79,7 @@ class InstanceLatency(AwsFault):
             "IPv4 addresses, CIDR blocks, domain names, `DYNAMODB`, `S3` or `ALL`",
             required=True,
             example=["db.example.com"],
+            admin_if=lambda sources: any(map(_DOMAIN_NAME.fullmatch, sources)),
         ),
         "latency": Param(int, "delay", default=200, least=1, most=60_000, unit=MILLISECONDS, harsher="higher"),
         "jitter": Param(int, "variation; 0 is sent as 1", default=10, least=0, most=60_000, unit=MILLISECONDS),

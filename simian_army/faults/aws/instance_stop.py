@@ -110,6 +110,7 @@ class InstanceStop(AwsFault):
             "`scheduler_role` have the `kms:CreateGrant` permission on the volumes' KMS keys",
             default=[],
             choices=RISKS,
+            admin_only=True,
         )
     }
     undo: ClassVar[Mapping[str, str]] = {

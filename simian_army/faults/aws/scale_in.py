@@ -22,6 +22,7 @@ ACCEPT = Param(
     "protections to override (default: none)",
     default=[],
     choices=(RISK,),
+    admin_only=True,
 )
 """The ``accept`` parameter of the faults that can take an instance down."""
 

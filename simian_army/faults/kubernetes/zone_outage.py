@@ -42,6 +42,8 @@ from simian_army.faults.kubernetes.node_drain import NodeDrain
 
 ZONE_LABEL = "topology.kubernetes.io/zone"
 
+_MAX_PERCENT = 34  # one of three zones
+
 
 class ZoneOutage(DrainFault):
     """Cordon all nodes in one zone and evict their pods, as `node-drain` does.
@@ -61,10 +63,11 @@ class ZoneOutage(DrainFault):
         "max_percent": Param(
             int,
             "deny the fault if the zone has more than this percentage of the cluster's nodes",
-            default=34,
+            default=_MAX_PERCENT,
             least=1,
             most=100,
             unit="percent",
+            admin_if=lambda percent: percent > _MAX_PERCENT,
         ),
         "grace": GRACE,
         "partial": PARTIAL,

@@ -37,7 +37,7 @@ STARTS = {
 
 @pytest.fixture
 def visitor(shop):
-    restrict(shop, EVICT_PODS, more="console: {start: true, faults: [pod-delete, pod-failure, dns-fault]}")
+    restrict(shop, EVICT_PODS, more="console: {start: true, faults: [pod-delete, pod-failure, dns-fault, zone-outage]}")
     with policy(shop), visiting(shop) as visitor:
         yield visitor
 
@@ -89,7 +89,9 @@ def test_parameters_for_administrators_are_refused_also_in_a_retest(shop, visito
     with shop.app() as app:
         fault = Fault("pod-failure", find_targets(app, "pod", "web-*")[0], {"image": "a:1"}, hold=timedelta(minutes=1))
         run = record_failure(app, BY_INJECT, fault)
-    for fields in ({"retest": run}, {"fault": "dns-fault", "set-to": "other.example"}):
+    host = {"fault": "dns-fault", "set-to": "other.example"}
+    limit = {"fault": "zone-outage", "set-max_percent": "100"}
+    for fields in ({"retest": run}, host, limit):
         refusal = visitor.post("/inject", target=WEB, ticket=ticket(shop), **fields)
         assert (refusal.status, "administrator" in refusal.text) == (HTTPStatus.FORBIDDEN, True)
 

@@ -12,6 +12,7 @@ from simian_army.core.errors import ConfigError, Refused
 from simian_army.core.events import BY_INJECT
 from simian_army.core.model import Fault
 from simian_army.platforms.kubernetes.operator_policy import find_policy_problem
+from simian_army.platforms.kubernetes.platform import NO_EXEC
 from tests.console.visitor import visiting
 from tests.stories.failures import DELETE_WEB, find_targets, record_failure
 from tests.stories.operators.fleet import DENIAL, RESTRICTED, as_operator, policy, restrict
@@ -74,6 +75,7 @@ def test_restricted_fleet_prints_no_role_that_a_rollback_would_leave(shop):
         (day_with("monkey: slow, restart_callers: true"), ":3 steps[0].restart_callers"),
         (day_with("fault: dns-fault, params: {to: other.example}"), ":3 steps[0].params.to"),
         (day_with("fault: config-fault, params: {key: a, value: b}"), ":3 steps[0].params.value"),
+        (day_with("fault: zone-outage, params: {max_percent: 100}"), ":3 steps[0].params.max_percent"),
         (day_with(probe="{http: 'http://127.0.0.1:1'}"), ":5 steady_state[0].http"),
         (day_with(probe="{workload: shop/web, ca: secret.txt}"), ":5 steady_state[0].ca"),
         (day_with(probe="{workload: shop/web, within: '${env:KUBECONFIG}'}"), ":5 steady_state[0].within"),
@@ -86,6 +88,23 @@ def test_game_day_is_refused_with_the_line_and_key(shop, day, place):
     done = as_operator(shop, "ada", "gameday", "day.yaml", "--dry-run", day=day)
     assert done.returncode == 2
     assert f"day.yaml{place}" in done.stderr
+
+
+def test_higher_limit_is_refused_with_the_advice_to_use_a_monkey(shop):
+    restrict(shop, by_hand="faults: [zone-outage]")
+    done = as_operator(shop, "ada", "inject", "zone-outage", "node-1", "--set", "max_percent=100")
+    assert done.returncode == Refused.exit_code
+    assert "configured monkey" in " ".join(done.stderr.split())
+
+
+@pytest.mark.slow
+def test_inject_offers_only_the_listed_faults_and_names_all_that_the_others_lack(shop):
+    restrict(shop, by_hand="faults: [pod-delete]")
+    rows = map(json.loads, as_operator(shop, "ada", "inject", "--json").stdout.splitlines())
+    obstacles = {row["fault"]: row["obstacle"] for row in rows}
+    assert [fault for fault, obstacle in obstacles.items() if not obstacle] == ["pod-delete"]
+    assert "safety.by_hand.faults" in obstacles["exec"]
+    assert NO_EXEC in obstacles["exec"]
 
 
 @pytest.mark.slow

@@ -57,6 +57,7 @@ class DbFailover(MomentaryFault):
             "risks that you accept; the failover is refused if any other risk is detected",
             default=[],
             choices=RISKS,
+            admin_only=True,
         ),
     }
     undo: ClassVar[Mapping[str, str]] = {

@@ -44,6 +44,8 @@ _EFFECTS = {
     ),
 }
 
+_MAX_PERCENT = 50  # one of two zones
+
 
 class ZoneShift(AwsFault):
     """Shift a load balancer, Auto Scaling group or EKS cluster away from one zone.
@@ -72,10 +74,11 @@ class ZoneShift(AwsFault):
             int,
             "deny the fault if the affected zone has more than this percentage of total capacity (instances, nodes, "
             "or healthy targets per target group)",
-            default=50,
+            default=_MAX_PERCENT,
             least=1,
             most=100,
             unit="percent",
+            admin_if=lambda percent: percent > _MAX_PERCENT,
         ),
         "all_pods_of": Param(
             list[str],
