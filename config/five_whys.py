@@ -65,16 +65,23 @@ def load_analysis(path: Path, run: str) -> tuple[Why, ...]:
     return analysis.whys
 
 
-def written(run: str, whys: Iterable[Sequence[str]]) -> str:
+def written(run: str, whys: Iterable[Sequence[str]], target: str = "") -> str:
     """Render a run's "five whys" analysis as YAML. Each item of ``whys`` is a (cause, remedy, owner) tuple."""
     name = run or "RUN"
     file = f"analysis-{name}.yaml"
-    command = simian("analyse {} --file {}", name, str(file))
+    command = file_command(name, file, target)
     head = HEAD.format(run=_quoted(run), name=name, most=LEVELS, file=file, command=command)
     return head + "".join(
         f"  - why: {_quoted(why)}\n    remedy: {_quoted(remedy)}\n    owner: {_quoted(owner)}\n"
         for why, remedy, owner in whys
     )
+
+
+def file_command(run: str, file: str, target: str) -> str:
+    """Return the command that records the analysis in a file, for a whole run or only for the ``target``."""
+    if target:
+        return simian("analyse {} --target {} --file {}", run, target, file)
+    return simian("analyse {} --file {}", run, file)
 
 
 def _quoted(text: str) -> str:

@@ -13,6 +13,7 @@ from simian_army.core.reasons import Code
 from simian_army.core.text import join_first
 from simian_army.core.times import format_time
 from simian_army.core.values import Value, replace
+from simian_army.results.phrases import short_names
 from simian_army.safety.blast_radius import harmed_targets
 
 LISTED = 5
@@ -57,7 +58,7 @@ class RecoveryGuard(Value):
             return Decision(self.name, allowed=True, reason=reason)
 
         first_attempt, first_stopped = blocking[0]
-        fix = Fix("command", value=simian("analyse {}", first_attempt.run))
+        fix = Fix("command", value=_analyse_command(first_attempt, [attempt for attempt, _ in failures], groups))
         if first_stopped.only_callers_failed and first_stopped.code is not Code.RESTART_HARM:
             next_step = "review the caller's timeouts and fallbacks, then record the cause"
         else:
@@ -68,10 +69,19 @@ class RecoveryGuard(Value):
 
 def _blocks(attempt: Attempt, stopped: StoppedGroup, kind: str, groups: set[str]) -> bool:
     """Return True if a failed run blocks a fault of this kind on any of these groups."""
-    blocked = {*stopped.groups, *stopped.callers}
+    blocked = {*stopped.groups, *stopped.callers, *stopped.to_analyse}
     if not stopped.only_callers_failed or kind == attempt.kind:
         blocked.add(attempt.group or attempt.target)
-    return not blocked.isdisjoint(groups)
+    return not blocked.difference(stopped.analysed).isdisjoint(groups)
+
+
+def _analyse_command(attempt: Attempt, failures: Sequence[Attempt], groups: set[str]) -> str:
+    """Return the command that analyses a failure, preferably that of one of these groups."""
+    of_run = {name for other in failures if other.run == attempt.run for name in other.to_analyse}
+    if len(of_run) == 1 and not (attempt.stopped and attempt.stopped.analysed):
+        return simian("analyse {}", attempt.run)
+    workload = next((name for name in attempt.to_analyse if name in groups), attempt.to_analyse[0])
+    return simian("analyse {} --target {}", attempt.run, short_names(workload))
 
 
 def _describe_runs(failures: Sequence[tuple[Attempt, StoppedGroup]]) -> str:

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 
+from simian_army.actions.recovered_faults import close_recovered_faults
 from simian_army.app.context import Context
 from simian_army.app.notices import sending_notices
+from simian_army.core.analyses import WORKLOAD_ANALYSED
 from simian_army.core.attempts import Attempt
 from simian_army.core.errors import SimianError, UsageError
 from simian_army.core.events import AuditEvent, Phase, Run
@@ -14,31 +16,49 @@ from simian_army.core.payloads.findings import WriteOffData
 from simian_army.core.payloads.results import AnalysisData, CauseRow, OutcomeData
 from simian_army.core.printed_commands import simian
 from simian_army.core.severity import is_bad_outcome
-from simian_army.results.failures import WRITTEN_OFF, FailureLog
+from simian_army.results.failures import WRITTEN_OFF, FailureLog, failures_in, find_workload
+from simian_army.results.waits import read_waits
 
 
-def record_analysis(context: Context, run: Run, causes: Sequence[CauseRow], note: Callable[[str], None]) -> AuditEvent:
-    """Write the causes of a failed run to the ledger, and return the event.
+def record_analysis(
+    context: Context, run: Run, causes: Sequence[CauseRow], note: Callable[[str], None], workload: str = ""
+) -> AuditEvent:
+    """Write the causes of a failed run, or of only one ``workload``, to the ledger, and return the event.
 
     ``note`` is called with a warning if a notification cannot be sent.
 
     Raises:
         LedgerError: the ledger could not be read or written, so the analysis was not recorded.
     """
-    blocked = [attempt for attempt in blocking_faults(context) if attempt.run == run.id]
-    outcomes = context.ledger.query(run=run.id, phase=Phase.JUDGED)
-    bad = [OutcomeData.of(event) for event in outcomes if is_bad_outcome(event)]
+    blocks = [attempt for attempt in blocking_faults(context) if attempt.run == run.id]
+    waiting = {name for attempt in blocks for name in attempt.to_analyse} | _without_outcome(context, run)
+    is_last = not workload or waiting <= {workload}
+    unblocked = {name for attempt in blocks for name in attempt.blocked if is_last or name == workload}
+    bad = [OutcomeData.of(event) for event in context.ledger.query(run=run.id) if is_bad_outcome(event)]
     data = AnalysisData(
         author=context.event_factory.actor,
         causes=causes,
-        groups=sorted({group for attempt in blocked for group in attempt.blocked}),
+        groups=sorted(unblocked),
+        workload=workload,
         detail="; ".join(cause.describe() for cause in causes),
-        owners=sorted({owner for outcome in bad for owner in outcome.notified_owners}),
+        owners=sorted({owner for outcome in bad for owner in _owners_of(outcome, workload)}),
     )
-    analysis = context.event_factory.create(Phase.ANALYSED, run, payload=data)
+    if is_last:
+        analysis = context.event_factory.create(Phase.ANALYSED, run, payload=data)
+    else:
+        key = f"{WORKLOAD_ANALYSED}/{run.id}/{context.ledger.last_seq()}/{workload}"
+        data |= AnalysisData(rule=WORKLOAD_ANALYSED, severity="info")
+        analysis = context.event_factory.create(Phase.FOUND, run, payload=data, key=key)
     with _notifying(context, note):
         (event,) = context.ledger.append(analysis)
+    close_recovered_faults(context)
     return event
+
+
+def find_target(context: Context, run: Run, name: str) -> str:
+    """Return the workload that ``name`` identifies. Raise ``UsageError`` unless it can be analysed in this run."""
+    failed = {workload for _, workload in failures_in(context.ledger.query(run=run.id, phase=Phase.JUDGED))}
+    return find_workload(name, failed | _without_outcome(context, run), run.id)
 
 
 def write_off(context: Context, run: Run, route: str, reason: str) -> Sequence[AuditEvent]:
@@ -87,6 +107,22 @@ def blocking_faults(context: Context) -> list[Attempt]:
     The affected workloads are excluded from faults until a user records the cause with `simian analyse`.
     """
     return [attempt for attempt in context.ledger.attempts(context.clock.now()) if attempt.stopped]
+
+
+def _without_outcome(context: Context, run: Run) -> set[str]:
+    """Return the workloads whose releases are blocked because one of the run's faults has no outcome."""
+    waits = [wait for wait in read_waits(context.ledger, (), context.clock.now()) if wait.run == run.id]
+    unjudged = [wait for wait in waits if wait.state in ("recovering", "unchecked")]
+    return {name for wait in unjudged for name in wait.groups or [str(wait.target)]}
+
+
+def _owners_of(outcome: OutcomeData, workload: str) -> Sequence[str]:
+    """Return the owners to notify of an analysis. If it is for one workload, other teams must not receive it."""
+    if not workload:
+        return outcome.notified_owners
+    target = outcome.target
+    by_workload = {outcome.group or target.name: target.owners, **target.workload_owners, **target.caller_owners}
+    return by_workload.get(workload, ())
 
 
 def _notifying(context: Context, note: Callable[[str], None]) -> AbstractContextManager[None]:

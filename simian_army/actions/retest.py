@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 
 from simian_army.agent.retest import plan_retest
 from simian_army.app.context import Context
 from simian_army.app.fleet import build_fleet
 from simian_army.core.model import Decision
-from simian_army.core.printed_commands import simian
 from simian_army.core.values import Value, replace
 from simian_army.core.waivers import COOLDOWN, Waiver, waive_options
 from simian_army.engine.check import check_fault
 from simian_army.engine.decisions.advice import Change, CommandBuilder, changes
 from simian_army.engine.decisions.guards import denials
 from simian_army.engine.find import find_candidates
+from simian_army.results.failures import retest_command
 
 
 class RetestAdvice(Value):
@@ -28,13 +28,8 @@ class RetestAdvice(Value):
     warnings: Sequence[str] = ()
 
 
-def retest_command(run: str, waivers: Collection[str] = ()) -> str:
-    """Return the command that retests a run with these waivers."""
-    return simian("inject --retest {}", run) + waive_options(waivers, f"retest of run {run}")
-
-
-def check_retest(context: Context, run: str) -> RetestAdvice:
-    """Run the guards on the retest of a run, without injecting or recording anything.
+def check_retest(context: Context, run: str, target: str = "") -> RetestAdvice:
+    """Run the guards on the retest of a run, or of one of its workloads, without injecting or recording anything.
 
     A run's fault stays active until its workload recovers. The fix ends that, so those denials are left out.
 
@@ -46,7 +41,7 @@ def check_retest(context: Context, run: str) -> RetestAdvice:
     awaits_fix = any(intent.run == run for intent, _ in context.ledger.open_faults())
     with build_fleet(context) as fleet:
         engine_context = fleet.engine_context
-        retest = plan_retest(engine_context, fleet.monkeys, run)
+        retest = plan_retest(engine_context, fleet.monkeys, run, target)
         neighbours = find_candidates(engine_context, retest.monkey).neighbours
         # The budget guard offers no waiver while it has a second reason to deny, such as the unrecovered fault.
         # It does report one that it has applied.
@@ -60,7 +55,8 @@ def check_retest(context: Context, run: str) -> RetestAdvice:
             if awaits_fix:
                 binding = [decision for decision in binding if not _waits_for_active_fault(decision)]
             obstacles |= {change.guard: change for change in changes(fault.target, binding, CommandBuilder())}
-    return RetestAdvice(retest_command(run, waivers), list(obstacles.values()), retest.monkey.warnings)
+    command = retest_command(run, target) + waive_options(waivers, f"retest of run {run}")
+    return RetestAdvice(command, list(obstacles.values()), retest.monkey.warnings)
 
 
 def _waits_for_active_fault(decision: Decision) -> bool:

@@ -26,7 +26,7 @@ from simian_army.core.waivers import Waiver
 class FaultRequest(Value):
     """One fault on one target.
 
-    - ``target``: the name as the user typed it.
+    - ``target``: the name as the user typed it. For a retest, the only workload to retest; empty for all.
     - ``hold``: how long the fault lasts; None for the default.
     - ``measure``: send test requests to the target and its opted-in callers.
     - ``restart_callers``: restart the callers of a latency fault, and measure them.

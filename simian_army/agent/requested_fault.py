@@ -31,7 +31,8 @@ def find_monkey(context: EngineContext, monkeys: Monkeys, request: FaultRequest)
         return _aim(replace(monkey_for_injection(monkeys, request), is_attended=True), request)
     from simian_army.agent.retest import plan_retest
 
-    return replace(plan_retest(context, monkeys, request.retest).monkey, waiver=request.waiver, is_attended=True), ""
+    retest = plan_retest(context, monkeys, request.retest, request.target)
+    return replace(retest.monkey, waiver=request.waiver, is_attended=True), ""
 
 
 def _aim(monkey: ConfiguredMonkey, request: FaultRequest) -> tuple[ConfiguredMonkey, str]:

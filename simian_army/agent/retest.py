@@ -34,7 +34,7 @@ from simian_army.engine.check import find_reach
 from simian_army.engine.context import EngineContext
 from simian_army.engine.evidence.earlier_failures import read_fault
 from simian_army.engine.screen import screen_targets
-from simian_army.results.failures import FailureLog, OpenFailure, read_game_day_file
+from simian_army.results.failures import FailureLog, OpenFailure, find_workload, read_game_day_file
 from simian_army.results.measurements import HasLimits
 from simian_army.results.outcomes import workload_results
 from simian_army.scheduler.monkeys import Monkeys
@@ -72,8 +72,8 @@ class PlannedRetest(Value):
     faults: Mapping[str, Fault]
 
 
-def open_failures(ledger: Ledger, run: str) -> list[OpenFailure]:
-    """Return the failures that a run's faults caused, and that no retest has closed yet.
+def open_failures(ledger: Ledger, run: str, target: str = "") -> list[OpenFailure]:
+    """Return the failures that a run's faults caused, and that no retest has closed yet, or only the ``target``'s.
 
     Raises:
         UsageError: there are none. The message says why.
@@ -85,9 +85,11 @@ def open_failures(ledger: Ledger, run: str) -> list[OpenFailure]:
     injected = {event.target for event in events if event.phase is Phase.INTENDED}
     outcomes = [event for event in events if event.phase is Phase.JUDGED and event.target in injected]
     workloads = {failure.workload for failure in FailureLog.of(ledger, outcomes)}
-    has_failed = any(result.result == "failed" for each in outcomes for result in workload_results(each).values())
-    if not has_failed:
+    failed = {name for each in outcomes for name, result in workload_results(each).items() if result.result == "failed"}
+    if not failed:
         raise UsageError(f"no fault failed in run {run}, so there is nothing to retest")
+    if target:
+        workloads &= {find_workload(target, failed, run)}
 
     cluster = OutcomeData.of(outcomes[0]).cluster_uid
     failures = list[OpenFailure]()
@@ -97,7 +99,8 @@ def open_failures(ledger: Ledger, run: str) -> list[OpenFailure]:
         log = FailureLog.of(ledger, (*outcomes, *local))
         failures += [failure for failure in log if (failure.judged.run, failure.workload) == (run, workload)]
     if not failures:
-        raise UsageError(f"the failure of run {run} is already closed, so there is nothing to retest")
+        subject = f"{target} in run {run}" if target else f"run {run}"
+        raise UsageError(f"the failure of {subject} is already closed, so there is nothing to retest")
     return failures
 
 
@@ -116,8 +119,8 @@ def check_operators_retest(ledger: Ledger, run: str, configured: Container[str])
             raise for_administrators(f"retest run {run}, because it set the parameter `{min(reserved)}`")
 
 
-def plan_retest(context: EngineContext, monkeys: Monkeys, run: str) -> PlannedRetest:
-    """Return the retest that can close a run's open failures, all in one run.
+def plan_retest(context: EngineContext, monkeys: Monkeys, run: str, target: str = "") -> PlannedRetest:
+    """Return the retest that can close a run's open failures, or only the ``target``'s, all in one run.
 
     If only some failures can be closed, the others are left out, and the monkey's ``warnings`` say why.
 
@@ -126,7 +129,7 @@ def plan_retest(context: EngineContext, monkeys: Monkeys, run: str) -> PlannedRe
         Refused: a pass could close none of them.
         PlatformError, LedgerError: the targets or the ledger cannot be read.
     """
-    failures = open_failures(context.ledger, run)
+    failures = open_failures(context.ledger, run, target)
     members = {member for failure in failures for member in failure.members}
     retest: PlannedRetest | None = None
     obstacles = list[str]()

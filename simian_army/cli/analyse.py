@@ -12,24 +12,24 @@ from typing import Annotated
 
 import typer
 
-from simian_army.actions.analyse import blocking_faults, record_analysis, write_off
-from simian_army.actions.recovered_faults import close_recovered_faults
-from simian_army.actions.retest import RetestAdvice, check_retest, retest_command
+from simian_army.actions.analyse import blocking_faults, find_target, record_analysis, write_off
+from simian_army.actions.retest import RetestAdvice, check_retest
 from simian_army.agent.retest import open_failures
 from simian_army.app.context import Context, open_context, read_config
-from simian_army.config.five_whys import LEVELS, load_analysis, written
+from simian_army.config.five_whys import LEVELS, file_command, load_analysis, written
 from simian_army.core.attempts import Attempt
-from simian_army.core.causes import CauseCode
 from simian_army.core.errors import SimianError, UsageError
 from simian_army.core.events import Phase, Run
 from simian_army.core.payloads.findings import WriteOffData
-from simian_army.core.payloads.results import AnalysisData, CauseRow, OutcomeData
+from simian_army.core.payloads.results import AnalysisData, CauseRow
 from simian_army.core.payloads.runs import SEE_REASON
 from simian_army.core.printed_commands import simian
 from simian_army.core.remote_user import remote_user
 from simian_army.core.text import SHOWN, one_line, suggest
 from simian_army.report.remedies import causes_in, done_event
 from simian_army.report.words import remedy_state, remedy_text
+from simian_army.results.failures import failures_in, retest_command
+from simian_army.results.phrases import short_names
 from simian_army.terminal import output
 from simian_army.terminal.options import DEFAULT_CONFIG, AsJson, ConfigFile, Reason
 
@@ -42,6 +42,10 @@ def analyse(
         str, typer.Argument(help="The ID of the failed run. Use `simian status` to list runs awaiting analysis.")
     ] = "",
     *,
+    target: Annotated[
+        str | None,
+        typer.Option("--target", metavar="WORKLOAD", help="Analyse and unblock only this workload, such as shop/web."),
+    ] = None,
     cause: Annotated[
         str | None,
         typer.Option("--cause", metavar="TEXT", help="Record this cause without prompting, and open no remedy."),
@@ -64,10 +68,10 @@ def analyse(
     config: ConfigFile = DEFAULT_CONFIG,
     as_json: AsJson = False,
 ) -> int:
-    """Record why a run failed. This unblocks faults and releases for the run's workload.
+    """Record why a run failed. This unblocks faults and releases for all its workloads, or only for --target.
 
-    Until the run is analysed, the workload is excluded from faults, and `simian ready` blocks its release. A --cause is
-    a complete analysis. Without it, the command asks "why?" up to five times, and for each cause asks for a remedy and
+    Until then, a failed workload is excluded from faults, and `simian ready` blocks its release. A --cause is a
+    complete analysis. Without it, the command asks "why?" up to five times, and for each cause asks for a remedy and
     its owner. `simian report --since` lists the remedies until you close them with --done.
 
     Afterwards, the command prints how to retest the failure.
@@ -78,10 +82,12 @@ def analyse(
         raise UsageError(f"{given[0]} cannot be combined with {given[1]}")
     if (done or route) and not run:
         raise UsageError(f"{given[0]} requires a run ID")
+    if target is not None and (done or route):
+        raise UsageError(f"{given[0]} cannot be combined with --target")
     if reason and not (done or route):
         raise UsageError("to record why the run failed, use --cause; --reason is only for --done and --write-off")
     if template:
-        print(written(run, [("", "", "")]), end="")
+        print(written(run, [("", "", "")], target or ""), end="")
         return 0
     with open_context(read_config(config)) as context:
         failed_run = _find_run(context, run, blocking_faults(context))
@@ -90,40 +96,44 @@ def analyse(
         elif route:
             _write_off(context, failed_run, route, reason, as_json=as_json)
         else:
-            _record_analysis(context, failed_run, _read_causes(context, failed_run.id, cause, file), as_json=as_json)
+            workload = find_target(context, failed_run, target) if target is not None else ""
+            causes = _read_causes(context, failed_run.id, workload, cause, file)
+            _record_analysis(context, failed_run, workload, causes, as_json=as_json)
     return 0
 
 
-def _record_analysis(context: Context, run: Run, causes: Sequence[CauseRow], *, as_json: bool) -> None:
-    event = record_analysis(context, run, causes, output.note)
-    close_recovered_faults(context)
-    groups = AnalysisData.of(event).groups
+def _record_analysis(context: Context, run: Run, workload: str, causes: Sequence[CauseRow], *, as_json: bool) -> None:
+    event = record_analysis(context, run, causes, output.note, workload)
     if as_json:
         output.dump(output.event_json(event))
         return
-    output.say(f"recorded {output.count(len(causes), 'cause')} of run {run.id}", "bold")
+    subject = f"{short_names(workload)} in run" if workload else "run"
+    output.say(f"recorded {output.count(len(causes), 'cause')} of {subject} {run.id}", "bold")
+    groups = AnalysisData.of(event).groups
     still_stopped = {group: attempt.run for attempt in blocking_faults(context) for group in attempt.blocked}
     for group in groups:
         other = still_stopped.get(group)
-        output.say(f"  {group} {f'is still blocked by run {other}' if other else 'is no longer blocked by this run'}")
+        state = f"is still blocked by run {other}" if other else "is no longer blocked by this run"
+        output.say(f"  {short_names(group)} {state}")
     if not groups:
-        output.say("  this run is not blocking faults on any workload")
-    _print_remedies(context, run)
-    _print_retest(context, run.id)
+        output.say(f"  this run was not blocking faults on {short_names(workload) or 'any workload'}")
+    _print_remedies(context, run, workload)
+    failure = failures_in(context.ledger.query(run=run.id, phase=Phase.JUDGED)).get((run.id, workload))
+    _print_retest(context, run.id, failure.target if failure else "")
 
 
-def _print_retest(context: Context, run: str) -> None:
-    """Print the command that retests a run's open failures, and whatever would still deny it."""
+def _print_retest(context: Context, run: str, target: str) -> None:
+    """Print the command that retests a run's open failures, or the ``target``'s, and whatever would still deny it."""
     try:
-        open_failures(context.ledger, run)
+        open_failures(context.ledger, run, target)
     except UsageError:  # nothing to retest, as after a failed rollout
         return
     try:
         with output.working("checking the retest ..."):
-            retest = check_retest(context, run)
+            retest = check_retest(context, run, target)
     except SimianError as error:  # the analysis is recorded, so the command has succeeded
         output.say(f"The retest is not possible right now: {error}", "yellow")
-        retest = RetestAdvice(retest_command(run))
+        retest = RetestAdvice(retest_command(run, target))
     output.remedy(retest.command, "After the fix, retest to close the failure", 0)
     for warning in retest.warnings:
         output.say(f"warning: {warning}", "yellow")
@@ -152,7 +162,7 @@ def _close_remedies(context: Context, run: Run, numbers: Sequence[int], reason: 
             output.dump(output.event_json(event))
         return
     output.say(f"closed {len(events)} {'remedy' if len(events) == 1 else 'remedies'} for run {run.id}", "bold")
-    _print_remedies(context, run)
+    _print_remedies(context, run, causes[numbers[0]].workload)
 
 
 def _write_off(context: Context, run: Run, route: str, reason: str, *, as_json: bool) -> None:
@@ -169,8 +179,9 @@ def _write_off(context: Context, run: Run, route: str, reason: str, *, as_json: 
         output.say("  something else failed too, so the failure stays open until a retest closes it")
 
 
-def _print_remedies(context: Context, run: Run) -> None:
+def _print_remedies(context: Context, run: Run, workload: str) -> None:
     causes = [cause for cause in causes_in(context.ledger.query(run=run.id)) if cause.remedy]
+    causes = [cause for cause in causes if not workload or cause.explains(workload)]
     if not causes:
         return
     output.table(
@@ -197,12 +208,12 @@ def _find_run(context: Context, run: str, stopped: Sequence[Attempt]) -> Run:
     raise UsageError(f"run {run} was not found in the ledger; {hint}")
 
 
-def _read_causes(context: Context, run: str, cause: str | None, file: Path | None) -> list[CauseRow]:
+def _read_causes(context: Context, run: str, workload: str, cause: str | None, file: Path | None) -> list[CauseRow]:
     """Return the causes from --file or --cause, or else prompt for them."""
     if file:
         return [CauseRow(why=each.why, remedy=each.remedy, owner=each.owner) for each in load_analysis(file, run)]
     if cause is None:
-        return _ask(context, run)
+        return _ask(context, run, workload)
     if not cause.strip():
         raise UsageError("--cause is empty: describe why the run failed, or omit --cause to be prompted")
     return [CauseRow(why=one_line(cause, LONGEST_CAUSE), remedy="", owner="")]
@@ -211,17 +222,17 @@ def _read_causes(context: Context, run: str, cause: str | None, file: Path | Non
 # --- the questions
 
 
-def _ask(context: Context, run: str) -> list[CauseRow]:
+def _ask(context: Context, run: str, workload: str) -> list[CauseRow]:
     """Ask the user why the run failed, and return up to five causes, each with a remedy and an owner.
 
     The first cause defaults to the one that the run observed, and an empty cause ends the list. If the user presses
     Ctrl-C, the input so far is saved to a file.
     """
     observed = list[str]()
-    for event in context.ledger.query(run=run, phase=Phase.JUDGED):
-        data = OutcomeData.of(event)
-        output.note(f"{data.fault} on {data.target.name}: {data.outcome}, {data.detail}")
-        observed += [cause.text for cause in data.causes if cause.code is not CauseCode.UNKNOWN]
+    for failure in failures_in(context.ledger.query(run=run, phase=Phase.JUDGED)).values():
+        if workload in ("", failure.workload):
+            output.note(failure.explanation.headline)
+            observed += [failure.explanation.cause] if failure.cause else []
     causes: list[list[str]] = []
     try:
         while len(causes) < LEVELS:
@@ -233,7 +244,7 @@ def _ask(context: Context, run: str) -> list[CauseRow]:
             for field in ("remedy", "owner"):
                 causes[-1].append(_answer(f"  its {field}"))
     except (typer.Abort, EOFError, KeyboardInterrupt):
-        _save(run, causes)
+        _save(run, workload, causes)
         raise typer.Exit(INTERRUPTED) from None
     return [CauseRow(why=why, remedy=remedy, owner=owner) for why, remedy, owner in causes]
 
@@ -248,18 +259,18 @@ def _answer(question: str, default: str = "", *, optional: bool = False) -> str:
             return text
 
 
-def _save(run: str, causes: Sequence[Sequence[str]]) -> None:
+def _save(run: str, workload: str, causes: Sequence[Sequence[str]]) -> None:
     if not causes:
         output.note("\nnothing was recorded")
         return
     rows = [tuple(islice((*cause, "", ""), 3)) for cause in causes]
     if remote_user():  # the plug-in writes only the files that its command line names
         output.note("\nnothing was recorded in the ledger. To record your answers, save them as FILE:")
-        output.document(written(run, rows))
-        output.note(f"Then run `{simian('analyse {} --file FILE', run)}`")
+        output.document(written(run, rows, workload))
+        output.note(f"Then run `{file_command(run, 'FILE', workload)}`")
         return
     names = (Path(f"analysis-{run}{end}.yaml") for end in ("", *(f"-{number}" for number in range(2, 100))))
     file = next(name for name in names if not name.exists())
-    file.write_text(written(run, rows), encoding="utf-8")
+    file.write_text(written(run, rows, workload), encoding="utf-8")
     output.note(f"\nnothing was recorded in the ledger, but your answers were saved to {file}. To record them:")
-    output.note(f"  {simian('analyse {} --file {}', run, str(file))}")
+    output.note(f"  {file_command(run, str(file), workload)}")

@@ -21,6 +21,8 @@ class StoppedGroup(Value):
     - ``groups``: other workloads that did not recover from the same fault. They are blocked too.
     - ``callers``: the callers that failed, which are blocked too. If ``only_callers_failed``, the target's own group
       is not blocked.
+    - ``to_analyse``: the workloads that still need an analysis. The block ends with the last one's.
+    - ``analysed``: the run's workloads that `simian analyse --target` has already unblocked.
     """
 
     since: datetime
@@ -29,6 +31,8 @@ class StoppedGroup(Value):
     code: Code = Code.OTHER
     callers: tuple[str, ...] = ()
     only_callers_failed: bool = False
+    to_analyse: tuple[str, ...] = ()
+    analysed: tuple[str, ...] = ()
 
     @property
     def cause(self) -> str:
@@ -84,7 +88,13 @@ class Attempt(RenamedValue):
         if stop is None:
             return ()
         own = () if stop.only_callers_failed else (self.group or self.name or self.target,)
-        return tuple(dict.fromkeys((*own, *stop.callers, *stop.groups)))
+        names = dict.fromkeys((*own, *stop.callers, *stop.groups, *stop.to_analyse))
+        return tuple(name for name in names if name not in stop.analysed)
+
+    @property
+    def to_analyse(self) -> tuple[str, ...]:
+        """The workloads whose analysis would end this fault's block."""
+        return (self.stopped and self.stopped.to_analyse) or self.blocked
 
 
 class Pause(Value):

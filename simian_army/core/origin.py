@@ -164,6 +164,9 @@ def _qualified(attempt: Attempt) -> Attempt:
     stop = attempt.stopped
     if stop:
         stop = replace(stop, groups=tuple(map(qualify, stop.groups)), callers=tuple(map(qualify, stop.callers)))
+        stop = replace(
+            stop, to_analyse=tuple(map(qualify, stop.to_analyse)), analysed=tuple(map(qualify, stop.analysed))
+        )
     groups = tuple(map(qualify, attempt.groups))
     return replace(attempt, group=qualify(attempt.group), scope=qualify(attempt.scope), groups=groups, stopped=stop)
 

@@ -275,6 +275,16 @@ def is_called(name: str, target: Target) -> bool:
     return _is_in_namespace(name, target) and (name in names or _with_full_kind(name) in names)
 
 
+def parse_group(group: str) -> Target:
+    """Parse a workload name of the form ``scope/kind/name``, such as ``shop/Deployment/web``, into a ``Target``.
+
+    On Kubernetes, the scope is the namespace. On AWS, it is ``account/region``, and the name may also contain slashes.
+    """
+    *scope, kind, name = f"{'/' * (2 - group.count('/'))}{group}".split("/", 3)
+    short_kind = KINDS_OF_GROUPS.get(kind, kind.lower())
+    return Target("", short_kind, group, name, "/".join(scope), group, None, {})
+
+
 def is_whole_group(target: Target) -> bool:
     """Return True if the target is itself a Kubernetes workload, such as a Deployment, rather than one of its pods."""
     return target.group.lower() == f"{target.scope}/{target.kind}/{target.name}" and target.platform == "kubernetes"

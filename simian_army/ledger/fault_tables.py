@@ -4,18 +4,20 @@
 - ``lines`` lists the faults that are waiting for an outcome or that caused a failure.
 
 A failure blocks new faults on the target's group, such as its Deployment, until a user runs `simian analyse`.
+Analyses of single workloads are applied when ``lines`` is read, so that earlier releases can still verify the table.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import TypeAlias
 
+from simian_army.core.analyses import WORKLOAD_ANALYSED, is_analysed
 from simian_army.core.attempts import StoppedGroup
 from simian_army.core.errors import LedgerError
 from simian_army.core.events import ENDS, AuditEvent, Phase
-from simian_army.core.payloads.results import OutcomeData
+from simian_army.core.payloads.results import AnalysisData, OutcomeData
 from simian_army.ledger.database import Connection, Row
 from simian_army.ledger.rows import FaultStep, from_row, step_of
 
@@ -41,6 +43,8 @@ ON CONFLICT (run, target) DO UPDATE SET seq = excluded.seq, judged = excluded.ju
 _STOPS = """
 SELECT events.* FROM lines JOIN events ON events.seq IN (lines.seq, lines.judged) WHERE lines.judged <> 0
 """
+
+_WORKLOAD_ANALYSES = f"SELECT * FROM events WHERE key >= '{WORKLOAD_ANALYSED}/' AND key < '{WORKLOAD_ANALYSED}0'"  # noqa: S608 - constants
 
 # CROSS JOIN makes SQLite scan the first table, which is the small one, in the outer loop.
 _UNJUDGED = f"""
@@ -152,7 +156,9 @@ def stopped_groups(connection: Connection) -> list[tuple[Row, StoppedGroup]]:
     if not pairs:
         return []
     by_seq = {row["seq"]: row for row in connection.rows(_STOPS)}
-    return [(by_seq[seq], _to_stopped(from_row(by_seq[judged]))) for seq, judged in sorted(pairs)]
+    analyses = [from_row(row) for row in connection.rows(_WORKLOAD_ANALYSES)]
+    stops = [(by_seq[seq], _to_stopped(from_row(by_seq[judged]), analyses)) for seq, judged in sorted(pairs)]
+    return [(row, stop) for row, stop in stops if stop.to_analyse or not stop.analysed]
 
 
 def find_unjudged(connection: Connection) -> list[tuple[AuditEvent, AuditEvent | None]]:
@@ -199,8 +205,10 @@ def _to_outcomes(rows: Iterable[Row]) -> OutcomeRows:
     return {(row["run"], row["target"]): (row["seq"], row["judged"]) for row in rows}
 
 
-def _to_stopped(judged: AuditEvent) -> StoppedGroup:
+def _to_stopped(judged: AuditEvent, analyses: Sequence[AuditEvent]) -> StoppedGroup:
     data = OutcomeData.of(judged)
+    to_analyse = tuple(name for name in data.to_analyse if not is_analysed(name, judged, analyses))
+    named = {AnalysisData.of(analysis).workload for analysis in analyses if analysis.run == judged.run}
     return StoppedGroup(
         since=judged.at,
         outcome=data.detail,
@@ -208,4 +216,6 @@ def _to_stopped(judged: AuditEvent) -> StoppedGroup:
         code=data.coded_detail.code,
         callers=tuple(data.failed_callers),
         only_callers_failed=data.only_callers_failed,
+        to_analyse=to_analyse,
+        analysed=tuple(sorted(named.difference(to_analyse))),
     )

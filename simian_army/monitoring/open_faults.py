@@ -18,11 +18,12 @@ from typing import NamedTuple, TypeAlias
 
 from msgspec import Struct, field
 
+from simian_army.core.analyses import is_analysis
 from simian_army.core.attempts import Attempt
 from simian_army.core.clock import Clock, SystemClock
 from simian_army.core.events import ENDS, AuditEvent, Phase, target_name
 from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.payloads.results import OutcomeData
+from simian_army.core.payloads.results import AnalysisData, OutcomeData
 from simian_army.core.severity import is_bad_outcome
 from simian_army.core.values import Value, replace
 
@@ -72,7 +73,7 @@ class OpenFaultCounts(Struct):
     clock: Clock = field(default_factory=SystemClock)
     _open: dict[FaultKey, OpenFault] = field(default_factory=dict)
     _affected_until: dict[FaultLabels, float] = field(default_factory=dict)
-    _stopped_groups: dict[FaultKey, str] = field(default_factory=dict)
+    _stopped_groups: dict[FaultKey, set[str]] = field(default_factory=dict)
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def handle(self, event: AuditEvent) -> Mapping[str, float]:
@@ -99,7 +100,7 @@ class OpenFaultCounts(Struct):
         by_key = {(attempt.run, attempt.target): attempt for attempt in attempts}
         open_attempts = [(key, attempt) for key, attempt in by_key.items() if attempt.open]
         with self._lock:
-            self._stopped_groups = {key: attempt.blocked[0] for key, attempt in by_key.items() if attempt.stopped}
+            self._stopped_groups = {key: set(attempt.to_analyse) for key, attempt in by_key.items() if attempt.stopped}
             before = self._open
             self._open = {
                 key: OpenFault(
@@ -134,7 +135,7 @@ class OpenFaultCounts(Struct):
     def stopped_groups(self) -> int:
         """Return how many groups, such as Deployments, are blocked from new faults until a failed run is analysed."""
         with self._lock:
-            return len(set(self._stopped_groups.values()))
+            return len(set[str]().union(*self._stopped_groups.values()))
 
     def _end(self, faults: Iterable[OpenFault]) -> None:
         """Record that these faults have ended. The caller must hold the lock.
@@ -153,10 +154,13 @@ class OpenFaultCounts(Struct):
                 self._stopped_groups = {
                     key: group for key, group in self._stopped_groups.items() if key[0] != event.run
                 }
+            elif is_analysis(event):
+                for (run, _), groups in self._stopped_groups.items():
+                    if run == event.run:
+                        groups.discard(AnalysisData.of(event).workload)
             elif is_bad_outcome(event) and not event.dry_run:
-                data = OutcomeData.of(event)
-                blocked = data.failed_callers[0] if data.only_callers_failed else data.group or data.target.name
-                self._stopped_groups[event.run, event.target] = blocked or event.target
+                blocked = OutcomeData.of(event).to_analyse
+                self._stopped_groups[event.run, event.target] = set(blocked or [event.target])
 
 
 def _affected(kind: str, scope: str, name: str, group: str, groups: Iterable[str]) -> Sequence[FaultLabels]:

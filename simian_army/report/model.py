@@ -189,6 +189,7 @@ class Cause(Value):
     - ``workloads``: the workloads that were blocked from further faults until this failure was analysed.
     - ``remedy``, ``owner``: empty if the user recorded only the cause.
     - ``done``: when the remedy was marked as done; None while it is open.
+    - ``workload``: the only workload whose failure it explains; empty if it was recorded for the whole run.
     """
 
     why: str
@@ -199,6 +200,11 @@ class Cause(Value):
     at: datetime
     workloads: tuple[str, ...] = ()
     done: datetime | None = None
+    workload: str = ""
+
+    def explains(self, workload: str) -> bool:
+        """Return True if the cause was recorded for this workload, or for its whole run."""
+        return self.workload in ("", workload)
 
     @property
     def is_open(self) -> bool:

@@ -41,7 +41,7 @@ from simian_army.report.model import (
     worst,
 )
 from simian_army.report.period_activities import read_conformity, read_game_days
-from simian_army.report.remedies import read_causes, same_causes, same_failures
+from simian_army.report.remedies import causes_of, read_causes, same_causes, same_failures
 from simian_army.report.runs import location_in, subjects_of
 from simian_army.results.advice import to_record_cause
 from simian_army.results.coverage import Coverage, WorkloadCoverage, proves_resilience
@@ -171,7 +171,7 @@ def read_period(  # noqa: PLR0913 - the last three are optional
     faults = _fault_results(ledger, RunViews(ledger, until, find_leader), since)
     for found in merge(faults, _test_results(ledger, since), key=attrgetter("at")):
         workload = tested.setdefault(name_with_cluster(found.name, found.cluster, cluster), WorkloadTests(found))
-        workload.add(found, tuple(causes.get(found.run, ())))
+        workload.add(found, causes_of(causes, found.run, found.name))
         by_week[_monday(found.at), found.result.kind] += 1
     is_same_cluster = coverage and not is_other_cluster(coverage.cluster, cluster)
     rows = {row.id: row for row in coverage.workloads} if coverage and is_same_cluster else {}

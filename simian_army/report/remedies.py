@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import TypeAlias
 
+from simian_army.core.analyses import is_analysis
 from simian_army.core.events import AuditEvent, EventFactory, Phase, Run, target_name
 from simian_army.core.grouping import group_by
 from simian_army.core.payloads.faults import IntentData
@@ -20,7 +21,7 @@ from simian_army.core.subjects import name_with_cluster
 from simian_army.core.values import replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.report.model import Cause, Occurrence, Recurrence
-from simian_army.results.failures import WRITTEN_OFF
+from simian_army.results.failures import WRITTEN_OFF, read_analyses
 from simian_army.results.outcomes import outcome_kind
 from simian_army.results.record import ROLLOUT
 
@@ -50,7 +51,7 @@ def is_follow_up(event: AuditEvent) -> bool:
 
     Users add these events after a run has ended.
     """
-    return event.phase is Phase.ANALYSED or FindingData.of(event).rule in (DONE, WRITTEN_OFF)
+    return is_analysis(event) or FindingData.of(event).rule in (DONE, WRITTEN_OFF)
 
 
 def causes_in(events: Iterable[AuditEvent]) -> list[Cause]:
@@ -61,15 +62,17 @@ def causes_in(events: Iterable[AuditEvent]) -> list[Cause]:
     """
     causes: list[Cause] = []
     for event in filter(is_follow_up, events):
-        if event.phase is not Phase.ANALYSED:
+        if not is_analysis(event):
             number = FindingData.of(event).cause
             causes = [replace(cause, done=event.at) if cause.number == number else cause for cause in causes]
         analysis = AnalysisData.of(event)
         for row in analysis.causes:
-            still_open = [(cause.why, cause.remedy, cause.owner) for cause in causes if cause.done is None]
+            same_workload = [cause for cause in causes if cause.workload == analysis.workload]
+            still_open = [(cause.why, cause.remedy, cause.owner) for cause in same_workload if cause.done is None]
             if (row.why, row.remedy, row.owner) not in still_open:
-                groups = tuple(analysis.groups)
-                causes.append(Cause(row.why, row.remedy, row.owner, event.run, len(causes) + 1, event.at, groups))
+                groups = (analysis.workload,) if analysis.workload else tuple(analysis.groups)
+                cause = Cause(row.why, row.remedy, row.owner, event.run, len(causes) + 1, event.at, groups)
+                causes.append(replace(cause, workload=analysis.workload))
     return causes
 
 
@@ -81,9 +84,14 @@ def read_causes(ledger: SqlLedger) -> CausesByRun:
     Raises:
         LedgerError: the ledger cannot be read.
     """
-    analysis_events = (*ledger.query(phase=Phase.ANALYSED), *ledger.with_key(f"{DONE}/"))
+    analysis_events = (*read_analyses(ledger), *ledger.with_key(f"{DONE}/"))
     by_run = group_by(analysis_events, lambda event: event.run)
     return {run: causes_in(sorted(events, key=lambda event: event.seq)) for run, events in by_run.items()}
+
+
+def causes_of(causes: CausesByRun, run: str, workload: str) -> tuple[Cause, ...]:
+    """Return the causes that users recorded for one workload's failure in a run."""
+    return tuple(cause for cause in causes.get(run, ()) if cause.explains(workload))
 
 
 def same_causes(causes: CausesByRun, since: datetime) -> Iterator[Recurrence]:
@@ -112,7 +120,7 @@ def same_failures(
     """
     # Every failed run has either been analysed or still blocks its groups, so no full scan is needed.
     failed_runs = {*causes, *(attempt.run for attempt in ledger.attempts(until) if attempt.stopped)} if causes else ()
-    failures = defaultdict[tuple[str, str], dict[str, datetime]](dict)
+    failures = defaultdict[tuple[str, str, str], dict[str, datetime]](dict)
     clusters = {intent.run: IntentData.of(intent).cluster for intent in ledger.read_runs(failed_runs, Phase.INTENDED)}
     for event in ledger.read_runs(failed_runs, Phase.JUDGED):
         data = OutcomeData.of(event)
@@ -121,11 +129,11 @@ def same_failures(
             own = () if data.only_callers_failed else data.unrecovered or [data.group or target_name(event)]
             for group in (*own, *data.failed_callers):
                 name = name_with_cluster(group, clusters.get(event.run, ""), cluster)
-                failures[name, kind].setdefault(event.run, event.at)
-    for (group, kind), times in failures.items():
-        *earlier, last = runs = [Occurrence(run, at, tuple(causes.get(run, ()))) for run, at in times.items()]
+                failures[name, group, kind].setdefault(event.run, event.at)
+    for (name, group, kind), times in failures.items():
+        *earlier, last = runs = [Occurrence(run, at, causes_of(causes, run, group)) for run, at in times.items()]
         if last.at >= since and any(cause.at <= last.at for run in earlier for cause in run.causes):
-            yield Recurrence("failure", f"{group} fails under {kind}", tuple(runs))
+            yield Recurrence("failure", f"{name} fails under {kind}", tuple(runs))
 
 
 def _comparable(text: str) -> str:

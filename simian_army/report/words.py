@@ -37,7 +37,7 @@ from simian_army.report.model import (
 )
 from simian_army.results.measurements import Sample
 from simian_army.results.model import is_incomplete_pass
-from simian_army.results.phrases import duration_text, name_list
+from simian_army.results.phrases import duration_text, name_list, short_names
 from simian_army.results.record import RAN_ITS_COURSE
 from simian_army.results.view import RunStage
 from simian_army.safety.identity import PLACES
@@ -269,7 +269,7 @@ def cause_rows(causes: Iterable[Cause]) -> Iterator[tuple[object, ...]]:
     """Yield each recorded cause's number, text, remedy, owner and state."""
     for cause in causes:
         remedy = (cause.remedy, cause.owner, remedy_state(cause)) if cause.remedy else ("none", "-", "recorded")
-        yield cause.number, cause.why, *remedy
+        yield cause.number, f"{short_names(cause.workload)}: {cause.why}" if cause.workload else cause.why, *remedy
 
 
 def open_remedy_rows(causes: Iterable[Cause]) -> Iterator[tuple[str, ...]]:

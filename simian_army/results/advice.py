@@ -22,14 +22,16 @@ def to_measure_callers() -> Advice:
     return Advice("Only callers that have opted in can be measured. To see what else they need, run", simian("check"))
 
 
-def to_record_cause(run: str, cause_code: str = "", *, is_inferred: bool = False) -> Advice:
-    """Return the command that records why a run failed, and so unblocks its workloads.
+def to_record_cause(run: str, cause_code: str = "", *, is_inferred: bool = False, target: str = "") -> Advice:
+    """Return the command that records why a run failed, and so unblocks its workloads, or only the ``target``.
 
     It names a cause by its code, because the cause's text may quote a tenant. An inferred cause stays a guess.
     """
     cause = "TEXT"
     if cause_code not in ("", CauseCode.UNKNOWN):
         cause = f"{'probably ' if is_inferred else ''}{cause_code.replace('-', ' ')}"
+    if target:
+        return Advice(RECORD_CAUSE, simian("analyse {} --target {} --cause {}", run, target, cause))
     return Advice(RECORD_CAUSE, simian("analyse {} --cause {}", run, cause))
 
 

@@ -1,30 +1,86 @@
-"""Track which of the faults' failures are open. Each outcome stores what it closed (see ``retests.py``)."""
+"""List each workload's failures, and track which are open. Each outcome stores what it closed (see ``retests.py``)."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
+from operator import attrgetter
 
 from msgspec import Struct, field
 
+from simian_army.core.analyses import WORKLOAD_ANALYSED, is_analysed
 from simian_army.core.backends import Ledger
+from simian_army.core.causes import CauseCode
+from simian_army.core.errors import UsageError
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.fault_evidence import WorkloadResult
+from simian_army.core.grouping import group_by
 from simian_army.core.kubernetes.pods import PodReport
 from simian_army.core.pass_criteria import Sign
 from simian_army.core.payloads.findings import WriteOffData
 from simian_army.core.payloads.game_days import DayStartData
 from simian_army.core.payloads.results import OutcomeData, SteadyStateData
+from simian_army.core.printed_commands import simian
 from simian_army.core.probe_limits import RequiredLimits
 from simian_army.core.reasons import Code
 from simian_army.core.retests import EarlierFailure
+from simian_army.core.subjects import is_other_cluster
+from simian_army.core.targets import is_called, parse_group
+from simian_army.core.text import join_first, quoted
 from simian_army.core.values import Value, replace
+from simian_army.ledger.latest_outcomes import find_latest_outcomes
+from simian_army.ledger.ledger import SqlLedger
+from simian_army.results.advice import RECORD_CAUSE, to_record_cause
+from simian_army.results.explanation import Explanation
 from simian_army.results.measurements import conclusion_of
+from simian_army.results.outcome_explanations import explain_block, explain_for_owner, explain_outcome
 from simian_army.results.outcomes import fault_id, outcome_kind, workload_results
+from simian_army.results.phrases import short_names, workload_names
 from simian_army.results.real_work import counter_name, failing_services, stalled_workers
 from simian_army.results.retests import owner_limits
 
 WRITTEN_OFF = "route-written-off"
 """The ``rule`` and key prefix of the FOUND event with which `simian analyse --write-off` writes off a route."""
+
+MOST_CHOICES = 10
+"""The most workloads that an error about ``--target`` lists."""
+
+
+class WorkloadFailure(Value):
+    """One workload's failure in one run, with only its own explanation and commands.
+
+    - ``workload``: its full name, such as ``shop/Deployment/web``. ``fault``: the kind of fault.
+    - ``explanation``: its ``next`` steps end with ``analyse_command`` until the failure ``is_analysed``.
+    - ``target``: the value for ``--target``; empty if the run has no other failure.
+    - ``is_open``: no retest or write-off has closed it, so the workload is *failing*. If False, the workload merely
+      awaits an analysis, as after a failed rollout or a failure that two runs shared.
+    """
+
+    workload: str
+    run: str
+    at: datetime
+    fault: str
+    explanation: Explanation
+    analyse_command: str
+    target: str = ""
+    is_analysed: bool = False
+    is_open: bool = False
+
+    @property
+    def name(self) -> str:
+        """The workload's short name, such as ``shop/web``."""
+        return short_names(self.workload)
+
+    @property
+    def cause(self) -> str:
+        """The recognised cause in a word or two, such as ``no room``; empty if there is none."""
+        code = self.explanation.cause_code
+        return "" if code == CauseCode.UNKNOWN else code.replace("-", " ")
+
+    @property
+    def retest_command(self) -> str:
+        """The command that can close the failure; empty unless it is open."""
+        return retest_command(self.run, self.target) if self.is_open else ""
 
 
 class OpenFailure(Value):
@@ -121,6 +177,80 @@ class FailureLog(Struct):
         )
 
 
+def read_failures(ledger: SqlLedger, now: datetime, cluster: str, *, embedded: bool) -> list[WorkloadFailure]:
+    """Return the failures that are open or await an analysis, oldest first. A workload has at most one for each run.
+
+    ``cluster`` and ``embedded`` select the results that ``coverage`` counts; see ``read_fault_results``.
+
+    Raises:
+        LedgerError: the ledger cannot be read.
+    """
+    blocks = [each for each in ledger.attempts(now) if each.stopped and not is_other_cluster(each.cluster, cluster)]
+    analyses = read_analyses(ledger)
+    if not (blocks or analyses):  # every failure has one or the other, and the search for retests is slow
+        return []
+
+    latest = find_latest_outcomes(ledger.database, embedded=embedded)
+    log = FailureLog.of(ledger, (judged for judged, intent in latest if not is_other_cluster(intent.cluster, cluster)))
+    still_open = {(failure.judged.run, failure.workload) for failure in log}
+    waiting = {(block.run, workload) for block in blocks for workload in block.to_analyse}
+    listed = still_open | waiting
+    failures = failures_in(ledger.read_runs({run for run, _ in listed}, Phase.JUDGED), analyses)
+    found = {key: replace(failure, is_open=key in still_open) for key, failure in failures.items() if key in listed}
+    for block in blocks:  # an event from a later release blocks its target without an outcome
+        workload = block.to_analyse[0]
+        if (block.run, workload) not in found:
+            explanation = explain_block(ledger, block)
+            command = to_record_cause(block.run).command
+            found[block.run, workload] = WorkloadFailure(
+                workload, block.run, block.at, block.kind, explanation, command
+            )
+    return sorted(found.values(), key=attrgetter("at", "workload"))
+
+
+def failures_in(
+    outcomes: Iterable[AuditEvent], analyses: Sequence[AuditEvent] = ()
+) -> dict[tuple[str, str], WorkloadFailure]:
+    """Return the failures in all outcomes of some runs, by run and workload. ``is_open`` is not set."""
+    failures = {}
+    for run, of_run in group_by(without_revised(outcomes), attrgetter("run")).items():
+        latest = {workload: judged for judged in of_run for workload in _failed_workloads(judged)}
+        targets = workload_names(latest) if len(latest) > 1 else {}
+        for workload, judged in latest.items():
+            failures[run, workload] = _explain(workload, judged, analyses, targets.get(workload, ""))
+    return failures
+
+
+def find_workload(name: str, workloads: Collection[str], run: str) -> str:
+    """Return the workload that ``--target`` names, among those that failed in a run.
+
+    Raises:
+        UsageError: the name matches none of them, or several.
+    """
+    if name in workloads:
+        return name
+    matches = [each for each in workloads if name == short_names(each) or is_called(name, parse_group(each))]
+    if len(matches) > 1:
+        raise UsageError(
+            f"--target {quoted(name)} is ambiguous; choose from: {join_first(sorted(matches), MOST_CHOICES)}"
+        )
+    if not matches:
+        choices = f"; choose from: {join_first(sorted(map(short_names, workloads)), MOST_CHOICES)}" if workloads else ""
+        raise UsageError(f"--target {quoted(name)} did not fail in run {run}{choices}")
+    return matches[0]
+
+
+def read_analyses(ledger: Ledger) -> list[AuditEvent]:
+    """Return all analyses, of whole runs and of single workloads, oldest first."""
+    analyses = (*ledger.query(phase=Phase.ANALYSED), *ledger.with_key(f"{WORKLOAD_ANALYSED}/"))
+    return sorted(analyses, key=attrgetter("seq"))
+
+
+def retest_command(run: str, target: str = "") -> str:
+    """Return the command that retests a run's open failures, or only that of the ``target``."""
+    return simian("inject --retest {} --target {}", run, target) if target else simian("inject --retest {}", run)
+
+
 def closing_runs(events: Sequence[AuditEvent], later_outcomes: Iterable[AuditEvent]) -> list[str]:
     """Return the runs whose outcomes closed the failures of the run with these events; empty if one is still open."""
     log = FailureLog([WriteOffData.of(event) for event in events if event.key.startswith(f"{WRITTEN_OFF}/")])
@@ -172,6 +302,26 @@ def read_game_day_file(ledger: Ledger, run: str) -> str:
     days = {event.run for event in _read_conclusions(ledger, run)} - {run}
     starts = (DayStartData.of(event) for day in sorted(days) for event in ledger.query(run=day, phase=Phase.GAMEDAY))
     return next((start.file for start in starts if start.file and not start.key), "")  # a GameDay object has a key
+
+
+def _explain(workload: str, judged: AuditEvent, analyses: Sequence[AuditEvent], target: str) -> WorkloadFailure:
+    data = OutcomeData.of(judged)
+    is_shared = len(_failed_workloads(judged)) > 1
+    explanation = explain_for_owner(judged, [workload]) if is_shared else explain_outcome(judged)
+
+    causes = (cause for cause in data.causes if (cause.workload, cause.code) == (workload, explanation.cause_code))
+    is_inferred = any(cause.is_inferred for cause in causes)
+    analysis = to_record_cause(judged.run, explanation.cause_code, is_inferred=is_inferred, target=target)
+    is_done = is_analysed(workload, judged, analyses)
+    steps = [step for step in explanation.next if step.text != RECORD_CAUSE]
+    explanation = replace(explanation, next=tuple(steps if is_done else [*steps, analysis]))
+    return WorkloadFailure(workload, judged.run, judged.at, data.fault, explanation, analysis.command, target, is_done)
+
+
+def _failed_workloads(judged: AuditEvent) -> list[str]:
+    """Return the workloads that an outcome failed or blocked."""
+    failed = (name for name, result in workload_results(judged).items() if result.result == "failed")
+    return list(dict.fromkeys((*OutcomeData.of(judged).to_analyse, *failed)))
 
 
 def _read_conclusions(ledger: Ledger, run: str) -> list[AuditEvent]:

@@ -17,7 +17,7 @@ from simian_army.core.namespaced_names import confine, confining_namespace
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.findings import FindingData
 from simian_army.core.subjects import is_other_cluster
-from simian_army.core.targets import KINDS_OF_GROUPS, LONGEST_NAME, NAMESPACE_PREFIXES, OPTED_IN, is_called
+from simian_army.core.targets import LONGEST_NAME, NAMESPACE_PREFIXES, OPTED_IN, is_called, parse_group
 from simian_army.core.text import one_line, suggest
 from simian_army.core.values import Value, replace
 from simian_army.ledger.ledger import SqlLedger
@@ -231,7 +231,7 @@ def _means(name: str, groups: Iterable[str], targets: Iterable[Target] = ()) -> 
     return any(
         is_called(name, target)
         or (target.scope and name in (each + target.scope for each in ("", *NAMESPACE_PREFIXES)))
-        for target in (*targets, *map(_as_target, _with_flagger_workloads(groups)))
+        for target in (*targets, *map(parse_group, _with_flagger_workloads(groups)))
     )
 
 
@@ -255,18 +255,8 @@ def _miswritten(name: str, groups: Iterable[str]) -> str:
     For example, an unset shell variable can produce ``shop/``. The guess is then the first workload in ``shop``.
     """
     *words, last = re.split("[ /]", name.lower())
-    targets = (each for each in map(_as_target, groups) if each.scope in words)
+    targets = (each for each in map(parse_group, groups) if each.scope in words)
     return next((f"{each.scope}/{each.name}" for each in targets if last in (each.name, "")), "")
-
-
-def _as_target(group: str) -> Target:
-    """Parse a workload name of the form ``scope/kind/name``, such as ``shop/Deployment/web``, into a ``Target``.
-
-    On Kubernetes, the scope is the namespace. On AWS, it is ``account/region``, and the name may also contain slashes.
-    """
-    *scope, kind, name = f"{'/' * (2 - group.count('/'))}{group}".split("/", 3)
-    short_kind = KINDS_OF_GROUPS.get(kind, kind.lower())
-    return Target("", short_kind, group, name, "/".join(scope), group, None, {})
 
 
 def _had_fault(ledger: SqlLedger, name: str, cluster: str, after: int) -> bool:
@@ -296,7 +286,7 @@ def _end_of(name: str) -> str:
 
 def _hint(name: str, groups: Iterable[str]) -> str:
     """Return a "did you mean" suffix for an error message, or just a full stop if no known name is similar."""
-    targets = [_as_target(group) for group in groups]
+    targets = [parse_group(group) for group in groups]
     names = {each for target in targets for each in (f"{target.scope}/{target.name}", target.scope)}
     similar = suggest(name.partition(" ")[2] or name, sorted(names), similarity=0.8)
     return f"; {similar}" if similar else "."

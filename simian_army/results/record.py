@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 
 from msgspec import Struct, field
 
+from simian_army.core.analyses import is_analysis
 from simian_army.core.events import ENDS, AuditEvent, Phase, target_name
 from simian_army.core.fault_evidence import FaultEvidence
 from simian_army.core.model import Json
@@ -244,7 +245,7 @@ class RunRecord(Struct):
       monitoring.
     - ``restarts``: each completed round of evictions from a caller of a latency fault.
     - ``notes``: the ignored annotations of its faults' workloads, and the parameters of a dry run.
-    - ``is_analysed``: true if a user has recorded why the run failed.
+    - ``analyses``: the events in which users recorded why the run, or one of its workloads, failed.
     """
 
     run: str = ""
@@ -269,7 +270,7 @@ class RunRecord(Struct):
     planned_tests: list[ResilienceReport] = field(default_factory=list)
     conclusions: list[Conclusion] = field(default_factory=list)
     restarts: list[RestartData] = field(default_factory=list)
-    is_analysed: bool = False
+    analyses: list[AuditEvent] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     last_measured: datetime | None = None
     last_event: datetime | None = None
@@ -346,7 +347,9 @@ class RunRecord(Struct):
         self.entry = event.entry or self.entry
         self.dry_run = event.dry_run
         self.last_event = event.at
-        if event.phase is Phase.FOUND:
+        if is_analysis(event):
+            self.analyses.append(event)
+        elif event.phase is Phase.FOUND:
             self.findings.append(event)
         elif event.phase is Phase.RESTARTED:
             self.restarts.append(RestartData.of(event))
@@ -372,8 +375,6 @@ class RunRecord(Struct):
             self.reports = self.reports or SummaryData.of(event).reports_only
         elif event.phase is Phase.MEASURED:
             self._add_measured(event)
-        elif event.phase is Phase.ANALYSED:
-            self.is_analysed = True
         elif event.phase is Phase.CONCLUDED:
             self.conclusions.append(conclusion_of(event.data))
         elif event.phase in (Phase.SKIPPED, Phase.FAILED):

@@ -9,13 +9,14 @@ from simian_army.core.causes import CauseCode
 from simian_army.core.events import AuditEvent, target_name
 from simian_army.core.payloads.findings import FindingData
 from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.printed_commands import current_destination
+from simian_army.core.printed_commands import current_destination, simian
 from simian_army.core.text import join_first
 from simian_army.core.values import replace
 from simian_army.results.advice import RECORD_CAUSE, TO_MEASURE
 from simian_army.results.callers import caller_notes, stranded_callers, traffic_caveats
 from simian_army.results.denials import NAMED, denials_text, explain_denial, findings_text, gaps_text
-from simian_army.results.explanation import Explanation
+from simian_army.results.explanation import Advice, Explanation
+from simian_army.results.failures import failures_in
 from simian_army.results.faults import fault_result
 from simian_army.results.measurements import JUDGE, Conclusion
 from simian_army.results.measuring_advice import advise_measuring
@@ -59,13 +60,23 @@ def run_result(run: RunRecord) -> Result:
     If any fault was injected, denials of other faults are noted, but do not affect the result.
     """
     found = _rollout_result(run, run.rollout) if run.rollout else _monkey_result(run)
-    if run.is_analysed:
-        steps = tuple(step for step in found.explanation.next if step.text != RECORD_CAUSE)
-        found = replace(found, explanation=replace(found.explanation, next=steps))
+    steps = [step for step in found.explanation.next if step.text != RECORD_CAUSE]
+    if len(steps) < len(found.explanation.next):
+        found = replace(found, explanation=replace(found.explanation, next=(*steps, *_analysis_steps(run))))
     found = found.with_notes(*run.notes)
     if waiver := run.fired.waiver:
         found = found.with_notes(waiver.note)
     return found.with_notes(gaps_text(run.gaps)) if run.gaps else found
+
+
+def _analysis_steps(run: RunRecord) -> list[Advice]:
+    """Return a command for each workload that awaits its analysis, or for the first few."""
+    outcomes = filter(None, (run.harm, *(fault.harm or fault.judged for fault in run.injected)))
+    waiting = [failure for failure in failures_in(outcomes, run.analyses).values() if not failure.is_analysed]
+    steps = [Advice(RECORD_CAUSE, failure.analyse_command) for failure in waiting[:NAMED]]
+    if len(waiting) > NAMED:
+        steps.append(Advice(f"To see all {len(waiting)} failures", simian("status")))
+    return steps
 
 
 def _monkey_result(run: RunRecord) -> Result:
@@ -181,8 +192,6 @@ def _explain_several(run: RunRecord, ranked: Sequence[Result]) -> Explanation:
     first = ranked[0].explanation
     outcomes = [fault.judgement for fault in run.injected]
     steps = dict.fromkeys(step for each in ranked if each.kind == ranked[0].kind for step in each.explanation.next)
-    analyses = [step for step in steps if step.text == RECORD_CAUSE]
-    ordered = [step for step in steps if step not in analyses] + analyses[:1]  # one analysis unblocks the whole run
     others = [each for each in ranked if each.explanation.headline != first.headline]
     count = len(run.injected)
 
@@ -208,7 +217,7 @@ def _explain_several(run: RunRecord, ranked: Sequence[Result]) -> Explanation:
         notes[:0] = [f"The run had {count} faults: {tally}.", *problems[:NAMED]]
         causes = (f"{each.explanation.headline} {each.explanation.cause}".strip() for each in others)
         explanation = replace(first, details=(*first.details, *dict.fromkeys(causes)))
-    return replace(explanation, next=tuple(ordered), notes=()).with_notes(*map(short_names, notes))
+    return replace(explanation, next=tuple(steps), notes=()).with_notes(*map(short_names, notes))
 
 
 def _users(run: RunRecord, found: Result, outcomes: Sequence[OutcomeData]) -> str:

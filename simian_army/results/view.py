@@ -10,6 +10,7 @@ from datetime import datetime
 from enum import StrEnum
 from functools import cached_property
 
+from simian_army.core.analyses import is_analysis
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.fields import NO_TIME
@@ -167,7 +168,7 @@ class RunView(Value, dict=True):
     @property
     def analysed_by(self) -> Sequence[str]:
         """The people who recorded why the run failed."""
-        analyses = (event for event in self.events if event.phase is Phase.ANALYSED)
+        analyses = filter(is_analysis, self.events)
         return list(dict.fromkeys(AnalysisData.of(event).author or event.actor for event in analyses))
 
     @cached_property

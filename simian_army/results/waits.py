@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 from typing import Any, Literal, TypeAlias
 
+from simian_army.core.analyses import is_analysed
 from simian_army.core.events import AuditEvent, HeldFault, Phase, target_name
 from simian_army.core.model import Target
 from simian_army.core.origin import cluster_of
@@ -16,6 +17,8 @@ from simian_army.core.subjects import is_other_cluster
 from simian_army.core.times import format_time
 from simian_army.core.values import Value, replace
 from simian_army.ledger.ledger import SqlLedger
+from simian_army.results.advice import to_record_cause
+from simian_army.results.failures import failures_in, read_analyses
 from simian_army.results.record import read_record
 
 State: TypeAlias = Literal["held", "stuck", "recorded", "recovering", "unchecked", "failed"]
@@ -55,7 +58,8 @@ class ReleaseWait(Value):
 
     The meaning of ``time`` depends on ``state``. For an active fault, it is the fault's deadline. If recovery has not
     been observed, it is the deadline for recovery. For a failure, it is when the failure occurred.
-    ``blocks_target`` is False if only the target's callers failed.
+    ``blocks_target`` is False if the failure is another workload's, such as a caller's. ``analyse_target`` is the value
+    for ``--target``, if the run has several failures.
     """
 
     state: State
@@ -66,6 +70,7 @@ class ReleaseWait(Value):
     time: datetime
     detail: str = ""
     blocks_target: bool = True
+    analyse_target: str = ""
 
     @property
     def reason(self) -> str:
@@ -82,6 +87,8 @@ class ReleaseWait(Value):
     @property
     def command(self) -> str:
         """The suggested command for unblocking the release, or ``simian status`` if the user just has to wait."""
+        if self.analyse_target:
+            return to_record_cause(self.run, target=self.analyse_target).command
         return simian(NEXT_STEPS[self.state][1], self.run)
 
     def as_json(self) -> dict[str, Any]:
@@ -153,12 +160,14 @@ def _recovering(
     """
     runs = {intent.run for intent, _ in faults}
     judged = {(event.run, event.target) for event in ledger.read_runs(runs, Phase.JUDGED)}
-    analysed = {event.run for event in ledger.read_runs(runs, Phase.ANALYSED)}
+    analyses = read_analyses(ledger) if faults else []
     for intent, end in faults:
         (fault,) = read_record([intent]).faults.values()
         limit = (end.at if end else fault.deadline) + fault.outcome_limit
-        if (intent.run, intent.target) not in judged and (now <= limit or intent.run not in analysed):
-            groups = _distinct(fault.group, *IntentData.of(intent).reached)
+        groups = _distinct(fault.group, *IntentData.of(intent).reached)
+        waiting = [name for name in groups or [fault.name] if now <= limit or not is_analysed(name, intent, analyses)]
+        if waiting and (intent.run, intent.target) not in judged:
+            groups = tuple(name for name in groups if name in waiting)
             yield replace(_wait("recovering" if now <= limit else "unchecked", intent), groups=groups, time=limit)
 
 
@@ -169,13 +178,21 @@ def _failed(ledger: SqlLedger, now: datetime) -> Iterator[ReleaseWait]:
     failures, such as a failed probe, cannot be traced to one workload, so they block every workload that the fault
     affected. If only callers failed, only they are blocked.
     """
-    for attempt in ledger.attempts(now):
-        if stop := attempt.stopped:
-            others = stop.groups if stop.code in (Code.NOT_RECOVERED, Code.POD_CRASHED) else attempt.groups
-            target = _target(attempt.target, attempt.name or attempt.target, attempt.scope)
-            groups = attempt.blocked if stop.only_callers_failed else _distinct(attempt.group, *others, *stop.callers)
+    blocks = [(attempt, attempt.stopped) for attempt in ledger.attempts(now) if attempt.stopped]
+    failures = failures_in(ledger.read_runs({attempt.run for attempt, _ in blocks}, Phase.JUDGED))
+    for attempt, stop in blocks:
+        others = stop.groups if stop.code in (Code.NOT_RECOVERED, Code.POD_CRASHED) else attempt.groups
+        reached = attempt.blocked if stop.only_callers_failed else _distinct(attempt.group, *others, *stop.callers)
+        bystanders = [name for name in reached if name not in (*attempt.to_analyse, *stop.analysed)]
+        target = _target(attempt.target, attempt.name or attempt.target, attempt.scope)
+        for workload in attempt.to_analyse:
+            groups = _distinct(workload if workload != attempt.name else "", *bystanders)
             wait = ReleaseWait("failed", attempt.run, attempt.kind, target, groups, stop.since, stop.outcome)
-            yield replace(wait, blocks_target=not stop.only_callers_failed)
+            blocks_target = not stop.only_callers_failed and attempt.group in ("", *groups)
+            failure = failures.get((attempt.run, workload))
+            if failure and failure.target:
+                wait = replace(wait, detail=failure.explanation.headline, analyse_target=failure.target)
+            yield replace(wait, blocks_target=blocks_target)
 
 
 def _target(target_id: str, full_name: str, scope: str) -> Target:

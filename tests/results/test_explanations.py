@@ -109,7 +109,7 @@ def test_worst_of_several_faults_leads():
 
 def test_analysed_run_does_not_ask_for_an_analysis():
     run = run_of(late())
-    run.is_analysed = True
+    run.add(replace(late(), phase=Phase.ANALYSED))
     assert list(run_result(run).explanation.next) == advice_for(NO_IMAGE)
 
 

@@ -118,6 +118,18 @@ class OutcomeData(EventData):
         return [name for name, workload in self.results.items() if workload.felt]
 
     @property
+    def to_analyse(self) -> tuple[str, ...]:
+        """The workloads that need an analysis. A target that merely harmed others, such as a node, needs none."""
+        if self.outcome != "bad":
+            return ()
+        target = self.group or self.target.name
+        failed = [name for name, workload in self.results.items() if workload.result == "failed"]
+        names: Sequence[str] = (*failed, *self.failed_callers, *self.unrecovered)
+        if not (failed or self.only_callers_failed):
+            names = (target, *names)
+        return tuple(dict.fromkeys(filter(None, names)))
+
+    @property
     def tested_nothing(self) -> bool:
         """True if the outcome is clean, although no workload passed. Earlier releases stored no ``results``."""
         has_passed = any(workload.result == "passed" for workload in self.results.values())
@@ -182,14 +194,17 @@ class CauseRow(Payload):
 
 
 class AnalysisData(EventData):
-    """The payload of an ANALYSED event, which records why a run failed.
+    """The payload of an event that records why a run failed; see ``core/analyses.py``.
 
-    ``groups`` lists the workloads that were blocked from receiving new faults after the failure.
+    ``groups`` lists the workloads that the analysis unblocked. If ``workload`` is set, the causes are only its own.
     """
 
     author: str = text("author")
     causes: Sequence[CauseRow] = rows("whys", CauseRow)
     groups: Sequence[str] = texts("lines")
+    workload: str = text("workload", optional=True)
+    rule: str = text("rule", optional=True)
+    severity: str = text("severity", optional=True)
     detail: str = text("detail")
 
 

@@ -19,7 +19,14 @@ from simian_army.core.retests import EarlierFailure, RetestEvidence
 from simian_army.core.subjects import is_other_cluster
 from simian_army.core.values import replace
 from simian_army.measuring.run_measurements import MeasureContext
-from simian_army.results.failures import FailureLog, OpenFailure, dependency_of, read_broken_probes, without_revised
+from simian_army.results.failures import (
+    FailureLog,
+    OpenFailure,
+    dependency_of,
+    read_analyses,
+    read_broken_probes,
+    without_revised,
+)
 from simian_army.results.outcomes import outcome_kind, workload_results
 from simian_army.results.retests import FaultExperiment, describe_shortfall
 
@@ -79,7 +86,7 @@ def read_fault(ledger: Ledger, run: str, target: str, workload: str, role: Role)
 def _read_failed_outcomes(context: MeasureContext, run: str, fault: Fault) -> list[AuditEvent]:
     """Return the failed outcomes of other runs. Each run was analysed or still blocks, so this needs no full scan."""
     ledger = context.ledger
-    runs = {event.run for event in ledger.query(phase=Phase.ANALYSED)}
+    runs = {event.run for event in read_analyses(ledger)}
     runs.update(attempt.run for attempt in ledger.attempts(context.clock.now()) if attempt.stopped)
     runs.discard(run)
     outcomes = without_revised(ledger.read_runs(runs, Phase.JUDGED)) if runs else ()

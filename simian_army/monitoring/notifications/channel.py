@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from msgspec import Struct, field
 
+from simian_army.core.analyses import is_analysis
 from simian_army.core.clock import Clock
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.log import warn
@@ -124,6 +125,8 @@ class Notifications(Value):
         was_sent = event.phase is Phase.ANNOUNCED  # by `tell`
         if is_uneventful or was_sent or is_request_note(event):
             return
+        if is_analysis(event):
+            event = replace(event, phase=Phase.ANALYSED)
         for subscription in self.subscriptions:
             if notice := subscription.notice_for(event, self.fleet):
                 subscription.channel.put(notice)

@@ -17,7 +17,7 @@ from simian_army.core.payloads.base import AnyData, EventData
 from simian_army.core.payloads.faults import EndData, PendingData
 from simian_army.core.payloads.findings import ChangeData, FindingData
 from simian_army.core.payloads.fleet import ComparisonData
-from simian_army.core.payloads.results import CaseRow, OutcomeData
+from simian_army.core.payloads.results import AnalysisData, CaseRow, OutcomeData
 from simian_army.core.payloads.runs import AnnouncedWorkloadRow, AnnouncementData
 from simian_army.core.printed_commands import config_option, with_plugin
 from simian_army.core.protocols import Notice
@@ -49,7 +49,7 @@ NEXT_STEPS = {
     ),
     Phase.PENDING: "approve the fault with `{approve}`. To list all pending approvals, run `simian status{config}`.",
     Phase.ANALYSED: (
-        "this run no longer blocks faults or releases. `simian audit --run {run}{config}` shows the analysis."
+        "this failure no longer blocks faults or releases. `simian audit --run {run}{config}` shows the analysis."
     ),
     Phase.CHANGED: "run `simian conform{config}` to list all findings and the commands to fix them.",
     Phase.HALTED: (
@@ -171,7 +171,9 @@ def _headline(event: AuditEvent) -> str:
         case Phase.HALTED | Phase.RESUMED:
             return f"{data.scope or 'the fleet'} was {event.phase} by {_author(event)}"
         case Phase.ANALYSED | Phase.APPROVED:
-            return f"run {event.run} was {event.phase} by {_author(event)}"
+            workload = AnalysisData.of(event).workload
+            subject = f"the failure of {workload} in run" if workload else "run"
+            return f"{subject} {event.run} was {event.phase} by {_author(event)}"
         case Phase.FOUND | Phase.CHANGED:
             return _finding_headline(event, target)
     later = (
