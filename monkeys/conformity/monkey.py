@@ -104,8 +104,8 @@ class ConformityMonkey:
         own = rules_of_configuration(validations, known)
         self.rules = (*(rule for rule in available if rule.name in selected), *own)
         self._user_chose_rules = rules is not None
-        self.known = frozenset((*known, *(rule.name for rule in own)))
-        self.exemptions = exemptions_of_configuration(exemptions, self.known)
+        self.rule_names = frozenset((*known, *(rule.name for rule in own)))
+        self.exemptions = exemptions_of_configuration(exemptions, self.rule_names)
 
     @staticmethod
     def built_in() -> Sequence[Rule]:
@@ -197,7 +197,7 @@ class ConformityMonkey:
         return check
 
     def _check(self, target: Target) -> Iterator[Finding]:
-        own_exemptions, mistakes = exemptions_on(target, (*self.known, *WEAKNESS_IDS))
+        own_exemptions, mistakes = exemptions_on(target, (*self.rule_names, *WEAKNESS_IDS))
         findings = [*self._apply_rules(target)]
         if any(finding.rule == BLOCKED_DRAIN for finding in findings):  # the guards would deny the suggested fault
             findings = [finding for finding in findings if finding.state != "prove"]

@@ -60,7 +60,9 @@ def report_proof(rule: Rule, target: Target) -> Finding | None:
     if failure:
         victim = "a caller" if failure.outcome == "inconclusive" else "the workload"
         detail = f"{victim} did not survive {loss}: {describe_fault(failure)}{describe_last_retest(failure)}"
-    elif proof:
+        return Finding(MONKEY, target, rule.name, "info", detail, "prove", simian("report {}", failure.run))
+
+    if proof:
         lost = counted(proof.lost, "request")
         detail = f"the workload's pods recovered from {loss} ({describe_fault(proof)}), but {lost} failed"
     elif passes:

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from enum import StrEnum
 from itertools import groupby
@@ -26,31 +25,23 @@ from simian_army.core.fault_events import finding_data
 from simian_army.core.model import Finding, Target
 from simian_army.core.plugins import CONFORMITY
 from simian_army.core.printed_commands import Destination, set_destination, simian
-from simian_army.core.targets import FILE, LINE, LINES, file_lines_of, is_called
-from simian_army.core.text import join_first
+from simian_army.core.resilience.weakness_ids import WEAKNESS_IDS
+from simian_army.core.targets import FILE, LINE, LINES, file_lines_of, is_called, owners_of
+from simian_army.core.text import join_first, quoted, suggest_or_list
 from simian_army.core.threads import in_background
 from simian_army.core.values import replace
 from simian_army.engine.conformity.findings import KUBERNETES, Findings, check_manifests, check_platforms
-from simian_army.monkeys.conformity.monkey import REASONS
-from simian_army.report.coverage import untested_text
+from simian_army.engine.conformity.pod_monkeys import POD_LABELS, pod_of
 from simian_army.report.findings.gitlab import write_code_quality
 from simian_army.report.findings.sarif import write_sarif
 from simian_army.report.junit import write_findings
-from simian_army.results.denials import STATES, unchanged_texts
 from simian_army.terminal import output
 from simian_army.terminal.events import print_finding
-from simian_army.terminal.options import DEFAULT_CONFIG, AsJson, ConfigFile, Namespace, in_namespace
+from simian_army.terminal.findings import print_findings_summary, rank, reasons, target_names, totals_text
+from simian_army.terminal.options import DEFAULT_CONFIG, AsJson, ConfigFile, Namespace, Owner, in_namespace
 
-SEVERITIES = ("error", "warning", "info")
-COLORS = {"error": "red", "warning": "yellow", "info": "cyan"}
 FEW = 2
-"""The maximum number of targets for which findings are grouped by target.
-
-If there are more targets, the findings are grouped by rule.
-"""
-NAMED = 8
-"""The maximum number of targets to list under each rule. Any others are summarised as a count."""
-
+"""The most targets whose findings are printed in full, with their fixes. Those of more are summarised."""
 
 NO_FILE = (
     "the GitHub and GitLab formats require file paths, so they cannot be used when reading from a cluster or "
@@ -88,6 +79,9 @@ def conform(
             "-f", "--filename", metavar="PATH", help="Check manifests in this file or directory; use - for stdin."
         ),
     ] = None,
+    rule: Annotated[str, typer.Option("--rule", metavar="NAME", help="List the findings of this rule only.")] = "",
+    owner: Owner = None,
+    verbose: Annotated[bool, typer.Option("--verbose", help="Show every finding with its fix.")] = False,
     fail_on: Annotated[
         Severity | None, typer.Option("--fail-on", help="Exit with code 1 on findings of this severity or higher.")
     ] = None,
@@ -106,32 +100,71 @@ def conform(
 ) -> int:
     """Find workloads that would not survive a fault, and suggest fixes. Read-only, so no opt-in is needed."""
     name = in_namespace(target, namespace)
-    found, mistakes = _check_files(files, config, namespace) if files else (_check_platforms(config, name), None)
-    again = "".join(f" -f {quote(path)}" for path in files or ())
-    if name:
-        checked = [target for target in found.checked if _is_meant(name, target)]
-        # a namespace is not among the checked targets, but it can still have findings
-        findings = [finding for finding in found.findings if _is_meant(name, finding.target)]
-        unchecked = [owner for owner in found.unchecked if _is_owner_meant(name, owner)]
-        if not checked and not findings and not unchecked:
-            raise UsageError(
-                f"{name} is not among the checked targets; run `{simian(f'conform{again}')}` to check all targets"
-            )
-        found = replace(found, checked=checked, findings=findings, unchecked=unchecked)
     form = Form.JSON if as_json else form or ENDINGS.get(file.suffix.lower() if file else "", Form.TABLE)
+    if files:
+        found, mistakes = _check_files(files, config, namespace)
+    else:
+        found = _check_platforms(config, with_coverage=form is Form.JSON and not name)
+        mistakes = None
+    again = "".join(f" -f {quote(path)}" for path in files or ())
+    found = _only_rule(_only_owner(_only_target(found, name, again), owner), rule)
+    if files and namespace:
+        again += f" -n {quote(namespace)}"
+    if owner:
+        again += f" --owner {quote(owner)}"
+
     if file:
         output.save(file, _text(found, form))
-        output.note(f"{_summary(found)}; {file} has the details")
+        output.note(f"{totals_text(found.findings, len(found.checked))}; {file} has the details")
     elif form is Form.TABLE:
-        _print(found, f"{again} -n {quote(namespace)}" if files and namespace else again)
+        _print(found, again, rule, verbose=verbose)
     else:
         output.document(_text(found, form))
     if found.unchecked and form is not Form.JSON:
         output.note(_unchecked_text(found.unchecked))
     if mistakes:
         raise mistakes
-    worst = SEVERITIES[: SEVERITIES.index(fail_on) + 1] if fail_on else ()
-    return int(any(finding.severity in worst for finding in found.findings))
+    failing = {Severity.ERROR, fail_on} if fail_on else set()
+    return int(any(finding.severity in failing for finding in found.findings))
+
+
+def _only_target(found: Findings, name: str, again: str) -> Findings:
+    if not name:
+        return found
+    checked = [target for target in found.checked if _is_meant(name, target)]
+    # a namespace is not among the checked targets, but it can still have findings
+    findings = [finding for finding in found.findings if _is_meant(name, finding.target)]
+    unchecked = [owner for owner in found.unchecked if _is_owner_meant(name, owner)]
+    if not checked and not findings and not unchecked:
+        raise UsageError(
+            f"{name} is not among the checked targets; run `{simian(f'conform{again}')}` to check all targets"
+        )
+    return replace(found, checked=checked, findings=findings, unchecked=unchecked)
+
+
+def _only_owner(found: Findings, owner: str | None) -> Findings:
+    if owner is None:
+        return found
+    checked = [target for target in found.checked if owner in _owners(target)]
+    if not checked and not found.gaps:
+        known = {name for target in found.checked for name in _owners(target)}
+        raise UsageError(f"--owner {quoted(owner)} matches no workload; {suggest_or_list(owner, sorted(known))}")
+    findings = [finding for finding in found.findings if owner in _owners(finding.target)]
+    return replace(found, checked=checked, findings=findings, coverage=found.coverage and found.coverage.only(owner))
+
+
+def _owners(target: Target) -> Sequence[str]:
+    """Return the owners that `simian coverage` shows, which may be named in a workload's pod template."""
+    return owners_of(pod_of(target) if POD_LABELS in target.facts else target)
+
+
+def _only_rule(found: Findings, rule: str) -> Findings:
+    if not rule:
+        return found
+    known = {*reasons(found.findings), *found.rules, *WEAKNESS_IDS}
+    if rule not in known:
+        raise UsageError(f"--rule {quoted(rule)} is not a known rule; {suggest_or_list(rule, sorted(known))}")
+    return replace(found, findings=[finding for finding in found.findings if finding.rule == rule])
 
 
 def _is_meant(name: str, target: Target) -> bool:
@@ -146,21 +179,18 @@ def _is_owner_meant(name: str, owner: str) -> bool:
 def _unchecked_text(owners: Sequence[str]) -> str:
     parts = [owner.split("/", 2) for owner in owners]
     names = sorted(f"{kind} {scope}/{name}" for scope, kind, name in parts)
-    return f"not checked for replicas, probes or placement (unsupported kind): {join_first(names, NAMED)}"
+    return f"not checked for replicas, probes or placement (unsupported kind): {join_first(names, output.MAX_ROWS)}"
 
 
-def _check_platforms(config: Path, name: str) -> Findings:
-    """Check all targets on the configured platforms against the conformity rules, and return the findings.
-
-    The result also includes the fleet's test coverage, unless the user asked about a single target (``name``).
-    """
+def _check_platforms(config: Path, *, with_coverage: bool) -> Findings:
+    """Check all targets on the configured platforms against the conformity rules, and return the findings."""
     with (
         open_context(read_config_for_reading(config)) as context,
         output.working("reading the targets ..."),
         build_fleet(context) as fleet,
     ):
         # The API server takes a while to filter all pods, so let the two searches overlap.
-        coverage = in_background(lambda: None if name else read_coverage(fleet))
+        coverage = in_background(lambda: read_coverage(fleet) if with_coverage else None)
         try:
             found = check_platforms(fleet.engine_context, fleet.platforms)
             found = replace(found, findings=[*found.findings, *find_weaknesses(fleet.engine_context, fleet.platforms)])
@@ -189,7 +219,7 @@ def _text(found: Findings, form: Form) -> str:
         to_fix = [finding for finding in found.findings if finding.state == "fix"]
         if any(file_lines_of(finding.target) is None for finding in to_fix):
             output.note(NO_FILE)
-        return write_sarif(to_fix, _reasons(to_fix)) if form is Form.SARIF else write_code_quality(to_fix)
+        return write_sarif(to_fix, reasons(to_fix)) if form is Form.SARIF else write_code_quality(to_fix)
     if form is Form.JUNIT:
         return write_findings("conformity", found.checked, found.findings, SystemClock().now())
     if form is Form.TABLE:
@@ -212,34 +242,33 @@ def _place(finding: Finding) -> dict[str, object]:
     return {FILE: facts[FILE], LINE: (facts.get(LINES) or [facts[LINE]])[0]} if FILE in facts else {}
 
 
-def _print(found: Findings, again: str) -> None:
-    """Print the findings as text.
-
-    ``again`` holds the ``-f`` and ``-n`` options that the user passed. They are appended to the suggested command, so
-    that it checks the same manifests.
-    """
-    findings = sorted(found.findings, key=lambda finding: SEVERITIES.index(finding.severity))
-    names = {_title(finding) for finding in findings}
-    if len(names) <= FEW:
+def _print(found: Findings, again: str, rule: str, *, verbose: bool) -> None:
+    """Print the findings as text. ``again`` has the user's options that a suggested command must repeat."""
+    findings = sorted(found.findings, key=rank)
+    is_short = verbose or len({_title(finding) for finding in findings}) <= FEW
+    if is_short or rule:
+        output.say(totals_text(findings, len(found.checked)), "bold")
+    if is_short:
         _print_targets(findings)
+    elif rule:
+        _print_rule(rule, [finding for finding in findings if finding.state in ("fix", "exempt")], again)
     else:
-        _print_rules(findings)
+        print_findings_summary(findings, len(found.checked), options=again)
     for gap in found.gaps:
         output.note(f"not read: {gap}")
-    if found.coverage and found.coverage.workloads:
-        output.say(f"{found.coverage.summary}. {untested_text(found.coverage)}".strip())
-    output.say(_summary(found))
-    if len(names) > FEW:
-        output.say(f"run `{simian(f'conform TARGET{again}')}` to see how to fix a specific target")
 
 
-def _summary(found: Findings) -> str:
-    findings = found.findings
-    if not found.checked and not findings:
-        return "0 targets checked"
-    counts = [output.count(sum(f.severity == severity for f in findings), severity) for severity in SEVERITIES[:2]]
-    counts += unchanged_texts(Counter(STATES.get(finding.state, "") for finding in findings))
-    return f"{output.count(len(found.checked), 'target')} checked: {', '.join(counts)}"
+def _print_rule(rule: str, findings: Sequence[Finding], again: str) -> None:
+    if not findings:
+        return
+    names = target_names(findings)
+    rows = []
+    for finding in findings:
+        problem = finding.problem if finding.state == "fix" else f"exempt: {finding.problem}"
+        rows.append((names[finding.target.id], ", ".join(_owners(finding.target)) or "-", problem))
+    output.say(reasons(findings)[rule])
+    output.table(("TARGET", "OWNER", "PROBLEM"), sorted(rows))
+    output.say(f"To see the fixes: {simian(f'conform --rule {quote(rule)} --verbose{again}')}")
 
 
 def _print_targets(findings: Sequence[Finding]) -> None:
@@ -256,30 +285,3 @@ def _title(finding: Finding) -> str:
     """Return the target's name, followed by its file and line if it comes from a manifest."""
     facts = finding.target.facts
     return f"{finding.target} ({facts[FILE]}:{facts[LINE]})" if FILE in facts else str(finding.target)
-
-
-def _print_rules(findings: Sequence[Finding]) -> None:
-    to_fix = [finding for finding in findings if finding.state == "fix"]
-    reasons = _reasons(to_fix)
-    for (_, rule), group in groupby(sorted(to_fix, key=_rule_key), _rule_key):
-        same_rule = list(group)
-        severity = same_rule[0].severity
-        output.say(f"{severity} {rule}: {reasons[rule]}", COLORS[severity])
-        names = sorted({_short_name(finding.target) for finding in same_rule})
-        output.say(f"    {len(names)}: {join_first(names, NAMED)}")
-
-
-def _short_name(target: Target) -> str:
-    return f"namespace {target.name}" if target.kind == "namespace" else f"{target.scope}/{target.name}"
-
-
-def _reasons(findings: Sequence[Finding]) -> Mapping[str, str]:
-    """Map each rule's name to an explanation of why the rule matters.
-
-    A custom rule has no explanation, so the message of the rule's first finding is used instead.
-    """
-    return {finding.rule: finding.detail for finding in reversed(findings)} | REASONS
-
-
-def _rule_key(finding: Finding) -> tuple[int, str]:
-    return SEVERITIES.index(finding.severity), finding.rule

@@ -26,7 +26,7 @@ from simian_army.results.model import EXIT_CODES
 from simian_army.results.resilience import self_reports
 from simian_army.terminal import output
 from simian_army.terminal.fleets import FleetResult, config_files, for_each_fleet, is_several
-from simian_army.terminal.options import DEFAULT_CONFIGS, AsJson, ConfigFiles, Namespace, as_paths
+from simian_army.terminal.options import DEFAULT_CONFIGS, AsJson, ConfigFiles, Namespace, Owner, as_paths
 from simian_army.terminal.personal import KubeContext, config_paths
 
 HTML = (".html", ".htm")
@@ -38,12 +38,7 @@ MIN_TABLE_WIDTH = 120
 
 def coverage(
     *,
-    owner: Annotated[
-        str | None,
-        typer.Option(
-            "--owner", metavar="NAME", help="Show only workloads whose simian-army/owner label has this value."
-        ),
-    ] = None,
+    owner: Owner = None,
     namespace: Namespace = None,
     dependency: Annotated[
         str | None,

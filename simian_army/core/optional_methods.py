@@ -135,6 +135,11 @@ def needs_of(monkey: _HasNeeds, platform: str) -> Needs:
     return monkey.needs_on(platform) if isinstance(monkey, NeedsByPlatform) else monkey.needs
 
 
+def rule_names_of(monkey: object) -> Collection[str]:
+    """Return the names of a read-only monkey's rules, if it declares them."""
+    return getattr(monkey, "rule_names", ())
+
+
 def optional_kinds_of(monkey: object, platform: str, affected: Collection[str]) -> tuple[str, ...]:
     """Return any extra kinds of resource that a read-only monkey needs to inspect.
 

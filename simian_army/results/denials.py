@@ -13,7 +13,7 @@ from simian_army.core.events import Phase
 from simian_army.core.payloads.runs import IneligibleRow, SummaryData
 from simian_army.core.printed_commands import simian
 from simian_army.core.reasons import Reason
-from simian_army.core.text import join_first
+from simian_army.core.text import counted, join_first
 from simian_army.core.values import replace
 from simian_army.core.waivers import needed_waivers
 from simian_army.results.advice import to_allow
@@ -27,11 +27,11 @@ NAMED = 3
 GAPS_NAMED = 20
 """The maximum number of names in a message that lists unreadable namespaces, regions or servers."""
 
-STATES: Mapping[str, str] = {"prove": "untested", "proved": "proved", "exempt": "exempt"}
+STATES: Mapping[str, str] = {"prove": "unproven", "proved": "proved", "exempt": "exempt"}
 """Maps a finding's state to its display label, for the states that do not count as problems.
 
-``prove`` means that the target has yet to be tested with a fault, ``proved`` that it passed that test, and ``exempt``
-that its owner has accepted the finding.
+``prove`` means that the target has yet to survive a measured fault, ``proved`` that it has, and ``exempt`` that its
+owner has accepted the finding.
 """
 
 
@@ -171,19 +171,7 @@ def _selects_none(run: RunRecord) -> bool:
 
 
 def findings_text(states: Iterable[str]) -> str:
-    """Summarise findings as text such as ``2 problems, 1 untested``, given each finding's state.
-
-    Any state that is not in ``STATES``, including an empty one, counts as a problem.
-    """
+    """Count findings by their states, as in ``2 problems, 1 exempt``. Any state outside ``STATES`` is a problem."""
     counts = Counter(STATES.get(state, "") for state in states)
-    problems = f"{counts[''] or 'no'} problem{'' if counts[''] == 1 else 's'}"
-    return ", ".join([problems, *unchanged_texts(counts)])
-
-
-def unchanged_texts(counts: Mapping[str, int]) -> list[str]:
-    """Format the counts of untested, proved and exempt findings, as in ``["1 untested", "2 exempt"]``.
-
-    These findings are not problems: "proved" means that the workload withstood a relevant fault.
-    Counts of zero are omitted.
-    """
-    return [f"{counts[word]} {word}" for word in STATES.values() if counts.get(word)]
+    problems = counted(counts[""], "problem") if counts[""] else "no problems"
+    return f"{problems}, {counts['exempt']} exempt" if counts["exempt"] else problems

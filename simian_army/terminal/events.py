@@ -156,7 +156,7 @@ def print_finding(finding: Finding, explained: set[str] | None = None) -> None:
 
     word = STATES.get(finding.state, finding.severity)
     print_row(
-        word, f"{finding.rule}: {detail}", {"error": "red", "untested": "cyan", "proved": "green"}.get(word, "yellow")
+        word, f"{finding.rule}: {detail}", {"error": "red", "unproven": "cyan", "proved": "green"}.get(word, "yellow")
     )
 
 

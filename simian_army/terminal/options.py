@@ -86,6 +86,10 @@ def _expect_name(namespace: str | None) -> str | None:
     return namespace and namespace.removeprefix("=")  # kubectl accepts -n=shop, but our parser keeps the =
 
 
+Owner = Annotated[
+    str | None,
+    typer.Option("--owner", metavar="NAME", help="Show only workloads whose simian-army/owner label has this value."),
+]
 Namespace = Annotated[
     str | None,
     typer.Option(

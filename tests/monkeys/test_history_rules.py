@@ -91,9 +91,10 @@ def test_only_a_fault_proves_that_a_workload_survives_the_loss_of_a_pod() -> Non
     to_prove = [("prove", EVICT, "")]
     assert states() == states(fault(1, "inconclusive")) == states(fault(1, kind="cpu-hog")) == to_prove
     assert states(fault(1)) == states(fault(1, kind="node-drain")) == [("proved", "", "run1")]
-    assert states(fault(1, "bad"), fault(2)) == to_prove
+    assert states(fault(1, "bad"), fault(2)) == [("prove", "simian report run1", "")]
     unmeasured = PastFault("pod-evict", "run0", 0, "clean", 9)
-    assert states(unmeasured) == states(unmeasured, fault(1, "bad"), fault(2)) == to_prove
+    assert states(unmeasured) == to_prove
+    assert states(unmeasured, fault(1, "bad"), fault(2)) == [("prove", "simian report run1", "")]
     assert states(unmeasured, fault(1)) == [("proved", "", "run1")]
     assert states(commands={}) == [("prove", SUGGEST, "")]
     assert states(opted_in=False) == []

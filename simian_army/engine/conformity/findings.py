@@ -9,7 +9,7 @@ from typing import Any
 
 from simian_army.core.kubernetes.workload_facts import OWNER_PODS
 from simian_army.core.model import Finding, Selector, Target
-from simian_army.core.optional_methods import needs_of, optional_kinds_of
+from simian_army.core.optional_methods import needs_of, optional_kinds_of, rule_names_of
 from simian_army.core.plugins import CONFORMITY, pick
 from simian_army.core.protocols import ConfiguredMonkey, Monkey, Platform
 from simian_army.core.targets import FILE, LINE, LINES, is_whole_group
@@ -27,7 +27,7 @@ class Findings(Value):
     """The result of a conformity check.
 
     ``gaps`` has an error for each namespace or region that could not be read. ``unchecked`` names the owners of pods
-    that the workload rules do not cover, such as ``shop/Cluster/db``.
+    that the workload rules do not cover, such as ``shop/Cluster/db``. ``rules`` names the monkeys' rules.
     """
 
     checked: Sequence[Target]
@@ -35,6 +35,7 @@ class Findings(Value):
     gaps: Sequence[str] = ()
     coverage: Coverage | None = None
     unchecked: Sequence[str] = ()
+    rules: Collection[str] = ()
 
 
 def check_platforms(context: EngineContext, platforms: Mapping[str, Platform]) -> Findings:
@@ -65,7 +66,9 @@ def check_platforms(context: EngineContext, platforms: Mapping[str, Platform]) -
     reported = {finding.target.id for finding in findings.values()}
     covered = [target for target in checked.values() if target.id in reported or not target.facts.get(OWNER_PODS)]
     owners = [target.group for target in checked.values() if target.facts.get(OWNER_PODS)]
-    return Findings(covered, list(findings.values()), list(dict.fromkeys(gaps)), unchecked=_not_among(covered, owners))
+    unchecked = _not_among(covered, owners)
+    rules = {rule for monkey in monkeys for rule in rule_names_of(monkey.plugin)}
+    return Findings(covered, list(findings.values()), list(dict.fromkeys(gaps)), unchecked=unchecked, rules=rules)
 
 
 def check_manifests(
@@ -78,8 +81,10 @@ def check_manifests(
     """
     checked: dict[str, Target] = {}
     findings: dict[tuple[str, str, str], Finding] = {}
+    rules = set[str]()
     for with_ in monkeys or [{}]:
         monkey = pick("monkey", CONFORMITY).create_monkey(with_, KUBERNETES)
+        rules.update(rule_names_of(monkey))
         targets = find_in_manifests(manifests, _selectors(monkey, KUBERNETES), namespace)
         checked |= {target.id: target for target in targets}
         for finding in _findings(monkey, targets):
@@ -90,7 +95,7 @@ def check_manifests(
             # No remedy command: the fix belongs in the file, not in the cluster.
             findings[_key(finding)] = replace(finding, target=target, remedy="")
     unchecked = _not_among(checked.values(), find_unchecked_owners(manifests, namespace))
-    return Findings(list(checked.values()), list(findings.values()), unchecked=unchecked)
+    return Findings(list(checked.values()), list(findings.values()), unchecked=unchecked, rules=rules)
 
 
 def _not_among(checked: Collection[Target], owners: Sequence[str]) -> list[str]:

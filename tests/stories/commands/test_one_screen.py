@@ -13,7 +13,8 @@ COLUMNS = 100
 
 SCREENS = [
     # the command, whether the fleet is paused, and a text that shows that the command has done its job
-    ("conform payments/api", False, "payments"),
+    ("conform", False, "last-fault"),
+    ("conform --owner payments", False, "2 errors"),
 ]
 """The commands share one fleet, so those that inject a fault come last."""
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import sys
 from pathlib import Path
 
@@ -104,7 +105,7 @@ def test_a_clean_fault_with_requests_proves_what_a_rule_claims(shop: Shop, page)
     pods = monkey("pods", "pod-evict", steady_state=f"[{{http: '{page.url}'}}]")
     shop.configure(pods, monkey("rules", "", use="conformity").replace("{fault: }", "{rules: [replicas]}"))
     claimed = run_simian("conform", "shop/web", cwd=shop.folder).stdout
-    assert "untested  replicas: the workload has not been tested against the loss of a pod" in claimed
+    assert "unproven  replicas: the workload has not been tested against the loss of a pod" in claimed
     assert "simian once pods --target shop/web" in claimed
 
     assert once("pods", target="shop/web", config=shop.config) == 0
@@ -131,7 +132,7 @@ def test_a_run_that_only_reports_counts_problems_apart_from_what_is_untested(sho
     done = run_simian("once", "rules", cwd=shop.folder)
     status = run_simian("status", cwd=shop.folder)
 
-    result = "Found 1 problem, 2 untested."
+    result = "Found 1 problem."
     assert done.returncode == 0
     assert f"FINISHED {result}" in " ".join(done.stdout.split())
     assert f"finished. {result}" in " ".join(status.stdout.split())
@@ -146,7 +147,7 @@ def test_a_run_of_the_agent_that_only_reports_is_printed_and_reported_as_one(
         assert once("rules", config=shop.config) == 0
         printed = capsys.readouterr().out
         found = read_run(app.context.ledger, [event for event in events(app) if event.run], "shop")
-    assert "   untested  deployment shop/web  replicas: the workload has not been tested" in printed
+    assert "   unproven  deployment shop/web  replicas: the workload has not been tested" in printed
     assert (found.runs[0].planned, found.advice) == ("check 5 targets without changing anything", ())
 
 
@@ -160,14 +161,34 @@ def test_no_command_is_printed_for_a_fault_that_guards_would_deny(shop: Shop) ->
     assert "simian once" not in web
     assert "simian suggest shop/web" in web, "which says why"
     assert "blocked-drain" in checkout
-    assert "untested" not in checkout
+    assert "unproven" not in checkout
 
 
 @pytest.mark.slow
+def test_rule_and_owner_narrow_the_findings_and_the_exit_code(shop: Shop) -> None:
+    shop.label("Deployment", "search", "simian-army/owner", "finders")
+
+    narrowed = run_simian("conform", "--rule", "disruption-budget", "--owner", "finders", "--json", cwd=shop.folder)
+    listed = run_simian("conform", "--rule", "disruption-budget", "--fail-on", "error", cwd=shop.folder)
+
+    findings = json.loads(narrowed.stdout)["findings"]
+    assert [(each["target"], each["rule"]) for each in findings] == [("deployment shop/search", "disruption-budget")]
+    assert re.search(r"^shop/search +finders +no PodDisruptionBudget", listed.stdout, re.MULTILINE)
+    assert listed.returncode == 0
+
+
+@pytest.mark.parametrize(("option", "typo"), [("--rule", "replica"), ("--owner", "finder")])
+def test_mistyped_filter_is_an_error(shop: Shop, option: str, typo: str) -> None:
+    shop.label("Deployment", "search", "simian-army/owner", "finders")
+    done = run_simian("conform", option, typo, cwd=shop.folder)
+    assert done.returncode == 2
+    assert f"did you mean {typo}s?" in done.stderr
+
+
 def test_many_workloads_are_summed_up_by_rule(shop: Shop) -> None:
     shop.configure(EVICT_PODS)
     done = run_simian("conform", cwd=shop.folder)
-    assert "3: kube-system/dns, shop/search, shop/web" in done.stdout
+    assert "(kube-system/dns, shop/search, shop/web)" in done.stdout
     assert len(done.stdout.splitlines()) < 20
 
 
@@ -203,8 +224,8 @@ def test_rules_of_your_own_and_exemptions_that_cannot_be_read_are_explained(shop
         shop.annotate("Deployment", "web", f"simian-army/exempt.{rule}", "for ever")
 
     overview = run_simian("conform", cwd=shop.folder).stdout
-    assert "warning size: it is too small" in overview
-    assert "warning exemption: An exemption is invalid and has no effect" in overview
+    assert "it is too small" in overview
+    assert "An exemption is invalid and has no effect" in overview
     assert run_simian("conform", "shop/web", cwd=shop.folder).stdout.count("has no expiry date") == 2
 
 
@@ -215,7 +236,7 @@ def test_whoever_writes_an_exemption_where_it_does_not_count_is_told(shop: Shop,
     shop.annotate("Namespace", "shop", key, "it is a demo, until 2099-12-31")
     told = f"{key} has no effect on a namespace"
 
-    assert "1: namespace shop" in run_simian("conform", cwd=shop.folder).stdout
+    assert "(namespace shop)" in run_simian("conform", cwd=shop.folder).stdout
     assert told in " ".join(run_simian("conform", "namespace shop", cwd=shop.folder).stdout.split())
     with shop.app() as app:
         assert told in "".join(finding.detail for finding in run_monkey(app, "rules").findings)
@@ -280,9 +301,7 @@ def test_the_command_for_details_names_the_same_files(tmp_path: Path) -> None:
     for name in ("web", "api", "till"):
         (tmp_path / f"my shop/{name}.yaml").write_text(WEB.replace("name: web", f"name: {name}"))
 
-    assert (
-        "run `simian conform TARGET -f 'my shop'` to see" in run_simian("conform", "-f", "my shop", cwd=tmp_path).stdout
-    )
+    assert "simian conform TARGET -f 'my shop'" in run_simian("conform", "-f", "my shop", cwd=tmp_path).stdout
     assert "deployment default/api" in run_simian("conform", "default/api", "-f", "my shop", cwd=tmp_path).stdout
     unknown = run_simian("conform", "default/apo", "-f", "my shop", cwd=tmp_path).stderr
     assert "`simian conform -f 'my shop'` to check all targets" in unknown

@@ -30,5 +30,5 @@ def test_rules_do_without_what_only_makes_their_advice_better(shop: Shop) -> Non
         found = run_simian("conform", "shop/web", cwd=shop.folder).stdout
         denied = run_simian("check", cwd=shop.folder).stdout
     assert "error  readiness-probe: no readiness probe on container web" in found
-    assert "untested  replicas: the workload has not been tested" in found
+    assert "unproven  replicas: the workload has not been tested" in found
     assert "cannot check node-loss, zone-loss:" in " ".join(denied.split()), "but these need autoscalers"
