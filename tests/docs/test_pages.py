@@ -363,7 +363,7 @@ def test_the_game_day_in_the_guide_loads(tmp_path: Path) -> None:
 
 @pytest.mark.registry
 def test_the_table_of_results_has_each_with_its_exit_code() -> None:
-    told = [(row[0], int(row[2])) for row in rows(read("docs/concepts/results.md"), "result")]
+    told = [(row[0], int(row[2])) for row in rows(read("docs/reference/results.md"), "result")]
     assert told == [*list(EXIT_CODES.items())[:3], *[("not tested", 0)] * 3, ("passed", 0)]
 
 

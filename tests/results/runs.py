@@ -228,7 +228,7 @@ TABLE = (
     Happened("the steady state held", held_steady, "passed", 0),
     Happened("one was denied, and the other passed", was_denied_beside, "passed", 0),
 )
-"""The table of results in docs/concepts/results.md, row by row."""
+"""The table of results in docs/reference/results.md, row by row."""
 
 REPORTED = Happened("the monkey injects no faults", only_reported, "not tested", 0)
 """A step of a game day with such a monkey passes, since it goes as expected."""

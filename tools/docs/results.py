@@ -5,7 +5,7 @@ from __future__ import annotations
 from simian_army.results.verdict import DOUBT_RULES, FAILURE_RULES
 from tools.docs.tables import DOCS, table
 
-PAGE = DOCS / "concepts" / "results.md"
+PAGE = DOCS / "reference" / "results.md"
 
 
 def part(name: str) -> str:
