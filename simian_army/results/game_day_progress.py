@@ -135,7 +135,8 @@ class GameDayProgress(Struct):
     """The progress of one game day. ``steps`` are keyed by number, from 1. ``result`` is empty until the game day ends.
 
     - ``planned``: the steps as they were defined when the game day started or was last resumed.
-    - ``by``: who started the game day. ``first``: the step at which it started.
+    - ``by``: who started the game day. The creator of a GameDay object is unknown, so the object itself is named.
+    - ``first``: the step at which it started.
     - ``leader``: the process that is running the game day, or that ran it last.
     - ``key``: for a GameDay resource, a unique key in the ledger that prevents the same plan from starting twice.
     - ``lock``: the name of the leader's lock. ``is_lock_shared``: True if the lock is visible to other machines.
@@ -317,7 +318,7 @@ def _begin(day: GameDayProgress, event: AuditEvent) -> None:
     day.digest = data.digest
     day.started = day.started or event.at
     day.file = data.file or day.file
-    day.by = day.by or event.actor
+    day.by = day.by or (data.file if data.key else event.actor)
     day.leader = event.actor
     day.resumed = day.resumed + data.is_resumed
     day.dry_run = event.dry_run
