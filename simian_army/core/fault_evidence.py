@@ -130,7 +130,7 @@ class WorkloadEvidence(Value, omit_defaults=True):
     - ``unready_at``: when its pods turned unready without being deleted, as Unix times.
     - ``lowest_ready``: its lowest number of ready pods, if the fault stopped one.
     - ``crashed_at``: the Unix time of the first crash.
-    - ``has_shrunk``: a pod that the fault removed got no ready replacement, because the workload was scaled in.
+    - ``has_shrunk``: a pod that the fault removed got no ready replacement, because the workload needed none.
     - ``unexplained_restart``: describes the restarts, and the gaps in the watch, that may have been or hidden a crash.
     - ``was_restarting``: pods were unready at the end, but only because of containers that restarted before the fault.
     - ``dependency_releases``: the releases of its direct dependencies, which are sought only if requests failed.

@@ -42,9 +42,11 @@ class PriorMembership(Value, omit_defaults=True):
         return capacity >= min(self.size, now.size)
 
     def lacks_replacement(self, now: Membership) -> bool:
-        """Return True if the group lost a member and was scaled in, and no new member serves."""
-        has_shrunk = self.size is not None and now.size is not None and now.size < self.size
-        return self.loses_member and has_shrunk and now.serving.keys() <= set(self.members)
+        """Return True if the fault cost the group a member, and no new member serves, whatever the size did."""
+        if not self.loses_member or self.size is None:
+            return False
+        is_member_gone = bool(self.lost) or any(name not in now.serving for name in self.members)
+        return is_member_gone and now.serving.keys() <= set(self.members)
 
     def describe_changes(self, now: Membership) -> list[str]:
         """Return what a count of the serving members does not show."""

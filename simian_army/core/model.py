@@ -331,7 +331,7 @@ class Health(PublicValue):
     - ``has_own_budget``: a PodDisruptionBudget selects exactly those pods.
     - ``unchecked``: a part of the group's health that could not be read, and was assumed to be fine.
     - ``membership``: a cloud group's size and members.
-    - ``has_shrunk``: the group counts as recovered only because it was scaled in. Only ``after`` sets it.
+    - ``has_shrunk``: the group lost a member and needed no replacement. Only ``after`` sets it.
     - ``moving_fix``: how to end the change in ``moving``, if waiting does not.
     """
 

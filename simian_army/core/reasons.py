@@ -62,7 +62,7 @@ class Code(StrEnum):
     PREEMPTED = "preempted"  # a replacement pod displaced a pod with a lower priority
     CRASHED_AT_START = "crashed-at-start"  # a container started with the fault's setting, and crashed
     RELEASED = "released"  # the harm began after another user or controller had changed a pod template
-    SCALED_IN = "scaled-in"  # a removed pod was not replaced, because its workload shrank
+    SCALED_IN = "scaled-in"  # a removed pod was not replaced, because its workload shrank or had spare capacity
     RESTART_UNEXPLAINED = "restart-unexplained"  # it is unknown whether the fault made a container crash
     REVERT_POSTPONED = "revert-postponed"  # another controller relies on our change for now
     EDIT_CONFLICT = "edit-conflict"  # our change cannot be separated from another writer's edit

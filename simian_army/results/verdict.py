@@ -405,9 +405,9 @@ def unexplained_restart(evidence: FaultEvidence) -> Reason:
 
 
 def scale_in(evidence: FaultEvidence) -> Reason:
-    """A removed pod, instance or task got no ready replacement, because its workload was scaled in."""
+    """A removed pod, instance or task got no ready replacement, because its workload needed none."""
     names = join_first([workload.name for workload in evidence.workloads if workload.has_shrunk], 3)
-    text = f"a removed replica got no ready replacement, because another user or controller scaled in {names}"
+    text = f"no replacement was needed or tested, because {names} had spare capacity or was scaled in"
     return Reason(Code.SCALED_IN, text) if names else NO_REASON
 
 

@@ -15,11 +15,13 @@ ORDERS = Group("123456789012/eu-west-1", "DBCluster", "orders")
 @pytest.mark.parametrize(
     ("serving", "size", "has_recovered", "lacks_replacement"),
     [
-        ({"a": 4, "lost": 4}, 8, False, False),
+        ({"a": 4, "lost": 4}, 8, False, True),
         ({"a": 4, "new": 2}, 8, False, False),
         ({"a": 4, "new": 2, "newer": 2}, 8, True, False),
         ({"a": 4, "new": 4}, 16, True, False),
         ({"a": 4}, 4, True, True),
+        ({"a": 8}, 8, True, True),
+        ({"a": 8}, 16, True, True),
         ({"new": 4}, 4, True, False),
     ],
 )
@@ -29,6 +31,13 @@ def test_smaller_size_must_serve_without_the_lost_member(
     before = PriorMembership(("a", "lost"), size=8, loses_member=True, lost="lost")
     now = Membership(tuple(serving), serving, size)
     assert (before.has_recovered(now), before.lacks_replacement(now)) == (has_recovered, lacks_replacement)
+
+
+@pytest.mark.parametrize(("serving", "lacks_replacement"), [("ab", False), ("a", True), ("an", False)])
+def test_experiment_needs_a_replacement_only_for_a_member_that_is_gone(serving: str, lacks_replacement: bool) -> None:
+    before = PriorMembership(("a", "b"), size=8, loses_member=True)
+    now = Membership(tuple(serving), dict.fromkeys(serving, 8), size=8)
+    assert before.lacks_replacement(now) is lacks_replacement
 
 
 @pytest.mark.parametrize(

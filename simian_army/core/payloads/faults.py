@@ -281,7 +281,7 @@ class EndData(EventData):
     - ``steps``: the actions that the platform took during the fault, as reported by the fault kind. ``timed_steps``
       has the time and text of each step.
     - ``recovered``: how many seconds the target's group took to recover from a momentary fault; None if no recovery
-      was seen. ``has_shrunk``: the group recovered without a replacement, because it was scaled in.
+      was seen. ``has_shrunk``: the group recovered without a replacement, because it needed none.
     - ``is_forced``: True if a user closed the fault without reverting it. ``author`` and ``reason`` say who did so and
       why, ``was`` is the fault's previous phase, and ``left`` lists the changes that remain.
     """
