@@ -102,6 +102,10 @@ class NodeLoad(Value):
     free: Mapping[str, Decimal]
     pods: Sequence[Target]
 
+    def outranked_by(self, demand: PodDemand) -> dict[str, Target]:
+        """Return the pods that have a lower priority, by ID."""
+        return {pod.id: pod for pod in self.pods if pod.facts[DEMAND].priority < demand.priority}
+
 
 def node_loads(nodes: Iterable[Target], pods: Iterable[Target]) -> dict[str, NodeLoad]:
     """Return each node's load by its name, given the targets that ``ALL_NODES`` and ``SCHEDULED_PODS`` select."""

@@ -176,10 +176,16 @@ class NodeNeeds(Value):
             return False
         if self.node_name not in ("", node.name):
             return False
-        tolerated = all(tolerates(self.tolerations, taint) for taint in node.taints)
-        return tolerated and self.selector.items() <= node.labels.items() and self._matches_affinity(node)
+        return self.tolerates(node) and self.selects(node)
 
-    def _matches_affinity(self, node: Node) -> bool:
+    def tolerates(self, node: Node) -> bool:
+        """Return whether the pods tolerate all of a node's taints."""
+        return all(tolerates(self.tolerations, taint) for taint in node.taints)
+
+    def selects(self, node: Node) -> bool:
+        """Return whether a node matches the pods' node selector and required node affinity."""
+        if not self.selector.items() <= node.labels.items():
+            return False
         try:
             return self.terms is None or any(_matches(term, node) for term in self.terms)
         except (ValueError, IndexError):

@@ -6,7 +6,7 @@ scheduler: a preemption that it misses, for example because of pod affinity, is 
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from decimal import Decimal
@@ -21,12 +21,14 @@ from simian_army.core.kubernetes.capacity import (
     without_requests,
 )
 from simian_army.core.kubernetes.label_selectors import compile_selector
-from simian_army.core.model import Json, Target
-from simian_army.core.values import replace
+from simian_army.core.model import Target
+from simian_army.core.values import Value, replace
 from simian_army.platforms.kubernetes.facts import items_at
-from simian_army.platforms.kubernetes.nodes import LABELS, Node, NodeNeeds, Nodes
+from simian_army.platforms.kubernetes.nodes import Node, NodeNeeds, Nodes
+from simian_army.platforms.kubernetes.spreads import find_excess_pods, has_topology_keys
 
 _ANTI_AFFINITY = "affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution"
+_CORDON = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
 
 
 def find_victims(
@@ -46,30 +48,52 @@ def find_victims(
     pods = sorted(
         replaced, key=lambda pod: (bool(pod.facts.get(PREEMPTS)), _size(pod.facts[DEMAND].requests), pod.name)
     )
-    zones = {node.name: node.labels.get(LABELS["zone"], "") for node in nodes}
-    cluster = Nodes.of([_as_node(node) for node in nodes if node.name not in drained])
-    loads = dict(loads)
-    old_revision = {pod.id for pod in replaced} if is_rollout else set()
-    gone = set[str]()
+    every = [_as_node(node) for node in nodes]
+    cluster = Nodes.of([node for node in every if node.name not in drained])
+    tainted = [replace(node, taints=[*node.taints, _CORDON]) if node.name in drained else node for node in every]
+    ids = [pod.id for pod in pods]
+    old_revision = set(ids) if is_rollout else set()
 
+    # What a spread allows depends on timing, so both extremes are tried. Either the pods leave one by one, or the old
+    # ones all stay (a rollout's surge), or they all leave before a controller has tainted the drained nodes.
+    timings = [_Timing(tainted, [set(ids[: number + 1]) for number in range(len(ids))])]
+    if any(pod.facts[DEMAND].spreads for pod in pods):
+        timings.append(_Timing(every, [set() if is_rollout else set(ids)] * len(ids)))
+    for timing in timings:
+        yield from _place(pods, cluster, dict(loads), old_revision, timing)
+
+
+class _Timing(Value):
+    """All ``nodes`` as a spread sees them, and the IDs of the old pods that are ``gone`` as each new pod arrives."""
+
+    nodes: Sequence[Node]
+    gone: Sequence[set[str]]
+
+
+def _place(
+    pods: Sequence[Target], cluster: Nodes, loads: dict[str, NodeLoad], old_revision: set[str], timing: _Timing
+) -> Iterator[tuple[Target, Target]]:
+    """Add each pod's replacement to ``loads``, and yield the pod with each pod that its replacement might preempt."""
+    zones = {node.name: node.zone for node in timing.nodes}
     for number, pod in enumerate(pods):
-        gone.add(pod.id)
         demand: PodDemand = pod.facts[DEMAND]
         eligible = _eligible_nodes(pod, cluster, zones[pod.facts["node"]])
         rivals = _rivals(pod, cluster, loads, old_revision)
         blockers = {name: _blockers(demand, cluster.by_name[name], loads[name], rivals) for name in eligible}
-        fitting = [name for name in eligible if not (blockers[name] or _lacking(loads[name], demand))]
-        for spread in demand.spreads if pod.facts.get(PREEMPTS) else ():
-            allowed = _nodes_within_spread(pod, spread, nodes, loads, gone)
-            fitting = [name for name in fitting if name in allowed]
+        for spread in demand.spreads:
+            gone = timing.gone[number] | (old_revision if spread.get("matchLabelKeys") else set())
+            excess = find_excess_pods(pod, spread, timing.nodes, loads, gone)
+            blockers = {name: ids | excess.get(name, set()) for name, ids in blockers.items()}
 
-        if fitting:
-            chosen = max(fitting, key=lambda name: _size(loads[name].free))
+        candidates = [name for name in eligible if not (blockers[name] or _lacking(loads[name], demand))]
+        if not candidates and pod.facts.get(PREEMPTS):
+            victims = {name: _victims(demand, loads[name], blockers[name]) for name in eligible}
+            candidates = [name for name in eligible if victims[name]]
+            yield from ((pod, victim) for name in candidates for victim in victims[name])
+        if candidates:
+            chosen = max(candidates, key=lambda name: _size(loads[name].free))
             new_pod = replace(pod, id=f"replacement {number}")
             loads[chosen] = NodeLoad(without_requests(loads[chosen].free, demand), [*loads[chosen].pods, new_pod])
-        elif pod.facts.get(PREEMPTS):
-            for name in eligible:
-                yield from ((pod, victim) for victim in _victims(demand, loads[name], blockers[name]))
 
 
 def _victims(demand: PodDemand, load: NodeLoad, blockers: AbstractSet[str]) -> list[Target]:
@@ -77,7 +101,7 @@ def _victims(demand: PodDemand, load: NodeLoad, blockers: AbstractSet[str]) -> l
 
     ``blockers`` has the IDs of the pods that keep it off the node. Only those that run on that node are preempted.
     """
-    outranked = {pod.id: pod for pod in load.pods if pod.facts[DEMAND].priority < demand.priority}
+    outranked = load.outranked_by(demand)
     if blockers - outranked.keys() or _lacking(without_pods(load, lambda pod: pod.id in outranked), demand):
         return []
     lacking = _lacking(load, demand)
@@ -95,35 +119,12 @@ def _as_node(node: Target) -> Node:
 
 
 def _eligible_nodes(pod: Target, cluster: Nodes, zone: str) -> list[str]:
-    """Return the schedulable nodes that match a pod's selector, node affinity and tolerations."""
+    """Return the schedulable nodes that match a pod's selector, node affinity, tolerations and topology keys."""
     demand: PodDemand = pod.facts[DEMAND]
     names, _ = cluster.open_to(NodeNeeds.of({"spec": {"template": {"spec": demand.placement}}}), ())
     # Most volumes are bound to their zone. If it has no node left, only a pod with another kind of volume can move.
     in_zone = [name for name in names if cluster.zones[name] == zone] if demand.has_claims else []
-    return sorted(in_zone or names)
-
-
-def _nodes_within_spread(
-    pod: Target, spread: Json, nodes: Sequence[Target], loads: Mapping[str, NodeLoad], gone: AbstractSet[str]
-) -> set[str]:
-    """Return the nodes whose domain has no more matching pods than the old pod's, not counting those that are ``gone``.
-
-    The spread allows these domains at least as much as the one that the old pod leaves, whatever its ``maxSkew``.
-    """
-    key = spread.get("topologyKey", "")
-    domains = {node.name: node.labels[key] for node in nodes if key in node.labels}
-    matches = compile_selector(spread.get("labelSelector"))
-    # Before Kubernetes 1.34, these are not merged into the selector.
-    shared = {name: pod.labels[name] for name in spread.get("matchLabelKeys") or () if name in pod.labels}
-
-    counts = Counter[str | None]()
-    for name, domain in domains.items():
-        for other in loads[name].pods:
-            is_staying = other.id not in gone and not other.facts.get("terminating")
-            if is_staying and other.scope == pod.scope and matches(other.labels):
-                counts[domain] += shared.items() <= other.labels.items()
-    limit = counts[domains.get(pod.facts["node"])]
-    return {name for name, domain in domains.items() if counts[domain] <= limit}
+    return sorted(name for name in in_zone or names if has_topology_keys(pod, cluster.by_name[name]))
 
 
 def _rivals(

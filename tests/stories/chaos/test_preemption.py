@@ -210,10 +210,10 @@ def test_pod_that_anti_affinity_keeps_waiting_preempts_nothing(shop):
     assert not denying_on_web(shop)
 
 
-def spread(key, when="DoNotSchedule"):
+def spread(key, when="DoNotSchedule", **settings):
     selector = {"matchLabels": {"app": "web"}}
     constraint = {"maxSkew": 1, "topologyKey": key, "whenUnsatisfiable": when, "labelSelector": selector}
-    return {"topologySpreadConstraints": [constraint]}
+    return {"topologySpreadConstraints": [constraint | settings]}
 
 
 def in_zone(zone, name):
@@ -245,6 +245,19 @@ def test_spare_node_helps_only_if_the_spread_allows_it(shop, key, guards):
     fill_node_a(shop, **spread(key))
     shop.create(in_zone("b", "spare"))
     assert evicting_from_node_a(shop).keys() == guards
+
+
+def test_larger_skew_lets_the_replacement_leave_its_full_zone(shop):
+    fill_node_a(shop, **spread(ZONE, maxSkew=2))
+    assert not evicting_from_node_a(shop)
+
+
+def test_uneven_spread_sends_the_replacement_to_the_emptiest_zone(shop):
+    for name in "bc":
+        shop.change("Node", name, {"metadata": {"labels": {ZONE: "a"}}})
+    shop.create(deployment("web", IN, 3, priority=1000, **spread(ZONE)))
+    shop.create(node("d"), deployment("report-d", {}, 2, nodeSelector={HOST: "d"}))
+    assert "shop/report-d" in evicting_from_node_a(shop)["preemption"]
 
 
 def test_drain_needs_room_within_the_spread(shop):
