@@ -9,7 +9,15 @@ from typing import Any, ClassVar
 from uuid import uuid4
 
 from simian_army.core.clock import Clock, SystemClock
-from simian_army.embedded.aws_additions.base import MOTO_LOCK, Addition, AwsRequest, Body, HttpAnswer, write_answer
+from simian_army.embedded.aws_additions.base import (
+    MOTO_LOCK,
+    Addition,
+    AwsError,
+    AwsRequest,
+    Body,
+    HttpAnswer,
+    write_answer,
+)
 from simian_army.embedded.aws_additions.ec2 import exposes_tags
 
 _DRAINING = {"State": "draining", "Reason": "Target.DeregistrationInProgress"}
@@ -107,6 +115,9 @@ class AutoScaling(Addition):
     def describe_instance_refreshes(self, request: AwsRequest) -> Body:
         """Return a group's instance refreshes, newest first."""
         name = request.params["AutoScalingGroupName"]
+        with MOTO_LOCK:
+            if all(group.name != name for group in _groups()):
+                raise AwsError("ValidationError", f"Group {name} not found")
         return {"InstanceRefreshes": [each for each in self.refreshes[::-1] if each["AutoScalingGroupName"] == name]}
 
     def _describe_groups(self, request: AwsRequest) -> Body:

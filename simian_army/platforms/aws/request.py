@@ -50,8 +50,8 @@ GONE = frozenset(
         "TargetGroupNotFound",
     }
 )
-# These phrases match AWS's own error messages.
-_GONE_WORDS = ("AutoScalingGroup name not found", "Instance Id not found", "No managed instance found")
+# Auto Scaling has no error code for a missing resource, and the wording of its ValidationError varies by operation.
+_GONE_WORDS = ("not found", "no managed instance found")
 # These guarantee that nothing was changed, although some have a 5xx status.
 REFUSED = frozenset(
     {
@@ -160,7 +160,8 @@ def _answered_error(call: Call, response: Any, operation: str) -> SimianError:
     if code in STALE:
         fix = "renew the credentials, or check that the region is enabled in the account and the local clock is correct"
         return StaleCredentials(f"{text}; {fix}")
-    if code in GONE or any(words in message for words in _GONE_WORDS):
+    is_missing = code == "ValidationError" and any(words in message.lower() for words in _GONE_WORDS)
+    if code in GONE or is_missing:
         return Gone(text)
     return _failed_change(text, code, status) if call.act else PlatformError(text)
 
