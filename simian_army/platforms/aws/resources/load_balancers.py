@@ -146,7 +146,9 @@ def scaling_groups_behind(region: AwsRegion, name: str) -> list[str]:
     for balancer in _balancers(region, Names=[name]):
         behind = groups_behind(region, balancer["LoadBalancerArn"])
         arns.update(group["TargetGroupArn"] for group in behind if group.get("TargetType") == "instance")
-    groups = region.each("autoscaling", "DescribeAutoScalingGroups", "AutoScalingGroups") if arns else ()
+    if not arns:
+        return []
+    groups = region.each("autoscaling", "DescribeAutoScalingGroups", "AutoScalingGroups", IncludeInstances=False)
     return [group["AutoScalingGroupName"] for group in groups if arns.intersection(group.get("TargetGroupARNs") or ())]
 
 
