@@ -89,7 +89,8 @@ def expect_replacement(port: AwsPort, group: Json, instances: Sequence[Target]) 
         return
 
     name = maybe_quoted(group["AutoScalingGroupName"])
-    if "AddToLoadBalancer" in facts.suspended(group):
+    has_balancer = group.get("TargetGroupARNs") or facts.unchecked_traffic_sources(group)
+    if has_balancer and "AddToLoadBalancer" in facts.suspended(group):
         raise Refused(
             f"the group {name} would never register a replacement with its load balancer, because its "
             "AddToLoadBalancer process is suspended; resume that process"
