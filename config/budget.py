@@ -88,7 +88,7 @@ class MonkeyBudget(Section):
         default=None,
         description=(
             "Maximum percentage of a group's pods or instances affected at the same time. "
-            "The resulting count is rounded down."
+            "The resulting count is rounded down. Weighted instances count as their capacity units."
         ),
     )
     max_percent_namespace: MaxPercent = Field(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from math import ceil
 from typing import ClassVar, NamedTuple
@@ -12,7 +12,7 @@ from msgspec import field
 from simian_army.core.attempts import Attempt, Pause, SpentRate
 from simian_army.core.events import Phase
 from simian_army.core.fixes import AT_LEAST_ONE, join_fixes, more_members
-from simian_army.core.model import Decision, Fix, Target
+from simian_army.core.model import Decision, Fix, Health, Target
 from simian_army.core.printed_commands import simian
 from simian_army.core.protocols import Scene
 from simian_army.core.targets import FAIL_OVER, is_whole_group, places_of
@@ -20,7 +20,7 @@ from simian_army.core.text import counted, join_first, plural, span
 from simian_army.core.times import TimeForm, format_time
 from simian_army.core.values import Value, replace
 from simian_army.core.waivers import COOLDOWN
-from simian_army.safety.quorum import OTHERS_OPEN, Refusal, goes
+from simian_army.safety.quorum import OTHERS_OPEN, SMALLER, Refusal, goes, shifted_by_us
 from simian_army.scheduler.working_days import Gap, Rate, WholeDays, WorkingWeek
 
 HOUR = timedelta(hours=1)
@@ -397,7 +397,7 @@ class BudgetCounter(Value):
             return self._unknown_size(name, where)
 
         # Count targets rather than faults: a member is unavailable only once, however many faults it has.
-        other_targets = {attempt.target for attempt in faults} - {self.scene.fault.target.id}
+        other_targets = self._affected(faults, self.scene.health) - {self.scene.fault.target.id}
         limit, note = self._share_limit(name, percent, size)
         members = self._members(size, where)
         if name == "max_percent" and size < (self._replicas or 0):
@@ -410,6 +410,18 @@ class BudgetCounter(Value):
         count = self._result(name, text, room=len(other_targets) < limit)
         is_lasting = not count.room and all(attempt.is_unrecovered for attempt in faults)
         return count._replace(fix=_to_repair()) if is_lasting else count
+
+    def _affected(self, faults: Sequence[Attempt], health: Health | None) -> set[str]:
+        """Return the IDs of the members that these active faults, or our zonal shift, affect."""
+        return {attempt.target for attempt in faults} | shifted_by_us(self.scene, health)
+
+    def _count_weighted_share(self, percent: int, faults: Sequence[Attempt], health: Health) -> Count:
+        """Check ``max_percent`` for one instance of a weighted group, of which the monkey may select only a part."""
+        target = self.scene.fault.target
+        total = health.units(peer.id for peer in self.scene.peers)
+        share = _WeightedShare(health, total, percent, rounds_up=self.at_least_one)
+        text, fix = share.check(target.group, [target.id], self._affected(faults, health) - {target.id})
+        return self._result("max_percent", text, room=fix is None)._replace(fix=fix)
 
     def _share_limit(self, name: str, percent: int, size: int) -> tuple[int, str]:
         """Return how many of ``size`` members a percentage allows, and a note if ``at_least_one`` decides that."""
@@ -443,6 +455,8 @@ class BudgetCounter(Value):
             return self._result(name, f"not applicable: {exemption}", room=True)
         if is_whole_group(target):
             return self._count_workload_share(percent, faults, where)
+        if scene.health and scene.health.weights:
+            return self._count_weighted_share(percent, faults, scene.health)
         return self._count_share(name, percent, faults, where, len(scene.peers))
 
     def _count_workload_share(self, percent: int, faults: Sequence[Attempt], where: Place) -> Count:
@@ -547,8 +561,16 @@ class BudgetCounter(Value):
         # Some faults stop only a limited number of members at a time.
         stopped = len(members) if scene.most_unavailable is None else min(scene.most_unavailable, len(members))
         others = [attempt for attempt in self._open if attempt.group == group and attempt.target not in members]
-        other_count = len({attempt.target for attempt in others})
+        affected = self._affected(others, health) - members.keys()
+        if health and health.weights:
+            largest = sorted(members, key=lambda member: -health.units([member]))[:stopped]
+            share = _WeightedShare(health, health.capacity, percent, rounds_up=True)
+            reason, advice = share.check(group, largest, affected)
+            if stopped and advice:
+                yield Refusal(reason, advice)
+            return
 
+        other_count = len(affected)
         smallest_limit = min(percent, 1)  # one member, or none at 0%
         limit = max((size or 0) * percent // 100, smallest_limit)
         limit_name = f"the {percent}% limit"
@@ -636,6 +658,37 @@ class BudgetCounter(Value):
 
     def _not_applicable(self, name: str, kind: str) -> Count:
         return self._result(name, f"not applicable: {plural(self.scene.fault.target.kind)} have no {kind}", room=True)
+
+
+class _WeightedShare(Value):
+    """The ``percent`` of a weighted group's ``total`` capacity units that faults may affect.
+
+    If it ``rounds_up``, any percentage above 0 allows the group's smallest instance.
+    """
+
+    health: Health
+    total: int
+    percent: int
+    rounds_up: bool
+
+    def check(self, group: str, going: Collection[str], others: Collection[str]) -> tuple[str, Fix | None]:
+        """Compare the members that a fault stops, and the ``others`` that faults affect, with the limit.
+
+        Return the comparison, and a fix if they exceed the limit.
+        """
+        limit = self.total * self.percent // 100
+        if self.rounds_up and self.percent:
+            limit = max(limit, min(self.health.weights.values()))
+        stopped = self.health.units(going)
+        affected = self.health.units(others)
+
+        text = f"this fault would stop {stopped} of {self.total} capacity units in {group}"
+        if affected:
+            text += f" while other faults affect {affected}"
+        text += f", and the {self.percent}% limit allows {limit}"
+        if stopped + affected <= limit:
+            return text, None
+        return text, SMALLER if stopped > limit else OTHERS_OPEN
 
 
 def _to_outlast_cooldown(length: str) -> str:

@@ -27,6 +27,7 @@ INDEX = "apps.kubernetes.io/pod-index"
 """The label that holds a StatefulSet pod's ordinal."""
 
 STATEFUL = "StatefulSet"
+ZONE_SHIFT = "zone-shift"
 LISTED = 10
 """The maximum number of reasons listed in a denial. The rest appear as a count."""
 
@@ -45,10 +46,12 @@ KEEPS_ALL = Fix(
     "set safety.quorum.keep below 100%; otherwise no replica can ever be stopped",
     "safety.quorum.keep",
 )
+SMALLER = Fix("other", "stop fewer or smaller instances, or add capacity to the group")
 MISSING = Fix("wait", "wait until all replicas are ready")
 CHANGING = Fix("wait", "wait until the rollout is complete")
 OTHERS_OPEN = Fix("wait", "wait until the other faults on the workload have ended")
 WAIT = Fix("wait", "wait until the workload's health can be determined")
+SHIFTING = Fix("wait", "wait until the zonal shift has ended")
 
 
 def _matches_nothing(_: object) -> bool:
@@ -213,7 +216,9 @@ class QuorumGuard(Value):
             return self._decision("", refusals)
 
         refusals += self._just_begun(scene)
-        count = MemberCount(scene.health, ours=self._open_faults(scene, target.group), going=frozenset({target.id}))
+        refusals += _foreign_shift(scene, target.group, scene.health)
+        ours = self._open_faults(scene, target.group) | shifted_by_us(scene, scene.health)
+        count = MemberCount(scene.health, ours, going=frozenset({target.id}))
         if not scene.fault.restart_for:  # a restart replaces every pod, not just one
             count = self._with_apparent_size(target.group, count)
         allowed_reason = self._describe(count)
@@ -237,6 +242,7 @@ class QuorumGuard(Value):
         counts = dict[str, MemberCount]()
         for group, members in sorted(stopped_by_group.items()):
             if health := scene.group_health.get(group):
+                refusals += _foreign_shift(scene, group, health)
                 counts[group] = self._count(scene, group, health, frozenset(members))
                 refusals += self._refusals(_Group.of(scene.fault.target, group), counts[group])
             else:
@@ -250,7 +256,7 @@ class QuorumGuard(Value):
         return self._decision(allowed_reason, refusals)
 
     def _count(self, scene: Scene, group: str, health: Health, members: frozenset[str]) -> MemberCount:
-        count = MemberCount(health, self._open_faults(scene, group), members)
+        count = MemberCount(health, self._open_faults(scene, group) | shifted_by_us(scene, health), members)
         # ``most_unavailable`` caps how many members of each group the fault stops; None means all that it reaches.
         if scene.most_unavailable is not None:
             count = _worst_case(scene.most_unavailable, count)
@@ -301,8 +307,16 @@ class QuorumGuard(Value):
 
     def _describe(self, count: MemberCount) -> str:
         health = count.health
-        must_stay = f" and {self.keep.of(health.wanted)} must stay ready" if health.whole is not None else ""
+        must_stay = f" and {self._describe_keep(health)} must stay ready" if health.whole is not None else ""
         return "; ".join([f"{health.detail}{must_stay}", *(floor.detail for floor in health.floors)])
+
+    def _counts_units(self, health: Health) -> bool:
+        return self.keep.percent and bool(health.weights)
+
+    def _describe_keep(self, health: Health) -> str:
+        if self._counts_units(health):
+            return f"{self.keep.of(health.capacity)} of {health.capacity} capacity units"
+        return str(self.keep.of(health.wanted))
 
     def _count_refusals(self, group: _Group, count: MemberCount) -> Iterator[Refusal]:
         """Yield a refusal for each of the rules ``spare_lone``, ``keep`` and ``whole`` that the fault would violate."""
@@ -318,11 +332,7 @@ class QuorumGuard(Value):
             reason = f"{health.detail}, and the group has no other {member} (safety.quorum.spare_lone)"
             yield Refusal(reason, self._size_fix(group, count))
 
-        must_stay = self.keep.of(health.wanted)
-        if not count.leaves(must_stay):
-            reason = f"{health.detail}{_already_stopped(count)} and {must_stay} must stay ready"
-            yield Refusal(reason, self._size_fix(group, count))
-
+        yield from self._keep_refusals(group, count)
         if self.whole and count.missing > 0:
             verb = "is" if count.missing == 1 else "are"
             missing = f"{count.missing} {verb} missing for reasons unrelated to fault injection"
@@ -330,6 +340,17 @@ class QuorumGuard(Value):
         if self.whole and health.moving:
             reason = f"the workload is not stable: {health.moving} (safety.quorum.whole)"
             yield Refusal(reason, health.moving_fix or CHANGING)
+
+    def _keep_refusals(self, group: _Group, count: MemberCount) -> Iterator[Refusal]:
+        health = count.health
+        must_stay = self._describe_keep(health)
+        if self._counts_units(health):
+            left = health.units(health.up - count.ours - count.going)
+            if left < self.keep.of(health.capacity):
+                yield Refusal(f"{must_stay} in {group.name} must stay ready, but only {left} would", SMALLER)
+        elif not count.leaves(self.keep.of(health.wanted)):
+            reason = f"{health.detail}{_already_stopped(count)} and {must_stay} must stay ready"
+            yield Refusal(reason, self._size_fix(group, count))
 
     def _unknown_size(self, group: _Group, count: MemberCount) -> Refusal:
         """Explain what a group of unknown desired size needs before it may lose a pod."""
@@ -398,6 +419,23 @@ def goes(other: Target) -> bool:
     return True not in (is_terminating, stays_up)
 
 
+def shifted_by_us(scene: Scene, health: Health | None) -> frozenset[str]:
+    """Return the IDs of the group's members that count as stopped by an active `zone-shift` fault."""
+    return health.shifted if health and health.shifted and _is_shifting(scene) else frozenset()
+
+
+def _is_shifting(scene: Scene) -> bool:
+    """Return whether a zonal shift in the target's region is ours. Any other shift there would end our fault."""
+    scope = scene.fault.target.scope
+    return any(attempt.open and attempt.kind == ZONE_SHIFT and attempt.scope == scope for attempt in scene.recent)
+
+
+def _foreign_shift(scene: Scene, group: str, health: Health) -> Iterator[Refusal]:
+    """Yield a refusal during a zonal shift that AWS or another user has started, perhaps because of a real outage."""
+    if health.shifted is not None and not _is_shifting(scene):
+        yield Refusal(f"a zonal shift keeps requests from {len(health.shifted)} of the members of {group}", SHIFTING)
+
+
 def _numbered(count: int) -> frozenset[str]:
     """Return stand-ins for the IDs of ``count`` replicas."""
     return frozenset(map(str, range(count)))
@@ -427,7 +465,8 @@ def _worst_case(most: int, count: MemberCount) -> MemberCount:
     already_faulted = count.still_ready  # an earlier fault is stopping them, but they still report as ready
     ready = count.health.up
     # False sorts first: replicas without a fault come before the others, and ready ones before unready ones.
-    worst_first = sorted(count.going, key=lambda uid: (uid in already_faulted, uid not in ready, uid))
+    largest_first = sorted(count.going, key=lambda uid: (-count.health.units([uid]), uid))
+    worst_first = sorted(largest_first, key=lambda uid: (uid in already_faulted, uid not in ready))
     return replace(count, going=frozenset(worst_first[:most]))
 
 

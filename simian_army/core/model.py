@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any, TypeAlias
 
@@ -333,6 +333,8 @@ class Health(PublicValue):
     - ``membership``: a cloud group's size and members.
     - ``has_shrunk``: the group lost a member and needed no replacement. Only ``after`` sets it.
     - ``moving_fix``: how to end the change in ``moving``, if waiting does not.
+    - ``shifted``: the IDs of the replicas that a zonal shift keeps from new requests; None if there is no shift.
+    - ``weights``: the capacity units of each replica in service, by ID; empty unless the group is weighted.
     """
 
     whole: bool | None
@@ -353,6 +355,20 @@ class Health(PublicValue):
     membership: Membership | None = None
     has_shrunk: bool = False
     moving_fix: Fix | None = None
+    shifted: frozenset[str] | None = None
+    weights: Mapping[str, int] = NOTHING
+
+    @property
+    def capacity(self) -> int:
+        """The size to which percentages refer: ``wanted``, or a weighted group's units, including any surplus."""
+        if not (self.weights and self.membership):
+            return self.wanted
+        return max(self.membership.size or 0, sum(self.weights.values()))
+
+    def units(self, replicas: Iterable[str]) -> int:
+        """Return the capacity of the replicas with these IDs. One that has left counts as much as the largest."""
+        largest = max(self.weights.values(), default=1)
+        return sum(self.weights.get(replica, largest) for replica in replicas)
 
     @property
     def apparent_size(self) -> int:

@@ -125,20 +125,22 @@ class ZonalShifts(Addition):
 
 
 class TargetHealth(Addition):
-    """Adds zones and health states to load balancer targets. Tests set ``zones`` and ``states`` by target ID."""
+    """Adds ``zones``, health ``states`` and zonal shifts (``overrides``) to targets. Tests set them by target ID."""
 
     service: ClassVar[str] = "elasticloadbalancing"
 
     def __init__(self) -> None:
         self.zones: dict[str, str] = {}
         self.states: dict[str, str] = {}
+        self.overrides: dict[str, str] = {}
 
     def describe_target_health(self, request: AwsRequest) -> Body:
-        """Add each load balancer target's zone and health state, if a test has set them, to moto's response."""
+        """Add each load balancer target's zone, health state and override to moto's response."""
         answer = request.usual_answer()
         for each in answer["TargetHealthDescriptions"]:
             name = each["Target"]["Id"]
             each["Target"] |= {"AvailabilityZone": self.zones[name]} if name in self.zones else {}
+            each["AdministrativeOverride"] = {"State": self.overrides.get(name, "no_override")}
             if state := self.states.get(name):
                 each["TargetHealth"] = target_health(state)
         return answer

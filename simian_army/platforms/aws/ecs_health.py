@@ -26,7 +26,8 @@ def service_health(cluster: ecs.Cluster, name: str) -> Health:
     counted_sets = ecs.serving_task_sets(service)
     other_sets = {each["id"] for each in service.get("taskSets") or () if each not in counted_sets}
     tasks = _passing([task for task in listed if task.get("startedBy") not in other_sets])
-    serving = _serving(cluster, service, tasks)
+    balancers = _read_balancers(cluster, service) if tasks else []
+    serving = _serving(cluster, tasks, balancers)
     wanted = ecs.count_wanted(service)
     deploying = ecs.deployment_under_way(service)
     more = len(tasks) - len(serving)
@@ -39,6 +40,7 @@ def service_health(cluster: ecs.Cluster, name: str) -> Health:
         moving=deploying and f"a deployment is in progress ({deploying})",
         up=frozenset(task["taskArn"] for task in serving),
         membership=Membership(tuple(map(_task_id, listed)), dict.fromkeys(map(_task_id, serving), 1), wanted),
+        shifted=_shifted(cluster, tasks, balancers),
     )
 
 
@@ -84,8 +86,7 @@ def target_groups_of(service: Json) -> list[list[str]]:
 
 def checked_targets(cluster: ecs.Cluster, service: Json) -> list[list[TargetState]]:
     """Return the targets of each load balancer that checks the service's tasks."""
-    balancers = [read_targets(cluster.region_client, arns) for arns in target_groups_of(service)]
-    return list(filter(is_checked, balancers))
+    return list(filter(is_checked, _read_balancers(cluster, service)))
 
 
 def targets_by_task(
@@ -100,9 +101,21 @@ def targets_by_task(
     return {task["taskArn"]: [each for each in targets if _is_target(task, each, instances)] for task in tasks}
 
 
-def _serving(cluster: ecs.Cluster, service: Json, tasks: Sequence[Json]) -> Sequence[Json]:
+def _read_balancers(cluster: ecs.Cluster, service: Json) -> list[list[TargetState]]:
+    return [read_targets(cluster.region_client, arns) for arns in target_groups_of(service)]
+
+
+def _shifted(cluster: ecs.Cluster, tasks: Sequence[Json], balancers: list[list[TargetState]]) -> frozenset[str] | None:
+    """Return the ARNs of the tasks that a zonal shift keeps from new requests; None if there is no shift."""
+    targets = [target for targets in balancers for target in targets if target.is_shifted]
+    if not targets:
+        return None
+    return frozenset(arn for arn, own in targets_by_task(cluster, tasks, targets).items() if own)
+
+
+def _serving(cluster: ecs.Cluster, tasks: Sequence[Json], balancers: list[list[TargetState]]) -> Sequence[Json]:
     """Return the tasks that are healthy in all of the service's load balancers."""
-    for targets in checked_targets(cluster, service) if tasks else ():
+    for targets in filter(is_checked, balancers):
         healthy = targets_by_task(cluster, tasks, [target for target in targets if target.is_healthy])
         tasks = [task for task in tasks if healthy[task["taskArn"]]]
     return tasks

@@ -6,7 +6,7 @@ falls below its minimum size.
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping
+from collections.abc import Container, Mapping, Sequence
 from math import ceil
 
 from simian_army.core.errors import PlatformError
@@ -14,12 +14,11 @@ from simian_army.core.fixes import KEEP_MIN_SIZE
 from simian_army.core.membership import Membership
 from simian_army.core.model import Fix, Floor, Health, Json, Selector
 from simian_army.platforms.aws import facts
-from simian_army.platforms.aws.client import RegionClient
 from simian_army.platforms.aws.denials import lacks_permission
 from simian_army.platforms.aws.finder import Finder
 from simian_army.platforms.aws.groups import ASG, TAG, Group, instance_arn, parse_group
 from simian_army.platforms.aws.resources import RESOURCES
-from simian_army.platforms.aws.target_health import describe_unread_targets, is_checked, read_targets
+from simian_army.platforms.aws.target_health import TargetState, describe_unread_targets, is_checked, read_targets
 
 
 def health_of(finder: Finder, text: str, *, floors: bool = False) -> Health:
@@ -59,17 +58,21 @@ def _scaling_group_health(finder: Finder, group: Group, *, floors: bool) -> Heal
     wanted = _count_wanted(capacity, weights)
     unchecked = ""
     try:
-        serving = _serving(region_client, obj)
+        target_groups = [read_targets(region_client, [arn]) for arn in obj.get("TargetGroupARNs") or ()]
     except PlatformError as error:
         if not lacks_permission(error):  # older policies lack the permission, and only `instance-terminate` requires it
             raise
-        serving = names
+        target_groups = []
         unchecked = describe_unread_targets(error)
+    serving = _serving(names, target_groups)
+    shifted = {target.id for targets in target_groups for target in targets if target.is_shifted}
 
     detail = f"{len(serving)} of {wanted} instances in {group} are in service"
     if unserved := len(names) - len(serving):
         detail += f" ({unserved} more running, but not passing load balancer health checks)"
     partition = region_client.login.caller().partition
+    arns = {name: instance_arn(partition, group.scope, name) for name in names}
+    is_weighted = any(weight != 1 for weight in weights.values())
     return Health(
         whole=len(serving) >= wanted,
         ready=len(serving),
@@ -77,24 +80,23 @@ def _scaling_group_health(finder: Finder, group: Group, *, floors: bool) -> Heal
         detail=detail,
         floors=(_min_size(group, obj, serving),) if floors else (),
         moving=", ".join([*facts.changing_members(obj), *_missing_processes(obj)]),
-        up=frozenset(instance_arn(partition, group.scope, name) for name in serving),
+        up=frozenset(arns[name] for name in serving),
         unchecked=unchecked,
         membership=Membership(tuple(facts.lifecycle_states(obj)), {name: weights[name] for name in serving}, capacity),
         moving_fix=_to_settle(obj),
+        shifted=frozenset(arns[name] for name in names if name in shifted) if shifted else None,
+        weights={arns[name]: weights[name] for name in names} if is_weighted else {},
     )
 
 
-def _serving(region_client: RegionClient, obj: Json) -> list[str]:
-    """Return the IDs of the group's instances that are in service, and healthy in all its target groups.
+def _serving(names: list[str], target_groups: Sequence[Sequence[TargetState]]) -> list[str]:
+    """Return those of a group's instance IDs that are healthy in all its target groups.
 
     Auto Scaling alone is not enough: it ignores load balancers by default, and always during the grace period.
     """
-    names = facts.in_service(obj)
-    for arn in obj.get("TargetGroupARNs") or ():
-        targets = read_targets(region_client, [arn])
-        if is_checked(targets):
-            healthy = {target.id for target in targets if target.is_healthy}
-            names = [name for name in names if name in healthy]
+    for targets in filter(is_checked, target_groups):
+        healthy = {target.id for target in targets if target.is_healthy}
+        names = [name for name in names if name in healthy]
     return names
 
 

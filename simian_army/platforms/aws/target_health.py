@@ -14,10 +14,14 @@ READ_HEALTH = "elasticloadbalancing:DescribeTargetHealth"
 
 _UNCHECKED = {"Target.NotInUse", "Target.HealthCheckDisabled"}
 _LEAVING = ("Target.DeregistrationInProgress", "Target.InvalidState")
+_SHIFTED = ("zonal_shift_active", "zonal_shift_delegated_to_dns")
 
 
 class TargetState(Value):
-    """The health of one target in a ``target_group`` (an ARN). ``id`` is an instance ID or an IP address."""
+    """The health of one target in a ``target_group`` (an ARN). ``id`` is an instance ID or an IP address.
+
+    A target that ``is_shifted`` gets no new requests because of a zonal shift, but its ``state`` does not change.
+    """
 
     target_group: str
     id: str
@@ -25,10 +29,11 @@ class TargetState(Value):
     state: str
     reason: str
     description: str
+    is_shifted: bool = False
 
     @property
     def is_healthy(self) -> bool:
-        """True if the load balancer sends it requests."""
+        """True if it passes its health check."""
         return self.state == "healthy"
 
     @property
@@ -50,7 +55,8 @@ def read_targets(region_client: RegionClient, arns: Iterable[str]) -> list[Targe
             target = each["Target"]
             health = each["TargetHealth"]
             why = health.get("Reason", ""), health.get("Description", "")
-            targets.append(TargetState(arn, target["Id"], target.get("Port"), health["State"], *why))
+            is_shifted = (each.get("AdministrativeOverride") or {}).get("State") in _SHIFTED
+            targets.append(TargetState(arn, target["Id"], target.get("Port"), health["State"], *why, is_shifted))
     return targets
 
 

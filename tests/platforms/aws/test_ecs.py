@@ -178,6 +178,22 @@ def test_a_task_counts_once_its_load_balancer_finds_it_healthy(ecs: Containers, 
 
 
 @pytest.mark.slow
+def test_shifted_task_is_named_and_stays_healthy(ecs: Containers, aws: Aws) -> None:
+    ecs.balanced_service()
+    assert health(aws).shifted is None
+
+    def shift_one(response: dict[str, Any]) -> dict[str, Any]:
+        response["TargetHealthDescriptions"][0]["AdministrativeOverride"] = {"State": "zonal_shift_active"}
+        return response
+
+    with ecs.altered("elasticloadbalancing:DescribeTargetHealth", shift_one):
+        shifted = health(aws)
+    assert len(shifted.shifted) == 1
+    assert shifted.shifted < shifted.up
+    assert shifted.whole
+
+
+@pytest.mark.slow
 def test_a_task_without_an_address_is_known_by_instance_and_port(ecs: Containers, aws: Aws) -> None:
     tasks = ecs.balanced_service()
     for task, host, port in zip(tasks, "aab", (32768, 32769, 32768), strict=True):

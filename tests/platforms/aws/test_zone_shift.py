@@ -15,6 +15,7 @@ from simian_army.core.errors import Forbidden, PlatformError, Refused, Throttled
 from simian_army.core.model import Fault, Mark, Selector
 from simian_army.core.values import replace as replace_value
 from simian_army.embedded.aws import CloudServer
+from simian_army.embedded.aws_additions.auto_scaling import AutoScaling
 from simian_army.embedded.aws_additions.base import AwsError, AwsRequest, HttpAnswer, write_answer, write_error
 from simian_army.embedded.aws_additions.lists import ManagedResources
 from simian_army.faults.aws.zone_shift.zone_shift import ZoneShift
@@ -131,6 +132,14 @@ def test_nodes_that_ec2_hides_are_counted(world: ZonalWorld, aws: Aws) -> None:
     world.server.addition(ManagedResources).hidden |= {*world.instances()}
     assert world.instances() == {}
     assert prepared(aws, "auto", "eks-cluster", all_pods_of=["auto"], zone=A).undo == {"zone": A}
+
+
+def test_zone_of_a_weighted_group_counts_its_capacity_units(world: ZonalWorld, aws: Aws) -> None:
+    world.scaling_groups.make("web", OPTED_IN)
+    members = world.scaling_groups.described("web")["Instances"]
+    weighted = [each | {"WeightedCapacity": "8" if each["AvailabilityZone"][-1] == "a" else "2"} for each in members]
+    world.server.addition(AutoScaling).changed["web"] = {"Instances": weighted}
+    assert "8 of 12 capacity units" in refusal(aws, "web", "asg", zone=A)
 
 
 def test_group_is_not_shifted_during_a_refresh(world: ZonalWorld, aws: Aws) -> None:

@@ -37,6 +37,10 @@ class Estate:
         """The targets whose state is not ``healthy``, by instance ID."""
         return self.world.server.addition(TargetHealth).states
 
+    def shift(self, *instances: str, state: str = "zonal_shift_active") -> None:
+        """Make the load balancer report that a zonal shift keeps requests from these instances."""
+        self.world.server.addition(TargetHealth).overrides.update(dict.fromkeys(instances, state))
+
     @property
     def platform(self) -> str:
         """The fleet's ``platforms.aws`` keys."""

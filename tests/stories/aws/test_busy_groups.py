@@ -1,17 +1,19 @@
-"""Faults that are denied because a group is being released, cannot be read, or could not replace an instance."""
+"""Faults on a group that is being released or shifted, is weighted, cannot be read, or could not replace an instance."""
 
 from __future__ import annotations
+
+from contextlib import AbstractContextManager
 
 import pytest
 from botocore.exceptions import ClientError
 
-from simian_army.embedded.aws_additions.base import AwsError, AwsRequest, HttpAnswer, write_error
+from simian_army.embedded.aws_additions.base import AwsError, AwsRequest, HttpAnswer, write_answer, write_error
 from simian_army.platforms.aws.refreshes import READ_REFRESHES
 from simian_army.platforms.aws.target_health import READ_HEALTH
 from tests.platforms.aws.ecs import OPTED_IN
 from tests.platforms.aws.trouble import answering, failing
 from tests.stories.aws.estate import Estate
-from tests.stories.shop import DONE, FAILED, REFUSED, monkey
+from tests.stories.shop import DONE, FAILED, INCONCLUSIVE, REFUSED, monkey
 
 pytestmark = pytest.mark.slow
 
@@ -76,6 +78,56 @@ def test_older_policy_cannot_see_a_refresh_and_is_told_so(estate: Estate) -> Non
     assert [(done.returncode, READ_REFRESHES in done.stdout) for done in results] == [(DONE, True)] * 2
 
 
+@pytest.mark.parametrize("message", ["Group simian-check not found", "AutoScalingGroup Not Found - null"])
+def test_check_accepts_any_wording_for_a_missing_group(estate: Estate, message: str) -> None:
+    estate.configure(monkey("instances", "instance-terminate", on="aws"))
+    error = AwsError("ValidationError", message)
+    with answering(estate.world.server, READ_REFRESHES, lambda request: write_error(request, error)):
+        assert estate.simian("check").returncode == DONE
+
+
+@pytest.mark.parametrize("state", ["zonal_shift_active", "zonal_shift_delegated_to_dns"])
+def test_termination_waits_for_a_zonal_shift(estate: Estate, state: str) -> None:
+    estate.group()
+    estate.shift(estate.members()[0], state=state)
+    assert "zonal shift" in denial(estate, *TERMINATE)
+
+
+def test_zonal_shift_does_not_delay_a_recovery(estate: Estate) -> None:
+    estate.group()
+    with estate.after("autoscaling:TerminateInstanceInAutoScalingGroup", lambda: estate.shift(*estate.members()[:2])):
+        assert estate.simian(*TERMINATE).returncode == DONE
+
+
+def weigh(estate: Estate, *weights: int, desired: int) -> AbstractContextManager[None]:
+    """Give the instances of web these weights, and hide any later instance, as if AWS had launched none."""
+    by_name = dict(zip(estate.members(), weights, strict=True))
+
+    def answer(request: AwsRequest) -> HttpAnswer:
+        response = request.usual_answer()
+        for group in response["AutoScalingGroups"]:
+            kept = [each for each in group["Instances"] if each["InstanceId"] in by_name]
+            group["Instances"] = [each | {"WeightedCapacity": str(by_name[each["InstanceId"]])} for each in kept]
+            group["DesiredCapacity"] = desired
+        return write_answer(request, response)
+
+    return answering(estate.world.server, "autoscaling:DescribeAutoScalingGroups", answer)
+
+
+def test_large_instance_exceeds_the_percentage_limit(estate: Estate) -> None:
+    estate.group()
+    with weigh(estate, 16, 2, 2, 2, desired=22):
+        assert "16 of 22 capacity units" in denial(estate, "inject", "instance-terminate", estate.members()[0])
+
+
+def test_spare_capacity_tests_no_replacement(estate: Estate) -> None:
+    estate.group()
+    with weigh(estate, 2, 8, 8, 8, desired=20):
+        done = estate.simian("inject", "instance-terminate", estate.members()[0])
+    assert done.returncode == INCONCLUSIVE
+    assert "no replacement was needed" in " ".join(done.stdout.lower().split())
+
+
 @pytest.mark.parametrize(("source", "name"), [("vpc-lattice", "VPC Lattice"), ("elb", "Classic Load Balancer")])
 def test_unchecked_traffic_source_must_be_accepted(estate: Estate, source: str, name: str) -> None:
     estate.group()
@@ -111,6 +163,14 @@ def test_group_that_registers_no_instances_loses_none(estate: Estate) -> None:
 
     scaling.set_desired_capacity(AutoScalingGroupName="web", DesiredCapacity=5)
     assert len(estate.world.api("elbv2").describe_target_health(TargetGroupArn=arn)["TargetHealthDescriptions"]) == 4
+
+
+def test_group_without_a_load_balancer_needs_no_registration(estate: Estate) -> None:
+    estate.world.group("web", 4, **OPTED_IN)
+    estate.world.api("autoscaling").suspend_processes(
+        AutoScalingGroupName="web", ScalingProcesses=["AddToLoadBalancer"]
+    )
+    assert estate.simian(*TERMINATE).returncode == DONE
 
 
 def test_registration_is_suspended_only_together_with_launches(estate: Estate) -> None:

@@ -36,7 +36,7 @@ _LOCAL_TRAFFIC = (
 class Members(Value):
     """A set of interchangeable instances, nodes or load balancer targets.
 
-    ``what`` names the set in messages, and ``by_zone`` holds the number of members in each zone.
+    ``what`` names the set in messages, and ``by_zone`` holds the number of members, or their weights, in each zone.
     """
 
     what: str
@@ -68,8 +68,10 @@ def _instances(target: Target, group: Json) -> Members:
     wanted = group.get("DesiredCapacity") or 0
     if (serving := sum(weights.values())) < wanted:
         raise Refused(f"{target}: only {serving} of {wanted} instances are in service; wait for full capacity")
-    zones = [each.get("AvailabilityZone") for each in group.get("Instances") or () if each.get("InstanceId") in weights]
-    return Members("instances in service", Counter(zones))
+    by_zone = Counter[str]()
+    for member in group.get("Instances") or ():
+        by_zone[member.get("AvailabilityZone")] += weights.get(member.get("InstanceId"), 0)
+    return Members("instances in service" if serving == len(weights) else "capacity units in service", by_zone)
 
 
 def _nodes(region: AwsRegion, target: Target, cluster: Json) -> Members:

@@ -39,8 +39,8 @@ _EFFECTS = {
     ),
     "asg": (
         "the Auto Scaling group will stop scaling in, and will not launch instances in {zone}. Existing instances in "
-        "that zone ({there} of {total}) will still receive traffic unless you also start a zonal shift on their load "
-        "balancer"
+        "that zone ({there} of {total} capacity units) will still receive traffic unless you also start a zonal shift "
+        "on their load balancer"
     ),
 }
 
