@@ -36,6 +36,8 @@ _TOP_LEVEL_KEY = re.compile(r"(\w+)(?:\[(\d+)\])?")
 _NOTIFIER_PARAMETER = re.compile(r"notices\[\d+\]\.with\.")
 _FILTER = re.compile(r"(monkeys|immune\.watch)\[\d+\]\.select\.")
 """The keys of a ``select`` section. A blank reference would turn a filter off, or ``${env:APP}*`` into ``*``."""
+_SCOPE = re.compile(r"(platforms\.kubernetes\.namespaces|platforms\.aws\.(regions|accounts)|safety\.protected)\b")
+"""The keys that limit the whole fleet's reach. A blank reference in one is an error, but must not prevent a revert."""
 _TO_REVERT = frozenset({"fleet", "key", "ledger", "platforms", "leader", "halt", "watchdog", "personal"})
 """The sections that are needed to find and revert active faults."""
 
@@ -44,7 +46,7 @@ class LoadedConfig(Value):
     """A configuration that has been loaded and validated.
 
     ``digest`` is the SHA-256 hash of its values, excluding secrets. ``secrets`` lists the files that the secrets were
-    read from; call ``with_new_secrets`` to read those files again.
+    read from; call ``with_new_secrets`` to read those files again. ``warnings`` has the errors that were tolerated.
     """
 
     settings: Settings
@@ -53,6 +55,7 @@ class LoadedConfig(Value):
     lines: Lines
     secrets: tuple[Path, ...] = ()
     _document: _Document | None = None
+    warnings: tuple[Mistake, ...] = ()
 
     __repr__ = object.__repr__  # the default repr would expose secrets
 
@@ -153,14 +156,16 @@ def load_for_revert(path: Path, vet: Vet = allow_any_plugin) -> tuple[LoadedConf
     Raises:
         ConfigError: a section that a revert needs is invalid.
     """
-    document = _read(path, vet)
+    document = replace(_read(path, vet), allows_blank_scopes=True)
     mistakes: tuple[Mistake, ...] = ()
     while True:
         try:
-            return document.validate(), mistakes
+            loaded = document.validate()
         except ConfigError as error:
             mistakes = mistakes or error.mistakes
             document = replace(document, values=_without(document.values, error))
+        else:
+            return loaded, (*mistakes, *loaded.warnings)
 
 
 class _Document(Value):
@@ -172,13 +177,16 @@ class _Document(Value):
     lines: Lines
     vet: Vet
     sends_notices: bool = True
+    allows_blank_scopes: bool = False
 
     def validate(self) -> LoadedConfig:
         """Insert the secrets and validate the settings. Raise one ``ConfigError`` that lists every error."""
         path = self.path
         lines = self.lines
         mistakes = list[Mistake]()  # the resolver adds an error for each reference that it cannot read
-        resolved = _ReferenceResolver(path, lines, mistakes, self.sends_notices).resolve(self.values)
+        warnings = list[Mistake]()
+        tolerated = warnings if self.allows_blank_scopes else None
+        resolved = _ReferenceResolver(path, lines, mistakes, self.sends_notices, tolerated).resolve(self.values)
         try:
             settings = read_section(Settings, resolved, self.vet)
         except LocatedError as error:
@@ -192,7 +200,7 @@ class _Document(Value):
         without_secrets = json.dumps(settings.model_dump(), sort_keys=True)
         digest = hashlib.sha256(without_secrets.encode()).hexdigest()
         secret_files = tuple(path.parent / name for kind, name in _REFERENCE.findall(self.text) if kind == "file")
-        return LoadedConfig(settings, path, digest, lines, secret_files, self)
+        return LoadedConfig(settings, path, digest, lines, secret_files, self, tuple(warnings))
 
     def monkeys(self) -> tuple[MonkeySection, ...]:
         """Validate the file and return its monkeys, skipping any monkey or section with an unreadable secret."""
@@ -295,12 +303,16 @@ def insert_secrets(path: Path, lines: Lines, value: Any, where: str) -> Any:
 
 
 class _ReferenceResolver(Value):
-    """Replaces ``${env:NAME}`` and ``${file:PATH}`` with their values, and adds any failures to ``mistakes``."""
+    """Replaces ``${env:NAME}`` and ``${file:PATH}`` with their values, and adds any failures to ``mistakes``.
+
+    If there is a list of ``tolerated`` errors, a blank reference in the fleet's scope is added to that instead.
+    """
 
     path: Path
     lines: Lines
     mistakes: list[Mistake]
     sends_notices: bool = True
+    tolerated: list[Mistake] | None = None
 
     def resolve(self, value: Any, where: str = "") -> Any:
         if isinstance(value, dict):
@@ -319,9 +331,8 @@ class _ReferenceResolver(Value):
     def _read(self, match: re.Match[str], where: str) -> str:
         try:
             secret = _read_secret(match[1], match[2], self.path.parent)
-            if _FILTER.match(where) and not secret.strip():
-                problem = f"{match[0]} is empty, so this filter could select more than intended"
-                return self._mistake(where, problem, "give it a value, or remove the key")
+            if not secret.strip():
+                self._check_blank(match[0], where)
             # A Secret created with `echo` ends with a newline. Existing marks are signed with a fleet key that keeps
             # the newline if it came from a variable, and drops it if it came from a file.
             return secret if where == "key" else secret.rstrip("\r\n")
@@ -337,6 +348,14 @@ class _ReferenceResolver(Value):
                 how = " (for a new fleet, generate a key with `openssl rand -hex 32`)" if where == "key" else ""
                 hint = f"create the file{how}"
             return self._mistake(where, f"{match[0]} cannot be read: {error.strerror}", hint)
+
+    def _check_blank(self, reference: str, where: str) -> None:
+        problem = f"{reference} is empty, so faults could reach more than intended"
+        mistake = Mistake(str(self.path), line_of(self.lines, where), where, problem, "give it a value, or remove it")
+        if _SCOPE.match(where) and self.tolerated is not None:
+            self.tolerated.append(mistake)
+        elif _SCOPE.match(where) or _FILTER.match(where):
+            self.mistakes.append(mistake)
 
     def _mistake(self, where: str, message: str, hint: str) -> str:
         self.mistakes.append(Mistake(str(self.path), line_of(self.lines, where), where, message, hint))

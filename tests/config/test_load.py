@@ -212,3 +212,35 @@ def test_a_monkey_is_created_once_and_used_as_it_was_checked(tmp_path: Path, mon
     (entry,) = load_text(tmp_path, MINIMAL).settings.monkeys
     assert fault_names(entry) == ("pod-evict",)
     assert created == [monkey_of(entry)]
+
+
+AWS = "platforms:\n  aws: {regions: [%s], accounts: ['%s']}\n"
+
+
+@pytest.mark.parametrize("reference", ["${env:TEAM}", "${file:team}"])
+@pytest.mark.parametrize(
+    ("old", "new", "key"),
+    [
+        ("context: shop-eu", "context: shop-eu, namespaces: ['BLANK*']", "platforms.kubernetes.namespaces[0]"),
+        ("platforms:\n", AWS % ("'eu-west-1BLANK'", "123456789012"), "platforms.aws.regions[0]"),
+        ("platforms:\n", AWS % ("eu-west-1", "123456789012BLANK"), "platforms.aws.accounts[0]"),
+        ("monkeys:\n", "safety: {protected: ['payBLANK']}\nmonkeys:\n", "safety.protected[0]"),
+    ],
+)
+def test_blank_reference_in_a_scope_stops_everything_but_reverts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, reference: str, old: str, new: str, key: str
+) -> None:
+    monkeypatch.setenv("TEAM", "")
+    (tmp_path / "team").write_text("\n")
+    file = tmp_path / "simian.yaml"
+    file.write_text(MINIMAL.replace(old, new.replace("BLANK", "")))
+    expected = load(file).settings
+    file.write_text(MINIMAL.replace(old, new.replace("BLANK", reference)))
+
+    with pytest.raises(ConfigError) as caught:
+        load(file)
+    loaded, warnings = load_for_revert(file)
+
+    assert [mistake.path for mistake in caught.value.mistakes] == [key]
+    assert [mistake.path for mistake in warnings] == [key]
+    assert loaded.with_new_secrets().settings.model_dump() == expected.model_dump()
