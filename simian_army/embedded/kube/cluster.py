@@ -106,6 +106,8 @@ class Cluster:
             key = Key(resource.id, namespace, name_of(new))
             self._expect_active_namespace(namespace, resource, key.name)
             new = filled(resource, new, meta(new)["creationTimestamp"])
+            if resource.id == POD.id:
+                new = self._with_pull_secrets(namespace, new)
             check(resource, new)
             if self.store.get(key) is not None:
                 raise already_exists(resource, key.name)
@@ -213,6 +215,13 @@ class Cluster:
         mine = {k: v for k, v in given.items() if k not in ("deletionTimestamp", "deletionGracePeriodSeconds")}
         head = {"apiVersion": resource.api_version, "kind": resource.kind}
         return {**head, **obj, **head, "metadata": {**mine, **stamps}}
+
+    def _with_pull_secrets(self, namespace: str, pod: Json) -> Json:
+        """Copy a ServiceAccount's pull Secrets into a pod that lists none, as the ServiceAccount admission does."""
+        account = self.store.get(Key("serviceaccounts", namespace, str(spec_of(pod)["serviceAccountName"]))) or {}
+        if spec_of(pod).get("imagePullSecrets") or not account.get("imagePullSecrets"):
+            return pod
+        return put(pod, ("spec", "imagePullSecrets"), account["imagePullSecrets"])
 
     def _expect_active_namespace(self, namespace: str, resource: Resource, name: str) -> None:
         if not resource.namespaced:

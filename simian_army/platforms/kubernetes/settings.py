@@ -63,8 +63,10 @@ class ObjectDefaults(Value):
                 metadata[key] = {**texts, **(metadata.get(key) or {})}
         if "template" in spec:
             spec = {**spec, "template": self.add_to(spec["template"])}
-        if self.pull_secrets and "containers" in spec and not spec.get("imagePullSecrets"):
-            spec = {**spec, "imagePullSecrets": [{"name": name} for name in self.pull_secrets]}
+        if self.pull_secrets and "containers" in spec:
+            listed = spec.get("imagePullSecrets") or []
+            missing = [{"name": name} for name in self.pull_secrets if {"name": name} not in listed]
+            spec = {**spec, "imagePullSecrets": [*listed, *missing]}
         return {**obj, "metadata": metadata, **({"spec": spec} if spec else {})}
 
 

@@ -223,6 +223,12 @@ def test_oldest_replica_supplies_the_digest():
     assert app_of(web(new, old, app={"image": "web:1"}).first_pod())["image"].endswith(DIGEST)
 
 
+def test_pod_gets_the_pull_secrets_of_a_replica():
+    running = replica()
+    running["spec"]["imagePullSecrets"] = [{"name": "from-account"}]
+    assert web(running).first_pod()["spec"]["imagePullSecrets"] == [{"name": "from-account"}]
+
+
 def test_pod_requires_the_scc_of_a_replica():
     cluster = web(replica(metadata={"annotations": {SCC: "restricted-v2"}}))
     assert cluster.first_pod()["metadata"]["annotations"][REQUIRED_SCC] == "restricted-v2"

@@ -10,7 +10,7 @@ from simian_army.core.model import Json
 from simian_army.core.resilience.model import Detail
 from simian_army.core.values import Value
 from simian_army.features.resilience.replicas.kubernetes.pod_status import statuses_of
-from simian_army.platforms.kubernetes.facts import at
+from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.pod_states import containers_of
 
 SCC = "openshift.io/scc"
@@ -27,12 +27,15 @@ class Likeness(Value):
     - ``digests``, ``resources``: by container, the image digest and what a VerticalPodAutoscaler has set.
     - ``unpinned``: the containers whose image is still identified by a tag alone.
     - ``scc``: the replica's SCC on OpenShift. Without it, the pod may get one that only its creator may use.
+    - ``pull_secrets``: the replica's image pull Secrets. They include its ServiceAccount's, which the API server
+      would not add to a pod that lists the sidecar's.
     """
 
     digests: Mapping[str, str] = {}
     resources: Mapping[str, Json] = {}
     unpinned: Sequence[str] = ()
     scc: str = ""
+    pull_secrets: Sequence[Json] = ()
 
     @property
     def annotations(self) -> Mapping[str, str]:
@@ -40,7 +43,9 @@ class Likeness(Value):
         return {REQUIRED_SCC: self.scc} if self.scc else {}
 
     def apply(self, spec: Json) -> None:
-        """Set the images and resources in a pod ``spec``."""
+        """Set the images, their pull Secrets and the resources in a pod ``spec``."""
+        if self.pull_secrets:
+            spec["imagePullSecrets"] = list(self.pull_secrets)
         for container in containers_of({"spec": spec}):
             if digest := self.digests.get(container["name"]):
                 container["image"] += f"@{digest}"  # the runtime ignores the tag, but a policy may require one
@@ -75,6 +80,7 @@ def likeness_to(replica: Json | None, template: Json) -> Likeness:
         resources={name: each["resources"] for name, each in running.items() if is_resized and each.get("resources")},
         unpinned=[name for name, digest in digests.items() if not digest],
         scc=annotations.get(SCC, ""),
+        pull_secrets=list(items_at(replica, "spec.imagePullSecrets")),
     )
 
 
