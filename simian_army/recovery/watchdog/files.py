@@ -60,13 +60,13 @@ class FileRecordStore(Struct):
             ]
 
     def acknowledge(self, name: str) -> None:
-        self._write(name + ACKNOWLEDGED, "")
+        self._write_status(name, ACKNOWLEDGED, "")
 
     def mark_reverted(self, name: str, proof: str) -> None:
-        self._write(name + REVERTED, proof)
+        self._write_status(name, REVERTED, proof)
 
     def mark_failed(self, name: str, failure: str) -> None:
-        self._write(name + FAILED, failure, durable=False)
+        self._write_status(name, FAILED, failure, durable=False)
 
     def delete(self, name: str) -> None:
         with self._translate_errors():
@@ -128,6 +128,12 @@ class FileRecordStore(Struct):
         acknowledged = (self.path / (name + ACKNOWLEDGED)).exists()
         proof, failure = (_read_text(self.path / (name + suffix)) or "" for suffix in (REVERTED, FAILED))
         return StoredRecord(name, text, acknowledged, proof, failure)
+
+    def _write_status(self, name: str, suffix: str, text: str, *, durable: bool = True) -> None:
+        """Write a status file, unless the agent has deleted its record, because nothing would remove the file then."""
+        with self._translate_errors():
+            if (self.path / (name + RECORD)).exists():
+                self._write(name + suffix, text, durable=durable)
 
     def _write(self, name: str, text: str, *, durable: bool = True) -> None:
         with self._translate_errors():

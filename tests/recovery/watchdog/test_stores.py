@@ -56,6 +56,14 @@ class Store:
 
 
 class TestFolder(Store):
+    def test_status_of_a_deleted_record_leaves_no_file(self, records: FileRecordStore) -> None:
+        records.put("a", "one")
+        records.delete("a")
+        records.acknowledge("a")
+        records.mark_failed("a", "forbidden")
+        records.mark_reverted("a", "uncordoned")
+        assert list(records.path.iterdir()) == []
+
     @pytest.fixture
     def records(self, tmp_path: Path) -> FileRecordStore:
         return FileRecordStore(tmp_path / "records")
