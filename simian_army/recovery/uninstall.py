@@ -84,12 +84,19 @@ class Uninstaller(Value):
             self.summaries.remove()
             report("removed the summary in each namespace")
         self.records.clear()
+        removed = ["the watchdog records"]
         if names.lease:
             self.objects.remove_lease(names.lease, f"simian-army-{names.fleet}")
+            removed.append("the Lease")
         if names.halt:
             self.objects.remove_halt(names.halt, names.configmap)
+            removed.append("the halt ConfigMap")
         left = "GameDay objects and their CRD are kept" if self.has_game_days else "nothing is left"
-        report(f"removed the watchdog records, the Lease and the halt ConfigMap; {left}")
+        report(f"removed {', '.join(removed)}; {left}")
+
+    @property
+    def _halt_state(self) -> str:
+        return "the halt remains in effect" if self.names.halt else "no halt was set"
 
     def _nothing_is_held(self) -> bool:
         return all(record.revert_proof for record in self.records.all())
@@ -102,7 +109,7 @@ class Uninstaller(Value):
                 self.clock, partial(self._has_no_pods, name), end - self.clock.monotonic(), POLL_INTERVAL
             ):
                 pods = ", ".join(self.objects.pods(self.names.home, name))
-                raise UninstallError(f"{name} was scaled to 0 but still has pods: {pods}; the halt remains in effect")
+                raise UninstallError(f"{name} was scaled to 0 but still has pods: {pods}; {self._halt_state}")
             report(f"{name} has stopped")
 
     def _has_no_pods(self, deployment: str) -> bool:
@@ -117,7 +124,7 @@ class Uninstaller(Value):
         ]
         problems += [*found_faults.doubts, *self._leftovers()]
         if problems:
-            heading = "cannot finish uninstalling (the halt remains in effect, and the watchdog is still running):"
+            heading = f"cannot finish uninstalling ({self._halt_state}, and the watchdog is still running):"
             raise UninstallError("\n  ".join([heading, *problems]))
 
     def _leftovers(self) -> list[str]:

@@ -22,9 +22,11 @@ def test_fleet_without_a_halt_configmap_or_lease_is_uninstalled(world):
     records = SignedRecords(KEY, FLEET, secrets, world.clock)
     ledgerless_revert = LedgerlessRevert(world.platforms, FaultKinds({"lever": world.kind}), records, world.clock)
     uninstaller = Uninstaller(OwnNames(fleet=FLEET), objects, secrets, ledgerless_revert, [], world.clock)
+    reports = []
 
-    uninstaller.uninstall([], "no longer needed", timeout=10, report=lambda _: None)
+    uninstaller.uninstall([], "no longer needed", timeout=10, report=reports.append)
 
     assert world.kind.reverts == ["a"]
     assert objects.method_calls == []
     secrets.clear.assert_called_once()
+    assert "halt" not in " ".join(reports)
