@@ -217,7 +217,6 @@ def test_a_monkey_is_created_once_and_used_as_it_was_checked(tmp_path: Path, mon
 AWS = "platforms:\n  aws: {regions: [%s], accounts: ['%s']}\n"
 
 
-@pytest.mark.parametrize("reference", ["${env:TEAM}", "${file:team}"])
 @pytest.mark.parametrize(
     ("old", "new", "key"),
     [
@@ -228,19 +227,19 @@ AWS = "platforms:\n  aws: {regions: [%s], accounts: ['%s']}\n"
     ],
 )
 def test_blank_reference_in_a_scope_stops_everything_but_reverts(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, reference: str, old: str, new: str, key: str
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, old: str, new: str, key: str
 ) -> None:
     monkeypatch.setenv("TEAM", "")
     (tmp_path / "team").write_text("\n")
     file = tmp_path / "simian.yaml"
     file.write_text(MINIMAL.replace(old, new.replace("BLANK", "")))
     expected = load(file).settings
-    file.write_text(MINIMAL.replace(old, new.replace("BLANK", reference)))
+    file.write_text(MINIMAL.replace(old, new.replace("BLANK", "${env:TEAM}${file:team}")))
 
     with pytest.raises(ConfigError) as caught:
         load(file)
     loaded, warnings = load_for_revert(file)
 
-    assert [mistake.path for mistake in caught.value.mistakes] == [key]
-    assert [mistake.path for mistake in warnings] == [key]
+    assert [mistake.path for mistake in caught.value.mistakes] == [key, key]
+    assert [mistake.path for mistake in warnings] == [key, key]
     assert loaded.with_new_secrets().settings.model_dump() == expected.model_dump()
