@@ -59,9 +59,9 @@ class Helm:
         file.write_text(json.dumps({"key": {"value": KEY}, **values}))
         return file
 
-    def template(self, values: Obj, chart: Path = CHART, namespace: str = HOME) -> list[Obj]:
+    def template(self, values: Obj, chart: Path = CHART, namespace: str = HOME, release: str = RELEASE) -> list[Obj]:
         """Every object that the chart renders, those of its hook too."""
-        said = self.run("template", RELEASE, str(chart), "-n", namespace, "-f", str(self.values(values)))
+        said = self.run("template", release, str(chart), "-n", namespace, "-f", str(self.values(values)))
         assert said.returncode == 0, said.stderr
         return [one for one in yaml.load_all(said.stdout, yaml.CSafeLoader) if one]
 

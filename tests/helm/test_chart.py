@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections import Counter
 from pathlib import Path
 from typing import Any
 
@@ -517,3 +518,34 @@ def test_parameters_accept_the_durations_that_the_agent_accepts(helm: Helm) -> N
 
     assert helm.template(with_grace("0.5m30s"))
     assert "grace" in helm.refused(with_grace("-30s"))
+
+
+@pytest.mark.parametrize("name", ["4711", "no"])
+@pytest.mark.parametrize("key", [(), ("existingSecret", "secretKey")])
+def test_names_that_resemble_numbers_or_booleans_stay_strings(helm: Helm, name: str, key: tuple[str, ...]) -> None:
+    def render(name: str) -> list[dict[str, Any]]:
+        values = config(
+            platforms={"kubernetes": {"context": "in-cluster", "namespaces": [name]}},
+            halt={"namespace": name, "configmap": name},
+            game_day_objects={"monkeys": ["pods"]},
+            safety={"by_hand": {"faults": ["pod-evict"]}},
+        )
+        values |= {
+            "fullnameOverride": name,
+            "key": dict.fromkeys(key, name),
+            "ledger": {"existingClaim": name} if key else {"storageClass": name, "volumeName": name},
+            "agent": {"priorityClassName": name},
+            "serviceAccounts": {"agent": {"name": name}, "watchdog": {"name": name}},
+            "gameDays": {"enabled": True},
+            "operators": {"restricted": True, "groups": [name]},
+            "monitoring": {"dashboard": {"enabled": True}},
+        }
+        return helm.template(values, namespace=name, release=name)
+
+    assert scalar_types(render(name)) == scalar_types(render("plain"))
+
+
+def scalar_types(value: object) -> Counter[type]:
+    if isinstance(value, dict | list):
+        return sum(map(scalar_types, value.values() if isinstance(value, dict) else value), Counter())
+    return Counter([type(value)])

@@ -32,7 +32,7 @@
 {{/* The guards recognise our own pods by the first of these labels. */}}
 {{- define "simian-army.selector" -}}
 app.kubernetes.io/name: simian-army
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
 {{/* An object's labels and annotations. Takes root, and optionally component, labels and annotations. */}}

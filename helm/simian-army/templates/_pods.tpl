@@ -58,15 +58,15 @@ seccompProfile:
 
 {{/* Common container fields. Takes root, config (the text that the container reads) and resources. */}}
 {{- define "simian-army.container" -}}
-image: {{ include "simian-army.image" .root }}
+image: {{ include "simian-army.image" .root | quote }}
 imagePullPolicy: {{ .root.Values.image.pullPolicy }}
 command: [simian]
 env:
   - name: SIMIAN_KEY
     valueFrom:
       secretKeyRef:
-        name: {{ include "simian-army.secret" .root }}
-        key: {{ .root.Values.key.secretKey }}
+        name: {{ include "simian-army.secret" .root | quote }}
+        key: {{ .root.Values.key.secretKey | quote }}
         {{- if .withoutKey }}
         optional: true
         {{- end }}
@@ -110,7 +110,7 @@ resources:
 
 {{/* Common pod fields. Takes root, values (the agent's or the watchdog's), account, and apart, which adds anti-affinity. */}}
 {{- define "simian-army.pod" -}}
-serviceAccountName: {{ .account }}
+serviceAccountName: {{ .account | quote }}
 automountServiceAccountToken: true
 enableServiceLinks: false
 {{- with include "simian-army.pullSecrets" (dict "root" .root "secrets" .root.Values.imagePullSecrets) | fromJsonArray }}
@@ -122,7 +122,7 @@ imagePullSecrets:
 securityContext:
   {{- include "simian-army.podSecurity" .root | nindent 2 }}
 {{- with .values.priorityClassName }}
-priorityClassName: {{ . }}
+priorityClassName: {{ . | quote }}
 {{- end }}
 {{- with .values.nodeSelector }}
 nodeSelector:
@@ -160,7 +160,7 @@ affinity:
 {{- define "simian-army.volumes" -}}
 - name: config
   configMap:
-    name: {{ include "simian-army.fullname" . }}-config
+    name: {{ printf "%s-config" (include "simian-army.fullname" .) | quote }}
 - name: tmp
   emptyDir:
     sizeLimit: 64Mi

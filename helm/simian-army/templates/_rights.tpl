@@ -197,9 +197,9 @@ changed. `gone` lists its namespaces that have been deleted, which get no Role. 
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ $kind }}
 metadata:
-  name: {{ $name }}
+  name: {{ $name | quote }}
   {{- if $scope }}
-  namespace: {{ $scope }}
+  namespace: {{ $scope | quote }}
   {{- end }}
   {{- include "simian-army.about" (dict "root" $root "annotations" $annotations) | nindent 2 }}
 rules:
@@ -219,18 +219,18 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ $kind }}Binding
 metadata:
-  name: {{ $name }}
+  name: {{ $name | quote }}
   {{- if $scope }}
-  namespace: {{ $scope }}
+  namespace: {{ $scope | quote }}
   {{- end }}
   {{- include "simian-army.about" (dict "root" $root "annotations" $annotations) | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: {{ $kind }}
-  name: {{ $name }}
+  name: {{ $name | quote }}
 subjects:
   - kind: ServiceAccount
-    name: {{ $account }}
-    namespace: {{ $root.Release.Namespace }}
+    name: {{ $account | quote }}
+    namespace: {{ $root.Release.Namespace | quote }}
 {{- end }}
 {{- end -}}

@@ -6,8 +6,8 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ include (printf "simian-army.%s" $who) $ }}
-  namespace: {{ $.Release.Namespace }}
+  name: {{ include (printf "simian-army.%s" $who) $ | quote }}
+  namespace: {{ $.Release.Namespace | quote }}
   {{- include "simian-army.about" (dict "root" $ "annotations" $account.annotations) | nindent 2 }}
 automountServiceAccountToken: false
 {{- end }}

@@ -4,8 +4,8 @@
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ include "simian-army.fullname" . }}-agent
-  namespace: {{ .Release.Namespace }}
+  name: {{ printf "%s-agent" (include "simian-army.fullname" .) | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   {{- /* Argo CD deletes the highest wave first and waits for its pods: the agent reverts its faults while it still has permissions */}}
   {{- include "simian-army.about" (dict "root" . "component" "agent" "annotations" (dict "argocd.argoproj.io/sync-wave" "2")) | nindent 2 }}
 spec:
@@ -66,7 +66,7 @@ spec:
         - name: ledger
           {{- if has $ledger (list "claim" "volume") }}
           persistentVolumeClaim:
-            claimName: {{ default (printf "%s-ledger" (include "simian-army.fullname" .)) .Values.ledger.existingClaim }}
+            claimName: {{ default (printf "%s-ledger" (include "simian-army.fullname" .)) .Values.ledger.existingClaim | quote }}
           {{- else }}
           emptyDir:
             sizeLimit: {{ ternary "64Mi" .Values.ledger.size (eq $ledger "postgresql") }}

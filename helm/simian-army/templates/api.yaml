@@ -6,8 +6,8 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "simian-army.fullname" $ }}-api
-  namespace: {{ $.Release.Namespace }}
+  name: {{ printf "%s-api" (include "simian-army.fullname" $) | quote }}
+  namespace: {{ $.Release.Namespace | quote }}
   {{- include "simian-army.about" (dict "root" $ "component" "agent") | nindent 2 }}
 spec:
   publishNotReadyAddresses: true # an agent whose ledger is down still compares releases

@@ -3,8 +3,8 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ include "simian-army.fullname" . }}-agent
-  namespace: {{ .Release.Namespace }}
+  name: {{ printf "%s-agent" (include "simian-army.fullname" .) | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   {{- include "simian-army.about" (dict "root" . "component" "agent") | nindent 2 }}
 spec:
   maxUnavailable: 1

@@ -10,8 +10,8 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "simian-army.fullname" . }}-config
-  namespace: {{ .Release.Namespace }}
+  name: {{ printf "%s-config" (include "simian-army.fullname" .) | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   {{- include "simian-army.about" (dict "root" .) | nindent 2 }}
 data:
   simian.yaml: |

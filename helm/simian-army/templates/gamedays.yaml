@@ -10,7 +10,7 @@
 apiVersion: {{ $made.definition.apiVersion }}
 kind: {{ $made.definition.kind }}
 metadata:
-  name: {{ $made.definition.metadata.name }}
+  name: {{ $made.definition.metadata.name | quote }}
   {{- include "simian-army.about" (dict "root" . "annotations" $notes) | nindent 2 }}
 spec:
   {{- toYaml $made.definition.spec | nindent 2 }}
@@ -22,7 +22,7 @@ spec:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: {{ $.Release.Namespace }}-{{ include "simian-army.fullname" $ }}-gamedays-{{ $role }}
+  name: {{ printf "%s-%s-gamedays-%s" $.Release.Namespace (include "simian-army.fullname" $) $role | quote }}
   {{- include "simian-army.about" (dict "root" $ "labels" $labels) | nindent 2 }}
 rules:
   {{- toYaml $rules | nindent 2 }}

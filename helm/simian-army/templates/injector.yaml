@@ -21,7 +21,7 @@ metadata:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
-  name: {{ $name }}-pods
+  name: {{ printf "%s-pods" $name | quote }}
   {{- include "simian-army.about" (dict "root" $) | nindent 2 }}
 spec:
   failurePolicy: Fail
@@ -82,7 +82,7 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
-  name: {{ $name }}-exec
+  name: {{ printf "%s-exec" $name | quote }}
   {{- include "simian-army.about" (dict "root" $) | nindent 2 }}
 spec:
   failurePolicy: Fail
@@ -96,10 +96,10 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
-  name: {{ $name }}-{{ . }}
+  name: {{ printf "%s-%s" $name . | quote }}
   {{- include "simian-army.about" (dict "root" $) | nindent 2 }}
 spec:
-  policyName: {{ $name }}-{{ . }}
+  policyName: {{ printf "%s-%s" $name . | quote }}
   validationActions: [Deny]
   matchResources:
     namespaceSelector:

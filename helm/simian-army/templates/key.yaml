@@ -6,8 +6,8 @@
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ $secret }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ $secret | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   {{- /* a ledger that outlives the release can only be opened with this key */}}
   {{- include "simian-army.about" (dict "root" . "annotations" (ternary (dict "helm.sh/resource-policy" "keep") dict (not (empty $keep)))) | nindent 2 }}
 type: Opaque
@@ -23,28 +23,28 @@ stringData:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ $secret }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ $secret | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   {{- include "simian-army.about" (dict "root" .) | nindent 2 }}
 rules:
   - apiGroups: [""]
     resources: [secrets]
-    resourceNames: [{{ $secret }}]
+    resourceNames: [{{ $secret | quote }}]
     verbs: [get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ $secret }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ $secret | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   {{- include "simian-army.about" (dict "root" .) | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
-  name: {{ $secret }}
+  name: {{ $secret | quote }}
 subjects:
   - kind: ServiceAccount
-    name: {{ include "simian-army.watchdog" . }}
-    namespace: {{ .Release.Namespace }}
+    name: {{ include "simian-army.watchdog" . | quote }}
+    namespace: {{ .Release.Namespace | quote }}
 {{- end }}
 {{- end }}

@@ -5,8 +5,8 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ $name | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   {{- include "simian-army.about" (dict "root" . "annotations" (merge dict $notes .Values.serviceAccounts.watchdog.annotations)) | nindent 2 }}
 automountServiceAccountToken: false
 {{- if .Values.rights.create }}
@@ -16,8 +16,8 @@ automountServiceAccountToken: false
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ $name | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   {{- include "simian-army.about" (dict "root" . "annotations" (merge (dict "helm.sh/hook-weight" "0") $notes)) | nindent 2 }}
 spec:
   backoffLimit: 0
@@ -40,9 +40,9 @@ spec:
             - --seconds
             - {{ .Values.leave.seconds | quote }}
             - --agent
-            - {{ include "simian-army.fullname" . }}-agent
+            - {{ printf "%s-agent" (include "simian-army.fullname" .) | quote }}
             - --watchdog
-            - {{ include "simian-army.fullname" . }}-watchdog
+            - {{ printf "%s-watchdog" (include "simian-army.fullname" .) | quote }}
             - --reason
             - {{ printf "helm uninstall %s" .Release.Name | quote }}
             - --json

@@ -8,8 +8,8 @@
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: {{ include "simian-army.fullname" . }}-ledger
-  namespace: {{ .Release.Namespace }}
+  name: {{ printf "%s-ledger" (include "simian-army.fullname" .) | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   {{- include "simian-army.about" (dict "root" . "annotations" $notes) | nindent 2 }}
 spec:
   accessModes: {{ toJson .Values.ledger.accessModes }}
@@ -17,7 +17,7 @@ spec:
   storageClassName: {{ ternary "" . (eq . "-") | quote }}
   {{- end }}
   {{- with .Values.ledger.volumeName }}
-  volumeName: {{ . }}
+  volumeName: {{ . | quote }}
   {{- end }}
   resources:
     requests:

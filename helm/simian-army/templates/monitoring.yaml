@@ -19,8 +19,8 @@
 apiVersion: monitoring.coreos.com/v1
 kind: {{ $kind }}
 metadata:
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ $name | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   {{- include "simian-army.about" (dict "root" . "labels" $monitor.labels) | nindent 2 }}
 spec:
   selector:
@@ -41,8 +41,8 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}-metrics
-  namespace: {{ .Release.Namespace }}
+  name: {{ printf "%s-metrics" $name | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   {{- include "simian-army.about" (dict "root" . "component" "agent") | nindent 2 }}
 spec:
   clusterIP: None
@@ -59,8 +59,8 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ $name | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   {{- include "simian-army.about" (dict "root" . "labels" $monitoring.prometheusRule.labels) | nindent 2 }}
 spec:
   {{- .Files.Get "files/alerts.yaml" | replace `fleet=~".+"` (printf "fleet=%q" $fleet) | fromYaml | toYaml | nindent 2 }}
@@ -73,8 +73,8 @@ spec:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ $name }}-dashboard
-  namespace: {{ .Release.Namespace }}
+  name: {{ printf "%s-dashboard" $name | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   {{- include "simian-army.about" (dict "root" . "labels" $monitoring.dashboard.labels "annotations" $monitoring.dashboard.annotations) | nindent 2 }}
 data:
   {{ $uid }}.json: |

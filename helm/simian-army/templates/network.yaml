@@ -3,8 +3,8 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ include "simian-army.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "simian-army.fullname" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   {{- include "simian-army.about" (dict "root" .) | nindent 2 }}
 spec:
   podSelector:

@@ -14,7 +14,7 @@
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
-  name: {{ $name }}
+  name: {{ $name | quote }}
   {{- include "simian-army.about" (dict "root" .) | nindent 2 }}
 spec:
   failurePolicy: Fail
@@ -45,10 +45,10 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
-  name: {{ $name }}
+  name: {{ $name | quote }}
   {{- include "simian-army.about" (dict "root" .) | nindent 2 }}
 spec:
-  policyName: {{ $name }}
+  policyName: {{ $name | quote }}
   validationActions: [Deny]
   matchResources:
     namespaceSelector:
@@ -78,8 +78,8 @@ spec:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ $name }}
-  namespace: {{ $namespace }}
+  name: {{ $name | quote }}
+  namespace: {{ $namespace | quote }}
   {{- include "simian-army.about" (dict "root" $) | nindent 2 }}
 rules:
   {{- toYaml $granted | nindent 2 }}
@@ -87,13 +87,13 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ $name }}
-  namespace: {{ $namespace }}
+  name: {{ $name | quote }}
+  namespace: {{ $namespace | quote }}
   {{- include "simian-army.about" (dict "root" $) | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
-  name: {{ $name }}
+  name: {{ $name | quote }}
 subjects:
   {{- range $groups }}
   - {apiGroup: rbac.authorization.k8s.io, kind: Group, name: {{ . | quote }}}

@@ -4,6 +4,6 @@
 apiVersion: v1
 kind: Namespace
 metadata:
-  name: {{ include "simian-army.records" . }}
+  name: {{ include "simian-army.records" . | quote }}
   {{- include "simian-army.about" (dict "root" . "labels" (dict "pod-security.kubernetes.io/enforce" "restricted")) | nindent 2 }}
 {{- end }}

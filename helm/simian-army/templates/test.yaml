@@ -3,8 +3,8 @@
 apiVersion: v1
 kind: Pod
 metadata:
-  name: {{ include "simian-army.fullname" . }}-test
-  namespace: {{ .Release.Namespace }}
+  name: {{ printf "%s-test" (include "simian-army.fullname" .) | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   {{- $notes := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
   {{- /* A classic Istio sidecar never exits, so the test would never complete. */}}
   {{- $labels := merge dict .Values.agent.labels (dict "sidecar.istio.io/inject" "false") }}

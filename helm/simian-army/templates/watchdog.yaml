@@ -3,8 +3,8 @@
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ include "simian-army.fullname" . }}-watchdog
-  namespace: {{ .Release.Namespace }}
+  name: {{ printf "%s-watchdog" (include "simian-army.fullname" .) | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   {{- /* Argo CD waits for each wave to be healthy: the watchdog goes first, because it generates the agent's key */}}
   {{- include "simian-army.about" (dict "root" . "component" "watchdog" "annotations" (dict "argocd.argoproj.io/sync-wave" "1")) | nindent 2 }}
 spec:
@@ -30,10 +30,10 @@ spec:
           args:
             - init
             - --key-secret
-            - {{ include "simian-army.secret" . }}/{{ .Values.key.secretKey }}
+            - {{ printf "%s/%v" (include "simian-army.secret" .) .Values.key.secretKey | quote }}
             {{- if include "simian-army.ownsRecords" . }}
             - --copy-in
-            - {{ include "simian-army.records" . }}
+            - {{ include "simian-army.records" . | quote }}
             {{- end }}
           volumeMounts:
             {{- include "simian-army.mounts" . | nindent 12 }}
