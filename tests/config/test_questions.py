@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -46,7 +47,7 @@ QUESTIONS = [
     "11 safety.blackouts[2].dates: 2025-12-20..2026-01-06 is in the past",
     "15 monkeys[0].schedule.between: 09:00-05:00 spans midnight; did you mean 09:00-17:00?",
     "6 safety.protected: kube-system is not protected",
-    "7 safety.budget.max_percent: 5% of the largest workload",
+    "7 safety.budget.max_percent: pods selects at most",
     "16 monkeys[1].select: typo matches no targets",
     "17 monkeys[2].with: the monkey's `mode` setting selects 0 of",
     "3 platforms.kubernetes.namespaces: the permissions required by scale-down are equivalent to cluster-admin when granted in all namespaces",
@@ -117,7 +118,7 @@ def test_odd_settings_are_questions(tmp_path: Path, capsys: pytest.CaptureFixtur
     ],
 )
 def test_misleading_schedule_is_a_question(tmp_path: Path, schedule: str, blackout: str, warning: str) -> None:
-    (question,) = asked(tmp_path, f"{{blackouts: [{{{blackout}}}]}}", f"{{{schedule}}}")
+    *_, question = asked(tmp_path, f"{{blackouts: [{{{blackout}}}]}}", f"{{{schedule}}}")
     assert question.startswith("monkeys[0].schedule: ")
     assert warning in question
 
@@ -133,3 +134,42 @@ def test_misleading_schedule_is_a_question(tmp_path: Path, schedule: str, blacko
 )
 def test_sound_schedule_is_not_a_question(tmp_path: Path, schedule: str) -> None:
     assert not asked(tmp_path, '{blackouts: [{daily: "17:00-09:00"}]}', f"{{{schedule}}}")
+
+
+@pytest.mark.parametrize(
+    ("safety", "is_asked"),
+    [
+        ("blackouts: [{weekdays: [fri, sat]}]", True),
+        ("blackouts: [{weekdays: [fri, sat]}], budget: {workdays: [sun-thu]}", False),
+        ("blackouts: [{weekdays: [fri, sat, sun]}]", False),
+        ("blackouts: [{weekdays: [fri], daily: '14:00-17:00'}]", False),
+        ("blackouts: [{weekdays: [fri], dates: 2026-03-01..2026-06-30}]", False),
+    ],
+)
+def test_blackouts_that_disagree_with_the_workdays_are_a_question(tmp_path: Path, safety: str, is_asked: bool) -> None:
+    keys = [question.partition(":")[0] for question in asked(tmp_path, f"{{{safety}}}")]
+    assert keys == (["safety.budget.workdays"] if is_asked else [])
+
+
+PROXIES = """\
+fleet: trial
+key: only-for-this-trial-0123456789
+platforms: {toxiproxy: {embedded: true}}
+safety: {budget: {at_least_one: true, max_percent: %d}}
+monkeys:
+  - {name: slow, use: latency, on: toxiproxy, schedule: {every: 2h}, select: {names: [shop-web]}, budget: {max_percent: %d}}
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fleets", "own", "keys"),
+    [(34, 100, ["safety.budget.max_percent"]), (100, 50, ["monkeys[0].budget.max_percent"]), (100, 100, [])],
+)
+def test_selection_that_never_passes_max_percent_is_a_question(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], fleets: int, own: int, keys: list[str]
+) -> None:
+    file = tmp_path / "simian.yaml"
+    file.write_text(PROXIES % (fleets, own))
+    check(config=file, as_json=True)
+    assert re.findall(r"(\S+\.max_percent):", capsys.readouterr().out) == keys

@@ -15,11 +15,10 @@ from zoneinfo import ZoneInfo
 
 from simian_army.actions.check.by_hand import bypassed_limits
 from simian_army.actions.check.eligibility import never_eligible, turned_off_by_labels
-from simian_army.actions.check.reach import groups_at_minimum, limits_on_reach
+from simian_army.actions.check.reach import groups_at_minimum, limits_on_reach, selection_too_small
 from simian_army.app.schedule_warnings import schedule_warnings
 from simian_army.config.plugin_checks import fault_names, likely_typos
 from simian_army.core.errors import CalendarError, SimianError
-from simian_army.core.fixes import AT_LEAST_ONE
 from simian_army.core.grouping import group_by
 from simian_army.core.kubernetes.workload_facts import SOURCES
 from simian_army.core.model import ASKED, Evidence, Target
@@ -34,6 +33,7 @@ from simian_army.monkeys.conformity import ConformityMonkey
 from simian_army.platforms.kubernetes.permissions import is_powerful
 from simian_army.scheduler.calendars.blackout_windows import covering_windows, free_from_all
 from simian_army.scheduler.calendars.holidays import LEAP_YEAR, holidays_of_parts
+from simian_army.scheduler.windows import WEEKDAYS
 
 if TYPE_CHECKING:
     from simian_army.config.blackouts import BlackoutSection
@@ -50,6 +50,8 @@ DECEMBER = 12
 KUBE_SYSTEM = "kube-system"
 MOST_DAYS = 20
 """The maximum number of holidays listed in a warning."""
+WEEKS = 53
+"""A day of the week counts as always closed after this many weeks, which no temporary freeze lasts."""
 WITHOUT_SUMMER_TIME = re.compile(r"EST|MST|(?:Etc/)?GMT[+-][1-9]\d?")
 
 
@@ -62,6 +64,7 @@ def setting_questions(loaded: LoadedConfig, blackouts: BlackoutGuard, now: datet
     odd_settings = (
         *_about_zones(loaded),
         *_about_blackouts(loaded, blackouts, now),
+        *_about_workdays(loaded, blackouts, now),
         *_about_holidays(loaded, blackouts, now),
         *_about_schedules(loaded),
         *schedule_warnings(loaded.settings, blackouts.windows, now),
@@ -123,33 +126,18 @@ def _about_limits(
     ``number`` is the monkey's index in the configuration, and ``found`` holds the targets that match the monkey's
     selector.
     """
-    budget = loaded.settings.safety.budget
-    max_percent = None if budget.at_least_one else budget.max_percent
-    largest = _largest_group(found)
-    members = largest if monkey.pace else found  # with a pace, the mode counts within each group
+    members = _largest_group(found) if monkey.pace else found  # with a pace, the mode counts within each group
     is_selected_by_mode = monkey.group_pace(()) is None and not loaded.settings.monkeys[number].schedule.after
     if is_selected_by_mode and not monkey.plugin.want(members, _Highest()):
         problem = f"the monkey's `mode` setting selects 0 of {len(members)} targets"
         yield f"monkeys[{number}].with", problem, "increase the number or percentage in `mode`"
-    elif max_percent and found[0].kind == "pod" and len(largest) * max_percent < 100:
-        yield _about_share(max_percent, len(largest))
+    else:
+        yield from selection_too_small(loaded.settings, number, monkey, found)
     eligible = screen_targets(context, monkey, found).eligible
     if pace_of(monkey, ()) is None:  # a paced monkey runs often on purpose, and most of its runs have nothing due
         yield from _about_cooldown(loaded, number, eligible)
     yield from limits_on_reach(loaded.settings, number, eligible, context)
     yield from groups_at_minimum(monkey, eligible, context)
-
-
-def _about_share(max_percent: int, pods: int) -> OddSetting:
-    """Return a warning that ``max_percent`` is too low to allow any fault.
-
-    ``pods`` is the size of the largest workload. For example, 10% of 5 pods rounds down to zero.
-    """
-    count = "1 pod" if pods == 1 else f"{pods} pods"
-    hint = f"run {-(-100 // max_percent)} or more pods per workload"
-    if pods > 1:
-        hint += f", or set {AT_LEAST_ONE}: true"
-    return "safety.budget.max_percent", f"{max_percent}% of the largest workload's {count} rounds down to 0", hint
 
 
 def _about_cooldown(loaded: LoadedConfig, number: int, eligible: Sequence[Target]) -> Iterator[OddSetting]:
@@ -291,6 +279,27 @@ def _about_blackouts(loaded: LoadedConfig, guard: BlackoutGuard, now: datetime) 
                     f"belongs to the day it starts on, and {first - DAY:%A} is not in `weekdays`"
                 )
                 yield f"{key}.weekdays", message, f"add {first - DAY:%a}".lower()
+
+
+def _about_workdays(loaded: LoadedConfig, guard: BlackoutGuard, now: datetime) -> Iterator[OddSetting]:
+    """Yield a warning if the blackouts describe another working week than ``workdays``."""
+    today = now.astimezone(guard.zone).date()
+    open_days = set[int]()
+    for first in (today + days * DAY for days in range(7)):
+        if any(_is_open(guard, first + timedelta(weeks=weeks)) for weeks in range(WEEKS)):
+            open_days.add(first.weekday())
+
+    workdays = set(loaded.settings.safety.budget.workdays)
+    if (closed := workdays - open_days) and (unused := open_days - workdays):
+        problem = (
+            f"the blackouts always close {_weekdays(closed)}, but leave {_weekdays(unused)} open, so faults that are "
+            "planned by working days fall on the wrong days"
+        )
+        yield "safety.budget.workdays", problem, f"list your working days, as in `workdays: {_weekdays(open_days)}`"
+
+
+def _weekdays(days: Iterable[int]) -> str:
+    return f"[{', '.join(WEEKDAYS[day] for day in sorted(days))}]"
 
 
 def _about_schedules(loaded: LoadedConfig) -> Iterator[OddSetting]:

@@ -11,10 +11,12 @@ from typing import TYPE_CHECKING
 from simian_army.core.denial_keys import key_of
 from simian_army.core.fault_options import NOBODY
 from simian_army.core.fixes import AT_LEAST_ONE, KEEP_MIN_REPLICAS, KEEP_MIN_SIZE
+from simian_army.core.grouping import group_by
 from simian_army.core.model import Fault, Health, Target
 from simian_army.core.text import counted, decimal_text, join_first
 from simian_army.engine.check import health_of_groups
 from simian_army.engine.conformity.pod_monkeys import denial_by_size
+from simian_army.safety.budget import REPLICA_KINDS
 
 if TYPE_CHECKING:
     from simian_army.config.monkey_section import MonkeySection
@@ -25,6 +27,8 @@ if TYPE_CHECKING:
 NAMED = 3
 MINIMUMS = {KEEP_MIN_SIZE: "MinSize", KEEP_MIN_REPLICAS: "the autoscaler's minReplicas"}
 """The minimum size that each setting enforces."""
+MEMBER_KINDS = REPLICA_KINDS | {"node", "proxy"}
+"""The kinds for which ``max_percent`` is a share of the targets that a monkey selects in one group."""
 
 
 def limits_on_reach(
@@ -67,6 +71,35 @@ def limits_on_reach(
             yield f"{key}.max_percent", problem, advice
 
 
+def selection_too_small(
+    settings: Settings, number: int, monkey: ConfiguredMonkey, found: Sequence[Target]
+) -> Iterator[tuple[str, str, str]]:
+    """Yield a warning if ``max_percent`` rounds down to 0 in every group of the targets that a monkey has ``found``.
+
+    Each warning is ``(configuration key, problem, suggestion)``.
+    """
+    kind = found[0].kind
+    can_round_up = kind in REPLICA_KINDS
+    if kind not in MEMBER_KINDS or (can_round_up and settings.safety.budget.at_least_one):
+        return
+    groups = group_by(found, lambda target: target.group)
+    if kind == "instance" and _has_weights(monkey, found):  # a light instance may fit, however few there are
+        return
+    size = max(map(len, groups.values()))
+    budgets = {"safety.budget": settings.safety.budget, f"monkeys[{number}].budget": settings.monkeys[number].budget}
+    for key, budget in budgets.items():
+        percent = budget.max_percent
+        if not percent or size * percent >= 100:
+            continue
+        selected = f"{counted(size, kind)} per group" if any(groups) else counted(size, kind)
+        problem = f"{monkey.name} selects at most {selected}, and {percent}% of that rounds down to 0"
+        needed = ceil(100 / percent)
+        other_way = (
+            f"set {AT_LEAST_ONE}: true" if can_round_up and size > 1 else f"raise the limit to {ceil(100 / size)}"
+        )
+        yield f"{key}.max_percent", problem, f"let the monkey select {needed} or more, or {other_way}"
+
+
 def groups_at_minimum(
     monkey: ConfiguredMonkey, eligible: Sequence[Target], context: EngineContext
 ) -> Iterator[tuple[str, str, str]]:
@@ -90,6 +123,11 @@ def groups_at_minimum(
     for key, groups in blocked.items():
         problem = f"{monkey.name} is denied on every group that runs at {MINIMUMS[key]}: {join_first(groups, NAMED)}"
         yield key, problem, "run these groups above their minimum, or set this to false to let faults go below it"
+
+
+def _has_weights(monkey: ConfiguredMonkey, instances: Sequence[Target]) -> bool:
+    members = {instance.group: instance for instance in instances if instance.group}
+    return any(health.weights for health in health_of_groups(monkey, members, floors=False).values())
 
 
 def _too_small(
