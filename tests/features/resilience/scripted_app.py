@@ -22,6 +22,7 @@ class App:
     uses_store: tuple = ("/products", "/slow")
     slow: float = 2
     workers: int = 1000
+    late_workers: int = 0  # one more starts whenever the server falls idle after all workers were busy
     sheds_load_above: float = NEVER  # requests in flight
     failure_status: int = 503
     body_has_length: bool = True
@@ -74,6 +75,8 @@ class Process:
         self.loop = asyncio.get_running_loop()
         self.exit = self.loop.create_future()
         self.workers = asyncio.Semaphore(app.workers)
+        self.late_workers = app.late_workers
+        self.was_saturated = False
         self.server = None
         self.tasks = set()
         self.writers = set()
@@ -128,6 +131,14 @@ class Process:
                 return 500
             self.responses += 1
             return app.draining_status if self.is_terminating else app.status(self.responses)
+
+    def _finish_request(self):
+        self.busy -= 1
+        self.was_saturated |= self.workers.locked()
+        if self.was_saturated and self.late_workers and not self.busy:
+            self.was_saturated = False
+            self.late_workers -= 1
+            self.workers.release()
 
     def _spawn(self, coroutine):
         self.tasks.add(task := self.loop.create_task(coroutine))
@@ -184,7 +195,7 @@ class Process:
                         break
                     status = self.app.authorize(head) or await self.respond(path)
                 finally:
-                    self.busy -= 1
+                    self._finish_request()
                 closes = self.app.announces_close and not self.is_listening
                 ending = "Connection: close\r\n" if closes else ""
                 ending += "Location: /login?token=secret\r\n" if status == 302 else ""

@@ -159,6 +159,14 @@ def test_burst_reports_the_pool(size, pool):
 
 
 @pytest.mark.slow
+def test_bursts_continue_until_the_pool_stops_growing():
+    world = World(App(pool_size=5, workers=3, late_workers=2), **QUICK)
+    test = world.fail("failover")
+    assert test.facts.pool == Pool(5, 20, may_be_larger=False)
+    assert most_concurrent(world) == 20
+
+
+@pytest.mark.slow
 def test_request_left_from_a_slow_route_counts_as_outstanding():
     world = World(App(timeout=60, slow=7), paths=("/products", "/slow"), outstanding=10, burst=5)
     world.fail("pile_up")

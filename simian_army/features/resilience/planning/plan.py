@@ -307,7 +307,7 @@ class Plan(Value):
         if self.fills_pool and (burst := self.settings.burst):
             pace = "at that rate" if self.settings.burst_rate else "all together"
             yield Detail(
-                "To fill the connection pool before a failover and before requests pile up, they also send a burst of "
+                "To fill the connection pool before a failover and before requests pile up, they also send bursts of "
                 f"up to {counted(burst, 'request')}, {pace} (resilience.burst)."
             )
         if self._may_demote and (not self.failures or "demotion" in self.failures):

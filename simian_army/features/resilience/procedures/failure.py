@@ -18,7 +18,7 @@ from simian_army.core.resilience.experiments import Conditions, Experiment
 from simian_army.core.resilience.settings import BURST_DELAY, OUTAGE, ResilienceSettings
 from simian_army.core.values import Value, replace
 from simian_army.features.resilience.fixes import Fix
-from simian_army.features.resilience.harness.messages import CLOSED, FORWARD, REFUSE, Step
+from simian_army.features.resilience.harness.messages import CLOSED, FORWARD, REFUSE, Burst, Step
 from simian_army.features.resilience.observations.outage import Outage, Trait
 from simian_army.features.resilience.observations.timeline import SLOW, Period
 from simian_army.features.resilience.observations.traffic import ENOUGH, Route, finished
@@ -326,8 +326,25 @@ class ExperimentAttempt(Struct):
             )
 
     def _fill_pool(self, routes: Sequence[Route]) -> None:
+        """Send bursts until the pool stops growing. A server that starts its threads on demand, like Puma, can lag."""
         replica = self.replica
         size = self.experiment.conditions.burst or 0
+        reached = 0
+        while True:
+            earlier_connections = replica.tick.open
+            burst = self._send_filling_burst(routes, size)
+            connections = replica.tick.open
+            reached = max(reached, burst.sent, burst.concurrent) if burst.failed else size
+            can_grow = earlier_connections < connections < burst.concurrent
+            if burst.failed or not can_grow:
+                break
+        self.note_conditions(burst=min(reached, self.settings.effective_burst))
+        was_limited = bool(burst.failed or self.settings.burst_rate)
+        self.pool = Pool(connections, burst.sent, may_be_larger=was_limited or connections >= burst.concurrent)
+
+    def _send_filling_burst(self, routes: Sequence[Route], size: int) -> Burst:
+        """Send one burst, and return its result once the replica serves normally."""
+        replica = self.replica
         with replica.waiting("the burst to fill the pool", size + self.settings.request_timeout):
             period = self.send_burst(routes, size)
         burst = replica.tick.burst
@@ -338,11 +355,7 @@ class ExperimentAttempt(Struct):
             )
         if not period.ends_ready or any(each.has_failed for each in finished(period.requests)):
             self._warm_up(routes)
-        reached = max(burst.sent, burst.concurrent) if burst.failed else size
-        self.note_conditions(burst=min(reached, self.settings.effective_burst))
-        connections = replica.tick.open
-        was_limited = bool(burst.failed or self.settings.burst_rate)
-        self.pool = Pool(connections, burst.sent, may_be_larger=was_limited or connections >= burst.concurrent)
+        return burst
 
 
 def quickest(routes: Sequence[Route]) -> list[Route]:
