@@ -87,7 +87,8 @@ def audit(
         typer.Option(
             "--since",
             metavar="TIME",
-            help="Show only events since this time: a duration (2h, 1d) or an ISO 8601 timestamp, by default in UTC.",
+            help="Show only events since this time: a duration (2h, 1d), or an ISO 8601 timestamp in UTC unless a zone "
+            "follows, as in '2027-03-01 14:00 CET'.",
         ),
     ] = "",
     last: Annotated[

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from datetime import UTC, datetime
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, TypeVar
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import typer
 
@@ -16,6 +18,7 @@ from simian_army.core.namespaced_names import confine
 from simian_army.core.printed_commands import CONFIG_VARIABLE
 from simian_army.core.remote_user import remote_user
 from simian_army.core.text import quoted
+from simian_army.core.times import fleet_zone, format_time
 from simian_army.terminal import output
 
 if TYPE_CHECKING:
@@ -154,20 +157,47 @@ def in_namespace(target: str, namespace: str | None) -> str:
 def moment_of(text: str, clock: Clock) -> datetime:
     """Parse the value of ``--since``: a duration before now, such as ``2h``, or an ISO 8601 time.
 
+    A time zone may follow the time, as in ``2027-03-01 14:00 CET``. The default is UTC, which is pointed out on stderr
+    if the fleet's outputs show another time.
+
     Raises:
         UsageError: the text is in neither format.
     """
-    try:
+    with suppress(ValueError, OverflowError):
         return clock.now() - parse_duration(text)
-    except (ValueError, OverflowError):
-        pass
     try:
-        moment = datetime.fromisoformat(text)
-        return (moment if moment.tzinfo else moment.replace(tzinfo=UTC)).astimezone(UTC)
-    except (ValueError, OverflowError) as error:
+        moment = _parse_time(text)
+        utc = moment.replace(tzinfo=moment.tzinfo or UTC).astimezone(UTC)
+        has_offset = utc.astimezone(fleet_zone()).utcoffset()
+    except (ValueError, OverflowError, OSError, ZoneInfoNotFoundError) as error:
         raise UsageError(
-            f"--since {text}: expected a duration such as 2h or 1d, or a timestamp such as 2026-11-23T10:00:00Z"
+            f"--since {text}: expected a duration such as 2h or 1d, or a timestamp such as 2026-11-23T10:00:00Z or "
+            "'2026-11-23 10:00 Europe/Berlin'"
         ) from error
+    if has_offset and not moment.tzinfo:
+        local = f"{text} {moment.replace(tzinfo=fleet_zone()).tzname()}"
+        output.note(f"--since was read as UTC ({format_time(utc)}). For the fleet's zone, use `--since '{local}'`.")
+    return utc
+
+
+def _parse_time(text: str) -> datetime:
+    """Parse an ISO 8601 time, which an IANA name or one of the fleet's zone abbreviations may follow."""
+    with suppress(ValueError):
+        return datetime.fromisoformat(text)
+    time, _, name = text.strip().rpartition(" ")
+    moment = datetime.fromisoformat(time)
+    if moment.tzinfo:
+        raise ValueError("the time has two zones")
+    return moment.replace(tzinfo=_find_zone(name, moment))
+
+
+def _find_zone(name: str, moment: datetime) -> tzinfo:
+    # An abbreviation comes first and means one offset all year, although CET is also the IANA name of a whole zone.
+    for days in range(0, 365, 30):
+        season = (moment + timedelta(days=days)).replace(tzinfo=fleet_zone())
+        if season.tzname() == name.upper():
+            return timezone(season.utcoffset() or timedelta(0))
+    return ZoneInfo(name)
 
 
 def read_config_leniently(config: Path) -> LoadedConfig:
