@@ -187,7 +187,7 @@ def _print_result(app: App, fired: FiredRun) -> None:
     result = view_ended_run(list(app.context.ledger.query(run=fired.run.id))).shown
     _print_line(result.label.upper(), result.explanation.headline)
     if result.explanation.cause:
-        _print_line("cause", result.explanation.cause)
+        _print_line(*next(result.explanation.rows()))
 
 
 def _fire(app: App, monkey: str, meanwhile: Callable[[], None] | None = None) -> FiredRun:

@@ -21,7 +21,8 @@ from simian_army.core.real_work import WorkerProgress
 from simian_army.core.text import counted, join_first
 from simian_army.core.values import Value, replace
 from simian_army.results.cloud_causes import cloud_causes
-from simian_army.results.observations import UNKNOWN, Observation, Rank, most_telling, pod_subject, quote
+from simian_army.results.explanation import UNKNOWN
+from simian_army.results.observations import Observation, Rank, most_telling, pod_subject, quote
 from simian_army.results.outbound import outbound_cause
 from simian_army.results.phrases import duration_text, short_names
 from simian_army.results.pods import NAMED

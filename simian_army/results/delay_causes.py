@@ -6,7 +6,7 @@ from simian_army.core.causes import CauseCode, FailureCause
 from simian_army.core.delay_times import LONGEST_WAIT, DelayTimes, Spread
 from simian_army.core.fault_evidence import ProbeEvidence, WorkloadEvidence
 from simian_army.core.values import replace
-from simian_army.results.observations import UNKNOWN
+from simian_army.results.explanation import UNKNOWN
 
 FEWEST = 3
 """The fewest response times that show a pattern."""

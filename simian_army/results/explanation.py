@@ -7,7 +7,10 @@ from typing import Any
 
 from msgspec import to_builtins
 
+from simian_army.core.causes import CauseCode
 from simian_army.core.values import Value, replace
+
+UNKNOWN = "The cause is unknown."
 
 
 class Advice(Value):
@@ -21,7 +24,8 @@ class Explanation(Value):
     """Explains a result. Each fact belongs in exactly one field, and every text consists of full sentences.
 
     - ``headline``: what happened, in one short sentence.
-    - ``cause``: why the run failed, or why it proved nothing. ``cause_code``: a failure's ``CauseCode``.
+    - ``cause``: why the run failed, or why it proved nothing. ``cause_code``: a failure's ``CauseCode``. If that is
+      ``UNKNOWN``, the text only says what was observed.
     - ``users``: what the measured requests showed, or that none were measured.
     - ``notes``: other facts that no reader may miss, such as a preemption or a retest that closed a failure.
     - ``next``: what to do, most urgent first.
@@ -39,10 +43,19 @@ class Explanation(Value):
     def __str__(self) -> str:
         return " ".join((self.headline, *(text for _, text in self.rows())))
 
+    @property
+    def with_cause(self) -> str:
+        """The headline and the labelled cause, for an output that has only one line."""
+        if self.cause in ("", UNKNOWN):
+            return self.headline
+        label, text = next(self.rows())
+        return f"{self.headline} {label.capitalize()}: {text}"
+
     def rows(self) -> Iterator[tuple[str, str]]:
         """Yield the label and the text of each line between the headline and the next steps."""
         if self.cause:
-            yield "cause", self.cause
+            is_observation = self.cause_code == CauseCode.UNKNOWN and self.cause != UNKNOWN
+            yield "observed" if is_observation else "cause", self.cause
         if self.users:
             yield "users", self.users
         for note in self.notes:

@@ -17,8 +17,6 @@ from simian_army.core.text import join_first, maybe_quoted, one_line
 from simian_army.core.values import Value
 from simian_army.results.pods import NAMED
 
-UNKNOWN = "The cause is unknown."
-
 QUOTED = 200
 """The most characters of a message from Kubernetes that a result quotes."""
 

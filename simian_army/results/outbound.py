@@ -9,7 +9,7 @@ from __future__ import annotations
 from simian_army.core.causes import CauseCode, FailureCause
 from simian_army.core.fault_evidence import FaultEvidence, ProbeEvidence
 from simian_army.core.outbound import LOCK_FREE_PORTS, describe_port
-from simian_army.results.observations import UNKNOWN
+from simian_army.results.explanation import UNKNOWN
 from simian_army.results.phrases import duration_text
 
 NOTABLE_WAIT_MS = 1000

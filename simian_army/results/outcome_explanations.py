@@ -21,9 +21,8 @@ from simian_army.results.advice import TO_MEASURE, to_finish_revert, to_measure_
 from simian_army.results.cause_advice import advice_for, advice_for_user_errors, to_end_outage
 from simian_army.results.causes import restarted_callers
 from simian_army.results.cloud_causes import cloud_notes, to_declare_callers
-from simian_army.results.explanation import Advice, Explanation
+from simian_army.results.explanation import UNKNOWN, Advice, Explanation
 from simian_army.results.model import sentence, worst_qualifier
-from simian_army.results.observations import UNKNOWN
 from simian_army.results.outbound import cut_route, describe_pass, has_hung, needs_optional_dependency, outbound_notes
 from simian_army.results.outcomes import outcome_kind, read_outcome, workload_results
 from simian_army.results.packets import packet_warnings
@@ -221,7 +220,7 @@ class _Outcome(Value):
         causes = self._causes(failed)
         observed = sentence(self._observation(harm, names))
         has_evidence = any(cause.code is not CauseCode.UNKNOWN or cause.pod or cause.resource for cause in causes)
-        described = _describe_causes(causes, failed) or UNKNOWN
+        described = _describe_causes(causes, failed)
         others = [other.value.format(workloads=name_list(some)) for other, some in list(harmed.items())[1:]]
         with_user_errors = {service.workload for service in failing_services(self.evidence)}
         with_logs = with_user_errors - restarted_callers(self.evidence)
@@ -233,7 +232,7 @@ class _Outcome(Value):
             notes.append(ENDED_EARLY)
         return Explanation(
             self._failure_headline(harm, name_list(names)),
-            described if has_evidence else f"{described} {observed}".strip(),
+            (described if has_evidence else f"{described} {observed}".strip()) or UNKNOWN,
             next=(*logs, *_advice(causes, failed)),
             notes=tuple(notes),
             details=(observed,) if has_evidence and observed else (),
@@ -338,7 +337,7 @@ class _Outcome(Value):
             described = _describe_causes(causes, [cause.workload for cause in causes])
             return Explanation(headline, described, next=_advice(causes, ()), cause_code=causes[0].code)
         if stopping := [name for name in self.data.lost_at_shutdown if name in self.results]:
-            observed = f"The cause is unknown, but a pod of {name_list(stopping)} was terminating when requests failed."
+            observed = f"A pod of {name_list(stopping)} was terminating when requests failed."
             shutdown_tests = _advice([FailureCause(name, CauseCode.CUT_AT_SHUTDOWN, "") for name in stopping], ())
             return Explanation(headline, observed, next=shutdown_tests, cause_code=CauseCode.UNKNOWN)
         is_unmeasured = self.owned is None and self.data.qualifier == "unmeasured"
@@ -441,11 +440,17 @@ def _released_evidence(data: OutcomeData, results: Mapping[str, WorkloadResult])
 
 def _describe_causes(causes: Sequence[FailureCause], workloads: Sequence[str]) -> str:
     """Join the causes' texts. With several workloads, each text starts with those that it explains."""
+    is_any_known = any(cause.code is not CauseCode.UNKNOWN for cause in causes)
     texts = {(cause.workload, cause.code): cause.text for cause in causes}
     explained: dict[str, list[str]] = {}
     for cause in causes:
         text = texts.get((cause.dependency, cause.code), cause.text)  # a caller would repeat its dependency's cause
-        explained.setdefault(text, []).append(cause.workload)
+        # A stored text opens with that sentence, whose place the label of the row takes.
+        text = text.removeprefix(UNKNOWN).strip()
+        if text and is_any_known and cause.code is CauseCode.UNKNOWN:
+            text = f"Observed: {text}"
+        if text:
+            explained.setdefault(text, []).append(cause.workload)
     if all(set(names) == set(workloads) for names in explained.values()):
         return " ".join(explained)
     return " ".join(f"{name_list(names)}: {text}" for text, names in explained.items())

@@ -13,7 +13,7 @@ from simian_army.core.fault_evidence import FailedRequests, FaultEvidence, Probe
 from simian_army.core.text import maybe_quoted
 from simian_army.core.values import Value, replace
 from simian_army.results.delay_causes import delay_cause
-from simian_army.results.observations import UNKNOWN
+from simian_army.results.explanation import UNKNOWN
 from simian_army.results.phrases import duration_text
 from simian_army.results.real_work import failing_services
 from simian_army.results.verdict import NO_WORKLOAD, SHUTDOWN_MARGIN

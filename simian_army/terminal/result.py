@@ -37,10 +37,11 @@ def print_result(result: Result, before: str = "", *, verbose: bool = False) -> 
 
 def print_explanation(explanation: Explanation, indent: int = 0, *, verbose: bool = False) -> None:
     """Print everything below an explanation's headline."""
-    margin = indent + LABEL_WIDTH
+    width = max([LABEL_WIDTH, *(len(label) + 2 for label, _ in explanation.rows())])
+    margin = indent + width
 
     def print_row(label: str, text: str) -> None:
-        say(f"{' ' * indent}{label:<{LABEL_WIDTH}}{text}", hang=margin)
+        say(f"{' ' * indent}{label:<{width}}{text}", hang=margin)
 
     for label, text in explanation.rows():
         print_row(label, text)

@@ -52,7 +52,14 @@ def test_unknown_cause_says_what_was_observed():
     seen = Reason(Code.NOT_RECOVERED, "late", f"2 of 3 pods of {WEB} are ready")
     explanation = explain_outcome(judged(evidence(workload(recovery="late"), recovery_detail=seen)))
     assert explanation.cause_code == "unknown"
-    assert "2 of 3 pods of shop/web are ready" in explanation.cause
+    assert next(explanation.rows()) == ("observed", "At the last check, 2 of 3 pods of shop/web are ready.")
+
+
+def test_unrecognised_cause_leads_with_its_observation():
+    seen = "Kubernetes failed to create a pod: no PriorityClass with name priority was found."
+    stored = FailureCause(WEB, CauseCode.UNKNOWN, f"The cause is unknown. {seen}", pod="shop/web-1")
+    explanation = explain_outcome(judged(evidence(workload(recovery="late")), stored))
+    assert next(explanation.rows()) == ("observed", seen)
 
 
 def test_failed_caller_gets_the_headline_and_the_advice():
