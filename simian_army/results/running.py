@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta, tzinfo
 
 from simian_army.core.older_names import STATES
-from simian_army.core.text import join_first
 from simian_army.core.times import TimeForm, format_time
 from simian_army.core.values import Value
 from simian_army.results.game_day_progress import GameDayProgress, StepProgress
 from simian_army.results.game_days import DONE
 from simian_army.results.model import INJECTED
+from simian_army.results.phrases import name_list
 from simian_army.results.record import FaultRecord, RunRecord, detail_of
 
 BEGINNING = timedelta(minutes=5)
@@ -33,16 +33,14 @@ HELD = "held"
 """The label shown while a run waits for an active fault to reach its deadline."""
 
 TESTING = "running resilience tests"
-"""The status text shown while resilience tests run.
-
-The end time shown with this text is an upper bound, because the tests usually finish much earlier.
-"""
+"""The status text shown while resilience tests run."""
 
 
 class Wait(Value):
-    """Something that a command or run is waiting for, with the end time if known.
+    """Something that a command or run is waiting for.
 
-    If ``at_most`` is true, the wait may end before that time. ``obstacle`` says what prolongs it, in full sentences.
+    ``until`` is set only if something is decided then: a fault ends, an approval expires, or, with ``at_most``, a
+    recovery becomes late. ``obstacle`` says what prolongs the wait, in full sentences.
     """
 
     what: str
@@ -54,8 +52,8 @@ class Wait(Value):
         """Describe what the command or run is waiting for, and until when, for example ``held until 14:00:00 CET``."""
         if self.until is None:
             return self.what
-        until = f"until {format_time(self.until, TimeForm.SECOND, zone=zone)}"
-        return f"{self.what}, {until} at the latest" if self.at_most else f"{self.what} {until}"
+        time = format_time(self.until, TimeForm.SECOND, zone=zone)
+        return f"{self.what}, due by {time}" if self.at_most else f"{self.what} until {time}"
 
 
 class GameDayStep(Value):
@@ -114,7 +112,8 @@ def current_wait(run: RunRecord, now: datetime) -> Wait | None:
     if any(fault.is_held and not fault.end for fault in recovering):
         return Wait("reverting")
     if recovering:
-        until = max(map(_recovers_until, recovering))
+        limits = [_recovery_deadline(fault) for fault in recovering if _is_unconfirmed(fault)]
+        until = min((limit for limit in limits if limit > now), default=None)
         obstacle = next(
             (fault.obstacle for fault in recovering if fault.obstacle and fault.ending.recovered is None), ""
         )
@@ -142,14 +141,13 @@ def _wait_for_end(open_faults: Sequence[FaultRecord], now: datetime) -> Wait | N
     if not held or max(held) <= now:
         return None
     if all(fault.is_test for fault in open_faults):
-        return Wait(TESTING, max(held), at_most=True)
+        return Wait(TESTING)
     return Wait(HELD, max(held))
 
 
 def _describe_aftermath(run: RunRecord, faults: Sequence[FaultRecord]) -> str:
     """Describe the wait for the results of faults that are momentary or have been reverted."""
-    # Only a momentary fault records its recovery. After a revert, the result is the next event.
-    unconfirmed = [fault for fault in faults if fault.ending.recovered is None and not fault.counters_note]
+    unconfirmed = list(filter(_is_unconfirmed, faults))
     if unhealthy := [fault for fault in unconfirmed if fault.obstacle or not fault.end]:
         return f"waiting for {_name_groups(unhealthy)} to recover"
 
@@ -163,12 +161,21 @@ def _describe_aftermath(run: RunRecord, faults: Sequence[FaultRecord]) -> str:
         activities.append("waiting about 6 minutes for CloudWatch to publish the load balancer's metrics")
 
     if unconfirmed:
-        return ", ".join([f"checking the recovery of {_name_groups(unconfirmed)}", *activities])
+        return ", ".join([*activities, f"checking the recovery of {_name_groups(unconfirmed)}"])
     return f"{_name_groups(faults)} recovered; {', '.join(activities) or 'collecting the evidence'}"
 
 
 def _name_groups(faults: Sequence[FaultRecord]) -> str:
-    return join_first(list(dict.fromkeys(fault.group or fault.name for fault in faults)), 2)
+    return name_list(fault.group or fault.name for fault in faults)
+
+
+def _is_unconfirmed(fault: FaultRecord) -> bool:
+    # Only a momentary fault records its recovery. After a revert, the result is the next event.
+    return fault.ending.recovered is None and not fault.counters_note
+
+
+def _recovery_deadline(fault: FaultRecord) -> datetime:
+    return (fault.ended or fault.deadline) + fault.recovery_limit
 
 
 def _is_restarting(fault: FaultRecord) -> bool:

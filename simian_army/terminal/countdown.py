@@ -11,6 +11,7 @@ from msgspec import Struct
 from simian_army.core.clock import Clock
 from simian_army.core.text import span
 from simian_army.core.values import replace
+from simian_army.results.record import RunRecord
 from simian_army.results.running import HELD, Wait
 from simian_army.results.view import RunView
 from simian_army.terminal import output
@@ -47,9 +48,10 @@ class Countdown(Struct):
         wait = run.wait if run.record.injected else None
         self.show(wait, *((then, short_then) if wait and wait.what == HELD else ()))
 
-    def show_approval(self, until: datetime) -> None:
-        """Show how much longer the command will wait for an approval."""
-        self.show(Wait("waiting for approval", until))
+    def show_approval(self, run: RunRecord, patience_ends: datetime) -> None:
+        """Show when a run's approval expires, or when the command stops waiting if that is sooner."""
+        expiry = max((run.approval_ends[target] for target in run.pending), default=patience_ends)
+        self.show(Wait("waiting for approval", min(expiry, patience_ends)))
 
     def show(self, wait: Wait | None, then: str = "", short_then: str = "") -> None:
         """Update the countdown line. Call this repeatedly while waiting.
@@ -70,7 +72,7 @@ class Countdown(Struct):
         if wait.obstacle:
             after = f". {wait.obstacle}"
         if output.can_show() and wait.obstacle:
-            output.show(text + left + after, f"waiting{left}{after}")
+            output.show(text + left + after, f"waiting for recovery{left}{after}" if left else wait.obstacle)
         elif output.can_show():
             next_only = f", then {short_then}" if short_then else after
             short = f"{wait.what}{left}"

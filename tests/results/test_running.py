@@ -12,22 +12,34 @@ from tests.results.evidence import WEB
 from tests.results.outcomes import NOW, POD
 
 
-def progress(end=None, *, hold=0, **facts):
+def progress(end=None, **facts):
+    return wait_after(end, **facts).what
+
+
+def wait_after(end=None, *, hold=0, **facts):
     event = end and EventFactory(FakeClock(NOW), "ann").create(end[0], Run("r1", "pods", NOW, ""), POD, end[1])
     limit = timedelta(minutes=5)
     fault = FaultRecord("uid", str(POD), "x", NOW, NOW, hold, WEB, end=event, recovery_limit=limit, **facts)
-    return current_wait(RunRecord(faults={"uid": fault}, measured=[{}]), NOW).what
+    return current_wait(RunRecord(faults={"uid": fault}, measured=[{}]), NOW)
 
 
 def test_eviction_waits_for_the_recovery_and_then_measures():
-    assert progress() == f"waiting for {WEB} to recover"
-    assert progress((Phase.CLOSED, EndData(recovered=0.3))) == f"{WEB} recovered; measuring the steady state"
+    assert progress() == "waiting for shop/web to recover"
+    assert progress((Phase.CLOSED, EndData(recovered=0.3))) == "shop/web recovered; measuring the steady state"
+
+
+def test_wait_ends_when_the_recovery_would_be_late_although_counters_may_take_longer():
+    assert wait_after(reads_counters=True).until == NOW + timedelta(minutes=5)
+
+
+def test_wait_for_evidence_has_no_end_time():
+    assert wait_after((Phase.CLOSED, EndData(recovered=0.3)), reads_counters=True).until is None
 
 
 def test_reverted_fault_waits_for_a_recovery_only_if_something_blocks_it():
     reverted = Phase.REVERTED, EndData()
-    assert progress(reverted, hold=60, reads_counters=True).endswith("steady state, waiting for Prometheus")
-    assert progress(reverted, hold=60, obstacle="No node fits.") == f"waiting for {WEB} to recover"
+    assert "waiting for Prometheus" in progress(reverted, hold=60, reads_counters=True)
+    assert progress(reverted, hold=60, obstacle="No node fits.") == "waiting for shop/web to recover"
 
 
 def test_progress_says_why_a_run_on_aws_takes_longer():

@@ -62,9 +62,10 @@ def _wait_for_approval(app: App, fired: FiredRun, options: RunOptions, stop: thr
     approvals = app.approval_watcher(fired.run.id)
     until = clock.now() + longest
     countdown = countdown_for(app.context, options)
+    record = view_ended_run(list(app.context.ledger.query(run=fired.run.id))).record
     approvals.run_once()
     while approvals.waiting() and not stop.is_set() and clock.monotonic() < deadline:
-        countdown.show_approval(until)
+        countdown.show_approval(record, until)
         clock.wait(stop, max(0.0, min(APPROVAL_POLL_INTERVAL, deadline - clock.monotonic())))
         approvals.run_once()
     if options.injection and stop.is_set():  # otherwise an agent could inject the fault later, with nobody watching

@@ -111,7 +111,7 @@ class RequestedRun(Struct):
 
     def _show_wait(self, countdown: Countdown) -> None:
         if self.approval_end and self.record.pending:
-            countdown.show_approval(self.approval_end)
+            countdown.show_approval(self.record, self.approval_end)
         elif self.approval_end and self.options.injection:
             countdown.show_run(self._view(), REVERT_HINT, "reverted")
         elif self.approval_end:

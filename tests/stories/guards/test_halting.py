@@ -172,7 +172,7 @@ def test_status_offers_to_revert_only_what_is_held(shop: Shop, capsys: pytest.Ca
         run_monkey(app, "pods")
         status.status(config=shop.config)
         printed = capsys.readouterr().out
-        assert "waiting for shop/Deployment/web to recover" in printed
+        assert "waiting for shop/web to recover" in printed
         assert "simian revert" not in printed
         run_monkey(app, "nodes")
         status.status(config=shop.config)

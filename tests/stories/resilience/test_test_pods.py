@@ -348,7 +348,7 @@ def test_countdown_shows_the_deadline_as_an_upper_limit(shop):
     with running_test(shop) as (app, run):
         wait = current_wait(read_record(events(app, run=run)), app.context.clock.now())
 
-    assert (wait.what, wait.at_most) == (TESTING, True)
+    assert (wait.what, wait.until) == (TESTING, None)
 
 
 @pytest.mark.slow
