@@ -20,6 +20,7 @@ from simian_army.app.build import App, build_app
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import Context, local_ledger_path, open_context, read_config
 from simian_army.app.halt_sources import open_halts
+from simian_army.cli.common.mode_text import describe_mode
 from simian_army.core.errors import ConfigError, SimianError
 from simian_army.core.model import ASKED, GRANTED, NOTE, Evidence
 from simian_army.core.printed_commands import simian
@@ -70,8 +71,7 @@ def _checks(config: Path, *, notify: bool, lists_all: bool) -> Iterator[Evidence
     loaded = read_config(config)
     monkeys = output.count(len(loaded.settings.monkeys), "monkey")
     yield Evidence(holds=True, detail=f"configuration: {config} is valid ({monkeys})")
-    live = "live (faults will be injected)" if loaded.settings.monkeys else "live, but no monkeys are configured"
-    yield Evidence(holds=True, detail=f"mode: {'dry run, nothing is changed' if loaded.settings.dry_run else live}")
+    yield Evidence(holds=True, detail=f"mode: {describe_mode(loaded.settings, is_dry_run=loaded.settings.dry_run)}")
     for file in loaded.secrets:
         if file.exists() and file.stat().st_mode & 0o077:
             yield Evidence(holds=False, detail=f"other users can read the secret in {file}: run `chmod 600 {file}`")

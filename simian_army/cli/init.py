@@ -208,19 +208,12 @@ def _print_next_steps(config: Path, cluster: Cluster | None, account: Account | 
     else:
         say("Faults that you inject by hand are real, on targets that have opted in.")
         say(f"Scheduled faults are dry runs, until you set `dry_run: false` on their monkey in {config}.")
-    say("To check your permissions, find risks without any opt-in, and preview the schedule:")
-    for template in ("check", "conform", "plan --days 7"):
-        command(simian(template))
-    if account:
-        say("To opt in an Auto Scaling group:")
-        command(account.opt_in_command)
     if cluster:
-        say(
-            "To inject your first fault, opt in a Deployment with two or more pods, and delete one pod. Outside "
-            "09:00 to 17:00 UTC on weekdays, add `--waive hours --reason TEXT` to the second command."
-        )
-        command(f"{cluster.kubectl} -n NAMESPACE label deployment NAME simian-army/chaos=enabled")
+        say("Next, delete one pod of a Deployment. If it has not opted in, the command shows how:", hang=0)
         command(simian("inject pod-delete NAMESPACE/NAME"))
+    elif account:
+        say("Next, opt in an Auto Scaling group:")
+        command(account.opt_in_command)
 
 
 def _write_to_secret(name: str, field: str, copy_in: str) -> str:

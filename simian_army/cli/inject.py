@@ -76,7 +76,7 @@ def inject(
     ] = False,
     restart_callers: Annotated[
         bool,
-        typer.Option("--restart-callers", help="Restart a slowed Service's callers, so that their pools feel it."),
+        typer.Option("--restart-callers", help="Restart a slowed Service's callers, so that they reconnect."),
     ] = False,
     config: ConfigFile = DEFAULT_CONFIG,
     reason: Reason = "",

@@ -21,6 +21,7 @@ EARLIER_PLACEHOLDERS = frozenset(
         "8c62c100ddde2e541435482442f9eab41bc48d8fa9191bae91f9f5eb3bef4d64",
         "1df488ba6fb5ad4570a6614002cd40fce97263d814d5b523c98f9c256fed4443",
         "ac953e10aeb508f0804c085a8537e226c0d134cbe095c7926d26b0cb07ace42c",
+        "d0bd9f484a221797fcdb36c651d8fe338c66489e881e9fb3293dfd94518f2211",
     }
 )
 """The SHA-256 digests of the files that plain `simian init` wrote in earlier releases.
@@ -105,7 +106,7 @@ KUBERNETES_MONKEYS = Template("""\
   #   dry_run: $is_dry_run
   #   schedule: {cron: "0 16 * * mon-fri"}    # more than the fleet's cooldown after the last run of `pods`
   #   hold: 5m
-  #   restart_callers: true    # restart those callers, so that their pools feel it, and measure them
+  #   restart_callers: true    # restart those callers, because existing connections are not delayed
   #   with: {latency: 300ms}
   # Repeat `simian test` on each opted-in workload, on an extra pod that gets no traffic.
   # A test pod can lose real jobs, so switch off queue consumers when SIMIAN_TEST=1 is set. To opt in:

@@ -17,9 +17,9 @@ from simian_army.app.monkeys import schedule_of
 from simian_army.embedded.aws import REGION, CloudServer
 from simian_army.embedded.demo_cloud import demo_cloud
 from simian_army.scheduler.fire_times import upcoming
-from tests.docs.guides import label, name_contexts
+from tests.docs.guides import name_contexts
 from tests.platforms.aws.world import HOME, World
-from tests.stories.shop import DONE, NOON, OPT_OUT, REFUSED, workload
+from tests.stories.shop import DONE, NOON, OPT_IN, REFUSED, workload
 from tools.command import run_simian
 
 
@@ -102,17 +102,24 @@ def suggested_commands(printed, name):
 
 
 @pytest.mark.slow
-def test_suggested_commands_preview_an_eviction(shop, folder):
+def test_the_one_next_step_leads_to_the_first_fault(shop, folder):
     shop.create(workload("Deployment", "api", {}, replicas=3))
-    shop.label("Deployment", "web", OPT_OUT, "true")
     printed = run_simian("init", "--context", "staging", cwd=folder).stdout
-    check, conform, plan, opt_in, _inject = suggested_commands(printed, "api")
-    assert run_simian(*check[1:], cwd=folder).returncode == 0
-    assert "shop/checkout" in run_simian(*conform[1:], cwd=folder).stdout
-    assert "pod shop/api-" not in run_simian(*plan[1:], cwd=folder).stdout
+    (inject,) = suggested_commands(printed, "api")
+
+    denied = run_simian(*inject[1:], "--dry-run", cwd=folder)
+    opt_in, *_, rerun = suggested_commands(denied.stdout, "api")
     assert opt_in[:3] == ["kubectl", "--context", "staging"]
-    label(shop, opt_in)
-    assert "pod shop/api-" in run_simian(*plan[1:], cwd=folder).stdout
+    assert f"{OPT_IN}=enabled" in opt_in
+    shop.label("Deployment", "api", OPT_IN, "enabled")
+    assert run_simian(*rerun[1:], cwd=folder).returncode == DONE
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("options", "mode"), [([], "dry run for pods"), (["--live"], "live for pods")])
+def test_check_says_which_monkeys_are_live(folder, options, mode):
+    run_simian("init", "--context", "staging", *options, cwd=folder)
+    assert mode in run_simian("check", cwd=folder, COLUMNS="200").stdout
 
 
 def init_with_latency(folder):
@@ -168,9 +175,9 @@ def test_aws_configuration_passes_the_check_and_its_tag_opts_in(aws, folder):
     platforms = read_config(config).settings.platforms
     assert (platforms.aws.accounts, platforms.kubernetes, aws.writes()) == ((HOME,), None, [])
 
-    check, conform, plan, opt_in = suggested_commands(printed, "api")
-    for command in (check, conform, plan):
-        done = run_simian(*command[1:], cwd=folder)
+    (opt_in,) = suggested_commands(printed, "api")
+    for command in ("check", "conform", "plan"):
+        done = run_simian(command, cwd=folder)
         assert done.returncode == 0, done
 
     config.write_text(re.sub(r"(?s)  blackouts:.*?(?=  budget:)", "", config.read_text()))  # pass at any hour
