@@ -21,7 +21,7 @@ from simian_army.cli.audit_copy import copy
 from simian_army.cli.audit_target import TargetHistory, find_history
 from simian_army.cli.common.completion import monkey_names
 from simian_army.core.errors import UsageError
-from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.events import BY_INJECT, AuditEvent, Phase
 from simian_army.core.older_names import EVENTS
 from simian_army.core.payloads.base import AnyData, EventData
 from simian_army.core.payloads.faults import EndData, IntentData
@@ -38,6 +38,7 @@ from simian_army.results.denials import STATES
 from simian_army.results.game_day_progress import event_text
 from simian_army.results.measurements import measurement_of, values_in
 from simian_army.results.outcome_explanations import explain_outcome
+from simian_army.results.phrases import short_names
 from simian_army.results.record import detail_of
 from simian_army.results.resilience.closing import tested_successors
 from simian_army.results.resilience.result import report_result
@@ -51,6 +52,9 @@ HASH = re.compile("[0-9a-f]{64}")
 
 SHOWN = 1000
 """The maximum number of events in the table, unless ``--last`` is given."""
+
+ROUTINE = {Phase.FOUND: "conformity finding", Phase.REQUESTED: "acknowledgement", Phase.CLOSED: "response"}
+"""The names of the events that a terminal only counts."""
 
 app = typer.Typer(add_completion=False, pretty_exceptions_enable=False, rich_markup_mode=None)
 
@@ -104,7 +108,8 @@ def audit(
 ) -> None:
     """Show the events in the ledger, oldest first. --json prints one event per line, for grep and jq.
 
-    This command does not check the events for tampering; `simian audit verify` does.
+    In a terminal, conformity findings and the agent's responses to requests are only counted, unless --phase asks for
+    them. This command does not check the events for tampering; `simian audit verify` does.
     """
     if context.invoked_subcommand:
         return
@@ -169,9 +174,7 @@ def print_events(
 
     ``last`` limits the output to that many of the newest events. Without it, a table shows at most ``SHOWN`` events.
     """
-    filters = {**filters, "phase": EVENTS.get(filters["phase"], filters["phase"])}
-    if filters["phase"] and filters["phase"] not in set(Phase):
-        raise UsageError(f"unknown phase {filters['phase']}; valid phases: {', '.join(Phase)}")
+    filters = {**filters, "phase": _parse_phase(filters["phase"])}
     loaded = read_config_for_reading(config)
     with open_context(loaded, trust=False) as context:
         start = moment_of(since, context.clock) if since else None
@@ -179,22 +182,32 @@ def print_events(
         history = find_history(context.ledger, name, filters["run"], start) if name else None
         find = partial(_find_events, context.ledger, filters, start, history, namespace, as_json=as_json)
         if as_json:
-            for event in find() if last is None else _newest(find, last):
+            for event in find() if last is None else _oldest_first(find(newest_first=True), last):
                 output.dump(_event_json(event, history))
             return
-        events = _newest(find, last or SHOWN + 1)
-    if not events:
+        hidden = Counter[Phase]()
+        newest = find(newest_first=True)
+        is_complete = filters["phase"] or not output.is_terminal()
+        events = _oldest_first(newest if is_complete else _without_routine(newest, hidden), last or SHOWN + 1)
+    if not (events or hidden):
         output.say("no events match" if any((*filters.values(), target, namespace, since)) else "no events yet")
         known = [monkey.name for monkey in loaded.settings.monkeys]
-        if filters["entry"] and filters["entry"] not in known:
+        if filters["entry"] not in ("", *known):
             output.say(f"there is no monkey named {filters['entry']}; {suggest_or_list(filters['entry'], known)}")
         return
     shown = events[-(last or SHOWN) :]
-    output.table(("seq", f"at ({zone_name()})", "phase", "run", "monkey", "what"), map(_row, shown))
+    _print_table(shown, hidden)
     if history:
         _print_possible_causes(shown, history)
     if last is None and len(events) > SHOWN:
         output.note(f"Showing the last {SHOWN} events. Use --last NUMBER to see more, or --json to see all.")
+
+
+def _parse_phase(text: str) -> str:
+    phase = EVENTS.get(text, text)
+    if phase and phase not in set(Phase):
+        raise UsageError(f"unknown phase {phase}; valid phases: {', '.join(Phase)}")
+    return phase
 
 
 def _event_json(event: AuditEvent, history: TargetHistory | None) -> Mapping[str, object]:
@@ -211,9 +224,21 @@ def _print_possible_causes(events: Sequence[AuditEvent], history: TargetHistory)
             output.say(f"Run {run} is a possible cause: {describe_path(path, target)}.")
 
 
-def _newest(find: Callable[..., Iterator[AuditEvent]], count: int) -> list[AuditEvent]:
-    """Return the ``count`` most recent events that ``find`` yields, in chronological order."""
-    return list(islice(find(newest_first=True), count))[::-1]
+def _oldest_first(newest_first: Iterator[AuditEvent], count: int) -> list[AuditEvent]:
+    """Return the ``count`` most recent events, in chronological order."""
+    return list(islice(newest_first, count))[::-1]
+
+
+def _without_routine(events: Iterator[AuditEvent], hidden: Counter[Phase]) -> Iterator[AuditEvent]:
+    """Skip conformity findings and the bookkeeping of requests, and count them in ``hidden``."""
+    for event in events:
+        is_finding = event.phase is Phase.FOUND and FindingData.of(event).state
+        is_acknowledgement = event.phase is Phase.REQUESTED and RequestData.of(event).verb == ACKNOWLEDGE
+        is_response = event.phase is Phase.CLOSED and not event.target and EventData.of(event).request
+        if is_finding or is_acknowledgement or is_response:
+            hidden[event.phase] += 1
+        else:
+            yield event
 
 
 def _find_events(
@@ -262,13 +287,38 @@ def _find_origins(ledger: SqlLedger, runs: set[str], *, as_json: bool) -> Iterat
             yield start
 
 
-def _row(event: AuditEvent) -> tuple[object, ...]:
+def _print_table(events: Sequence[AuditEvent], hidden: Mapping[Phase, int]) -> None:
+    """Print one row per event. A terminal omits the row numbers, and names each run's monkey once, to save room."""
+    at = f"at ({zone_name()})"
+    if not output.is_terminal():
+        rows = ((event.seq, *_columns(event), event.entry, _what(event)) for event in events)
+        output.table(("seq", at, "phase", "run", "monkey", "what"), rows)
+        return
+
+    named = set[str]()
+    narrow_rows = []
+    for event in events:
+        is_first = event.entry and event.entry != BY_INJECT and event.run not in named
+        narrow_rows.append((*_columns(event), f"{event.entry}: {_what(event)}" if is_first else _what(event)))
+        if event.run:
+            named.add(event.run)
+    if events:
+        output.table((at, "phase", "run", "what"), narrow_rows)
+    if hidden:
+        counts = (f"{output.count(count, ROUTINE[phase])} (--phase {phase})" for phase, count in hidden.items())
+        output.say(f"Hidden: {', '.join(counts)}.")
+
+
+def _columns(event: AuditEvent) -> tuple[str, str, str]:
+    return format_time(event.at, in_table=True), event.phase, event.run
+
+
+def _what(event: AuditEvent) -> str:
     target = _target_name(event)
-    text = _text(event).replace(event.actor, audit_name(event.actor))
+    text = short_names(_text(event)).replace(event.actor, audit_name(event.actor))
     would_be_injected = event.phase is Phase.SKIPPED and event.target  # its text already mentions the dry run
     dry_run = " (dry run)" if event.dry_run and event.run and not would_be_injected else ""
-    what = f"{target}{': ' if target and text else ''}{text}{dry_run}"
-    return event.seq, format_time(event.at, in_table=True), event.phase, event.run, event.entry, what
+    return f"{target}{': ' if target and text else ''}{text}{dry_run}"
 
 
 def _target_name(event: AuditEvent) -> str:
@@ -398,8 +448,7 @@ def _analysis_text(event: AuditEvent) -> str:
 
 def _result_text(event: AuditEvent) -> str:
     """Describe a fault's outcome by its headline and its cause."""
-    explanation = explain_outcome(event)
-    return f"{label_of_outcome(event)}: {explanation.headline} {explanation.cause}".strip()
+    return f"{label_of_outcome(event)}: {explain_outcome(event).with_cause}"
 
 
 def _run_text(event: AuditEvent) -> str:

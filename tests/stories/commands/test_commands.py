@@ -21,6 +21,7 @@ from simian_army.cli.once import once
 from simian_army.cli.rbac import rbac
 from simian_army.cli.revert import revert
 from simian_army.core.errors import ConfigError, NoLedger, PluginError, UsageError
+from simian_army.core.events import Phase
 from tests.capabilities import needs_full_device
 from tests.stories.shop import (
     CORDON_NODES,
@@ -35,7 +36,7 @@ from tests.stories.shop import (
     run_monkey,
     running_agent,
 )
-from tools.command import run_simian
+from tools.command import run_in_terminal, run_simian
 
 EVERYTHING = {"run": "", "entry": "", "phase": ""}
 
@@ -130,6 +131,37 @@ def test_audit_says_what_commands_asked_the_agent_for_and_what_came_of_it(
     assert re.search(r"pods run started: 1 target found, \d+ eligible, 1 to select", text)
     assert re.search(r"pod shop/web-\S+: the fault has ended: \d of \d pods", text)
     assert re.search(r"pod shop/web-\S+: passed \(unmeasured\): shop/web lost a pod, and recovered", text)
+
+
+@pytest.mark.slow
+def test_audit_in_a_terminal_only_counts_findings_and_bookkeeping(shop: Shop) -> None:
+    shop.configure(EVICT_PODS, monkey("rules", "", use="conformity").replace("{fault: }", "{}"))
+    with shop.app() as app, running_agent(app):
+        once("pods", target="shop/web", reason="ticket OPS-43", config=shop.config)
+        once("rules", config=shop.config)
+        stored = events(app)
+        app.context.ledger.append(app.engine.context.event_factory.create(Phase.FOUND, detail="a forged mark"))
+
+    def audit(*options: str) -> str:
+        return " ".join(run_in_terminal("audit", *options, cwd=shop.folder).stdout.split())
+
+    findings = sum(event.phase is Phase.FOUND and event.entry == "rules" for event in stored)
+    assert f"{findings} conformity findings (--phase found)" in audit()
+    assert "acknowledged" not in audit()
+    assert "answered" not in audit()
+    assert "ticket OPS-43" in audit()
+    assert "a forged mark" in audit()
+    assert "rules: run started" in audit("--last", "3")
+    assert "problem:" in audit("--phase", "found")
+    assert "acknowledged" in audit("--phase", "requested")
+
+
+@pytest.mark.slow
+def test_audit_in_a_pipe_prints_every_event_on_one_line(shop: Shop) -> None:
+    shop.configure(monkey("rules", "", use="conformity").replace("{fault: }", "{}"))
+    once("rules", config=shop.config)
+    _heading, *rows = run_simian("audit", cwd=shop.folder, COLUMNS="80").stdout.splitlines()
+    assert len(rows) == len(run_simian("audit", "--json", cwd=shop.folder).stdout.splitlines())
 
 
 @pytest.mark.slow
