@@ -100,6 +100,7 @@ class Agent(Struct):
     - ``search_ahead``: prefetches the candidate targets for upcoming runs.
     - ``feature_tasks``: the background work of the features that are in use.
     - ``audience``: the recipients of notifications.
+    - ``on_scheduled_run``: called with the ID of each scheduled run, once it has started all of its faults.
     - ``waivable``: the limits that a request may waive.
     - ``why_stopping``: the reason to record for the faults that are reverted at shutdown.
 
@@ -127,6 +128,7 @@ class Agent(Struct):
     stopping: threading.Event = field(default_factory=threading.Event)
     why_stopping: str = "the agent was stopped"
     waivable: Sequence[str] = ()
+    on_scheduled_run: Callable[[str], None] = lambda _run: None
     _workers: ThreadPoolExecutor = field(default_factory=partial(ThreadPoolExecutor, 4, thread_name_prefix="request"))
 
     @property
@@ -266,9 +268,10 @@ class Agent(Struct):
                 return
             monkey = replace(monkey, announced=announced, hold=min(monkey.hold, announced.hold))
         if found:
-            self.engine.fire_among(found, monkey, replace(self.engine.new_run(monkey, at), is_scheduled=True))
+            fired = self.engine.fire_among(found, monkey, replace(self.engine.new_run(monkey, at), is_scheduled=True))
         else:
-            self.engine.fire(monkey, at, only=group, is_scheduled=not group)
+            fired = self.engine.fire(monkey, at, only=group, is_scheduled=not group)
+        self.on_scheduled_run(fired.run.id)
 
     def _announced(self, name: str, at: datetime) -> AnnouncementGuard | None:
         """Return a guard that lets this run inject only the faults that were announced to the targets' owners.

@@ -24,13 +24,16 @@ from simian_army.app.schedule_warnings import schedule_warnings
 from simian_army.cli.common.allocator import COLLECTION_INTERVAL, GarbageCollector, tune_malloc
 from simian_army.cli.common.coming import next_run_text
 from simian_army.cli.common.feature_tasks import feature_tasks
+from simian_army.cli.common.mode_text import describe_mode
 from simian_army.config.changes import EVERY, ConfigWatcher
 from simian_army.core.errors import ConfigError, PluginError, SimianError
-from simian_army.core.log import warn
+from simian_army.core.log import JSON_LINES, warn
 from simian_army.core.printed_commands import simian
 from simian_army.core.text import span
 from simian_army.core.threads import PeriodicTask, on_stop_signals
+from simian_army.core.times import zone_name
 from simian_army.monitoring import log
+from simian_army.terminal.agent_log import AgentLog
 from simian_army.terminal.options import DEFAULT_CONFIG, ConfigFile, DryRun
 from simian_army.terminal.output import count, note
 
@@ -42,13 +45,15 @@ if TYPE_CHECKING:
 def run(*, config: ConfigFile = DEFAULT_CONFIG, dry_run: DryRun = False) -> int:
     """Run the agent, which injects faults on schedule, until it is stopped.
 
+    In a terminal, it prints each run's result. Elsewhere, it logs every event as JSON.
+
     When the configuration file changes, the agent reverts all faults and reloads the file within seconds. On Ctrl-C or
     SIGTERM, the agent reverts all faults and exits. Exit code 1 means that some faults could not be reverted; the agent
     retries when it next starts.
     """
     tune_malloc()
     log.configure()
-    agent = AgentProcess(read_config(config), dry_run)
+    agent = AgentProcess(read_config(config), dry_run, is_in_terminal=not JSON_LINES.is_set())
     agent.work()
     if agent.left:
         faults = count(agent.left, "fault")
@@ -59,6 +64,7 @@ def run(*, config: ConfigFile = DEFAULT_CONFIG, dry_run: DryRun = False) -> int:
 class AgentProcess(Struct):
     """Runs the agent, and restarts it when its configuration changes.
 
+    - ``is_in_terminal``: print results for a person, instead of logging every event.
     - ``stop``: set when a stop signal arrives.
     - ``left``: the number of faults that the agent could not revert.
     - ``last_good``: the configuration to fall back to if a new one is rejected.
@@ -69,6 +75,7 @@ class AgentProcess(Struct):
 
     loaded: LoadedConfig
     dry_run: bool
+    is_in_terminal: bool = False
     stop: threading.Event = field(default_factory=threading.Event)
     left: int = 0
     last_good: LoadedConfig | None = None
@@ -95,8 +102,9 @@ class AgentProcess(Struct):
 
     def _run(self) -> None:
         """Run the agent with the current configuration, until a stop signal arrives or the configuration changes."""
+        lines = AgentLog()
         with (
-            start_monitoring(self.loaded, log.log_event) as monitoring,
+            start_monitoring(self.loaded, lines.handle if self.is_in_terminal else log.log_event) as monitoring,
             open_context(self.loaded, listener=monitoring.handle) as context,
             build_app(context, dry_run=self.dry_run, start_watchdog=self.start_watchdog) as app,
         ):
@@ -104,6 +112,7 @@ class AgentProcess(Struct):
             if not app.engine.context.dry_run:
                 refuse_to_forget(context)
             agent = build_agent(app, feature_tasks)
+            agent.on_scheduled_run = lines.end_selection
 
             def end() -> None:
                 self.stop.set()
@@ -113,6 +122,8 @@ class AgentProcess(Struct):
             if self.stop.is_set():  # a stop signal arrived while the configuration was being reloaded
                 return
             describe_agent(app)
+            if self.is_in_terminal:
+                note(f"times are in {zone_name()}; `{simian('report RUN')}` explains a run")
 
             def change(changed: LoadedConfig) -> None:
                 self.loaded = changed
@@ -188,8 +199,7 @@ def _answering(app: App) -> Iterator[None]:
 
 def describe_agent(app: App) -> None:
     """Log what the agent will do, and warn about schedules that will not work as written."""
-    live = "faults will be injected" if app.monkeys_by_name else "live mode, but no monkeys are configured"
-    mode = "dry run (nothing will be changed)" if app.engine.context.dry_run else live
+    mode = describe_mode(app.context.loaded.settings, is_dry_run=app.engine.context.dry_run)
     note(f"fleet {app.context.loaded.settings.fleet}, {count(len(app.monkeys_by_name), 'monkey')}: {mode}")
     if runs := next_runs(app.context):
         note(f"next run: {next_run_text(runs, app.context.clock.now(), app.context.zone)}")

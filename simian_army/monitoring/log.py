@@ -1,14 +1,17 @@
-"""Write events to the log: in colour on a terminal, as JSON lines otherwise."""
+"""Write the log: as lines for people on a terminal, and as JSON lines otherwise."""
 
 from __future__ import annotations
 
 import logging
+import os
 import sys
 import threading
 from collections import Counter
+from collections.abc import Mapping
 from typing import Any, TextIO
 
 from simian_army.core import log
+from simian_army.core.clock import SystemClock
 from simian_army.core.events import AuditEvent, Phase, target_name
 from simian_army.core.older_names import with_older_fields
 from simian_army.core.payloads.base import AnyData
@@ -17,11 +20,12 @@ from simian_army.core.payloads.results import ResilienceData
 from simian_army.core.payloads.runs import IneligibleRow, SummaryData
 from simian_army.core.resilience.model import ResilienceReport
 from simian_army.core.severity import severity_of
+from simian_army.core.times import TimeForm, format_time
 from simian_army.results.model import Result, result
 from simian_army.results.resilience.result import report_result
 
-# structlog imports rich if it can, for tracebacks on a terminal. That costs an agent 4 MB, and JSON logs never use it.
-_hide_rich = "rich" not in sys.modules and not (sys.stderr and sys.stderr.isatty())
+# structlog imports rich if it can, for tracebacks. That costs an agent 4 MB, and our renderers never use it.
+_hide_rich = "rich" not in sys.modules
 if _hide_rich:
     sys.modules["rich"] = None  # type: ignore[assignment]  # makes the import fail
 try:
@@ -32,20 +36,22 @@ finally:
 
 MAX_REASONS = 3  # reasons for ineligible candidates per log line; the event has all of them
 
+_COLOURS = {"error": "\033[31m", "warning": "\033[33m"}
+
 
 def configure(stream: TextIO | None = None, *, as_json: bool | None = None) -> None:
     """Write logs to ``stream`` (default: stderr). The format defaults to JSON unless the stream is a terminal."""
     as_json = not (stream or sys.stderr).isatty() if as_json is None else as_json
-    timestamp = structlog.processors.TimeStamper(fmt="iso" if as_json else "%H:%M:%S", utc=as_json)
-    renderers: list[Any] = [log.as_single_lines, structlog.dev.ConsoleRenderer()]
+    renderers: list[Any] = [log.as_single_lines, _render_for_terminal]
     if as_json:
         renderers = [
+            structlog.processors.TimeStamper(fmt="iso", utc=True),
             structlog.processors.format_exc_info,
             lambda _logger, _method, fields: with_older_fields(fields),
             structlog.processors.JSONRenderer(),
         ]
     structlog.configure(
-        processors=[structlog.processors.add_log_level, timestamp, *renderers, log.as_inert_text],
+        processors=[structlog.processors.add_log_level, *renderers, log.as_inert_text],
         # look up stderr for each line, because it may have been redirected
         logger_factory=lambda *_: structlog.PrintLogger(stream or sys.stderr),
         cache_logger_on_first_use=False,
@@ -56,6 +62,22 @@ def configure(stream: TextIO | None = None, *, as_json: bool | None = None) -> N
         logging.captureWarnings(capture=True)
         threading.excepthook = lambda crash: _log_crash(crash.exc_value)
         sys.excepthook = lambda _, error, __: _log_crash(error)
+
+
+def log_line(level: str, run: str, status: str, text: str) -> None:
+    """Log a line for a terminal, whose ``status`` word takes the place of the level."""
+    getattr(structlog.get_logger(), level)(text, run=run, status=status)
+
+
+def _render_for_terminal(_logger: object, _method: str, fields: Mapping[str, Any]) -> str:
+    """Render a line as columns: the time in the fleet's zone, the run, a status word and the text."""
+    rest = dict(fields)
+    level = rest.pop("level")
+    now = format_time(SystemClock().now(), TimeForm.SECOND, in_table=True)
+    columns = f"{now}  {rest.pop('run', ''):<10}  {rest.pop('status', level):<8}  {rest.pop('event')}"
+    line = "; ".join((columns, *(f"{name}: {value}" for name, value in rest.items())))
+    is_plain = level not in _COLOURS or os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb"
+    return line if is_plain else f"{_COLOURS[level]}{line}\033[0m"
 
 
 class _JsonHandler(logging.Handler):

@@ -13,7 +13,7 @@ from simian_army.core.events import Phase
 from simian_army.core.payloads.runs import IneligibleRow, SummaryData
 from simian_army.core.printed_commands import simian
 from simian_army.core.reasons import Reason
-from simian_army.core.text import counted, join_first
+from simian_army.core.text import counted, join_first, tally
 from simian_army.core.values import replace
 from simian_army.core.waivers import needed_waivers
 from simian_army.results.advice import to_allow
@@ -105,6 +105,26 @@ def explain_denial(run: RunRecord) -> Explanation:
     elif rows := not_eligible(run):
         steps = (Advice("Find out why a target is not eligible", simian("why {}", rows[0].target or "TARGET")),)
     return Explanation("No fault was injected.", sentence(nothing_selected_text(run)), next=steps)
+
+
+def denied_counts(summary: SummaryData) -> str:
+    """Count a run's denied faults by the first guard that denied each: ``7 by budget, 1 by quorum``."""
+    denied_by = ([each.guard for each in fault.decisions if not each.allowed] for fault in summary.denied)
+    return tally(f"by {guards[0]}" for guards in denied_by if guards)
+
+
+def ineligible_counts(rows: Iterable[IneligibleRow]) -> str:
+    """Count a run's ineligible targets by guard: ``40 by opt-in, 2 by min-age``."""
+    return tally(f"by {row.guard}" if row.guard else "for other reasons" for row in rows for _ in range(row.count))
+
+
+def brief_denial_text(run: RunRecord) -> str:
+    """Say in one line why a run injected no fault: the reason if there is only one, and otherwise counts."""
+    if len(run.summary.denied) > 1 and len(set(denials(run).values())) > 1:
+        return f"{len(run.summary.denied)} faults were denied: {denied_counts(run.summary)}"
+    if len(not_eligible(run)) > 1 and not run.fired.eligible:
+        return f"no target is eligible: {ineligible_counts(not_eligible(run))}"
+    return explain_denial(run).cause
 
 
 def gaps_text(gaps: Sequence[str]) -> str:
