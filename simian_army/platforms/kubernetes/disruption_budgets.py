@@ -263,7 +263,12 @@ def _budget(name: str, budget: Json, workload: LimitedWorkload, ready: int | Non
     if ready is not None and ready < healthy and isinstance(expected, int) and expected <= workload.wanted:
         # The budget selects only this workload's pods, and its controller has not noticed yet that some are gone.
         return Floor(name, min(allowed, ready - needed), f"{detail}, but only {ready} are ready now")
-    return Floor(name, allowed, detail, _fix_for(budget, expected or healthy, workload))
+
+    pods = expected or healthy
+    if ready is not None and ready <= healthy and isinstance(pods, int):
+        # With a number as minAvailable, expectedPods omits the pods that the workload wants but could not create.
+        pods = max(pods, healthy + workload.wanted - ready)
+    return Floor(name, allowed, detail, _fix_for(budget, pods, workload))
 
 
 def _fix_for(budget: Json, pods: object, workload: LimitedWorkload) -> Fix | None:

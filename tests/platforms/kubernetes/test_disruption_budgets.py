@@ -61,6 +61,15 @@ def test_a_budget_that_has_not_yet_counted_the_last_deletion_has_no_room() -> No
         assert floors_of(late, workload=workload, ready=3)[0].room == 1
 
 
+@pytest.mark.parametrize(("wanted", "is_blamed"), [(3, False), (2, True)])
+def test_budget_is_blamed_only_if_it_blocks_a_healthy_workload(wanted: int, is_blamed: bool) -> None:
+    spec = {"minAvailable": 2, "selector": {"matchLabels": {"app": "web"}}}
+    two_pods = budget(spec=spec, disruptionsAllowed=0, currentHealthy=2, expectedPods=2)
+    (floor,) = floors_of(two_pods, workload=replace(WEB, wanted=wanted), ready=2)
+    assert floor.room == 0
+    assert (floor.fix is not None) is is_blamed
+
+
 def test_an_autoscaler_keeps_its_minimum() -> None:
     def room(found: Obj, ready: int | None = 3) -> list[int | None]:
         return [floor.room for floor in floors([Limit(HPA, [found])], WEB, ready)]
