@@ -15,6 +15,7 @@ from simian_army.app.coverage import read_coverage
 from simian_army.app.dependency_impact import read_impact
 from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.cli.common.impact_output import print_impact
+from simian_army.cli.coverage_screen import print_coverage
 from simian_army.core.clock import SystemClock
 from simian_army.core.errors import Forbidden, LedgerError, NoLedger, UsageError
 from simian_army.core.text import quoted, suggest_or_list
@@ -23,7 +24,6 @@ from simian_army.report.dependency_impact import summary
 from simian_army.results.coverage import Coverage
 from simian_army.results.dependency_impact import parse_dependency
 from simian_army.results.model import EXIT_CODES
-from simian_army.results.resilience import self_reports
 from simian_army.terminal import output
 from simian_army.terminal.fleets import FleetResult, config_files, for_each_fleet, is_several
 from simian_army.terminal.options import DEFAULT_CONFIGS, AsJson, ConfigFiles, Namespace, Owner, as_paths
@@ -31,9 +31,6 @@ from simian_army.terminal.personal import KubeContext, config_paths
 
 HTML = (".html", ".htm")
 MARKDOWN = (".md",)
-
-MIN_TABLE_WIDTH = 120
-"""The width up to which a table is never split, even in a pipe or a narrow terminal."""
 
 
 def coverage(
@@ -60,6 +57,7 @@ def coverage(
     file: Annotated[
         Path | None, typer.Option("-o", "--output", metavar="FILE", help="Write the table to an .html or .md file.")
     ] = None,
+    verbose: Annotated[bool, typer.Option("--verbose", help="List every workload, also in a large fleet.")] = False,
     kube_context: KubeContext = None,
     config: ConfigFiles = DEFAULT_CONFIGS,
     as_json: AsJson = False,
@@ -73,8 +71,9 @@ def coverage(
     if fail_under is not None and not 0 <= fail_under <= 100:
         raise UsageError(f"--fail-under {fail_under:g}: the percentage must be between 0 and 100")
     paths = config_paths(as_paths(config), kube_context)
+    expand = verbose or bool(owner) or not output.is_terminal()
     if is_several(paths):
-        return _cover_fleets(paths, owner, namespace, fail_under, file, as_json=as_json)
+        return _cover_fleets(paths, owner, namespace, fail_under, file, expand=expand, as_json=as_json)
     with output.working("reading workloads and results ..."):
         everything = read_fleet(paths[0])
     check_filters([everything], owner, namespace)
@@ -86,9 +85,16 @@ def coverage(
     elif file:
         output.say(f"Wrote {file}: {found.summary}")
     else:
-        print_coverage(found)
-        output.say(f"\n{found.summary}", "bold")
+        _print_with_summary(found, namespace, expand=expand)
     return exit_code(found, fail_under)
+
+
+def _print_with_summary(found: Coverage, namespace: str | None, *, expand: bool) -> None:
+    if output.is_terminal():
+        output.say(found.summary, "bold")
+    print_coverage(found, namespace, expand=expand)
+    if not output.is_terminal():  # a script expects the table's header on the first line
+        output.say_unwrapped(f"\n{found.summary}")
 
 
 def _cover_fleets(
@@ -98,6 +104,7 @@ def _cover_fleets(
     fail_under: float | None,
     file: Path | None,
     *,
+    expand: bool,
     as_json: bool,
 ) -> int:
     """Print each fleet's coverage and the total.
@@ -112,7 +119,7 @@ def _cover_fleets(
         if as_json:
             output.dump(found.as_json())
         elif not file:
-            print_coverage(found)
+            print_coverage(found, namespace, expand=expand)
         is_filtered_out = bool(owner or namespace) and not found.workloads and not found.gaps
         return FleetResult(found.summary, 0 if is_filtered_out else exit_code(found, fail_under))
 
@@ -209,53 +216,6 @@ def save(fleets: Sequence[Coverage], file: Path) -> None:
 
     write = web_page.write_coverage if file.suffix.lower() in HTML else markdown.write_coverage
     output.save(file, write(fleets))
-
-
-def print_coverage(found: Coverage) -> None:
-    """Print the coverage table, the totals per owner, the weaknesses, and the reasons why results are missing."""
-    if found.workloads:
-        _print_table([head.upper() for head in text.heads(found)], list(text.rows(found)))
-    if owners := text.owner_rows(found.workloads):
-        output.say("")
-        output.table([head.upper() for head in text.OWNER_HEADS], owners)
-    if reasons := text.reason_rows(found):
-        output.say(f"\n{text.REASONS}", "bold")
-    for state, tests, workloads, reason in reasons:
-        output.say(f"  {workloads}: {tests} {state}: {reason}")
-    _print_weaknesses(found)
-    if reported := text.self_report_rows(found):
-        output.say(f"\n{self_reports.TITLE}", "bold")
-        for workload, _, result, details in reported:
-            output.say(f"  {workload}: {result}: {details}")
-        output.say(self_reports.CAVEAT, hang=0)
-    for gap in found.gaps:
-        output.note(f"could not read {gap}")
-
-
-def _print_table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
-    """Print a table. The columns that do not fit continue below it, again with the workloads' names."""
-    widths = [max(map(len, column)) + len(output.GAP) for column in zip(heads, *rows, strict=True)]
-    limit = max(output.width(), MIN_TABLE_WIDTH)
-    parts = [[0, 1]]
-    for number in range(2, len(heads)):
-        if sum(widths[each] for each in (*parts[-1], number)) > limit:
-            parts.append([0])
-        parts[-1].append(number)
-    for part in parts:
-        if part is not parts[0]:
-            output.say("")
-        output.table([heads[each] for each in part], ([row[each] for each in part] for row in rows))
-
-
-def _print_weaknesses(found: Coverage) -> None:
-    if weaknesses := text.weakness_rows(found.workloads):
-        output.say(f"\n{text.OPEN_WEAKNESSES}", "bold")
-    for workload, _, weakness, since, run, evidence in weaknesses:
-        output.say(f"  {workload}: {weakness} ({since}, run {run}): {evidence}")
-    if exempt := text.exempt_rows(found.workloads):
-        output.say(f"\n{text.EXEMPT_WEAKNESSES}", "bold")
-    for workload, _, weakness, exemption, evidence in exempt:
-        output.say(f"  {workload}: {weakness} ({exemption}): {evidence}")
 
 
 def exit_code(found: Coverage, fail_under: float | None) -> int:

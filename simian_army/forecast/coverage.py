@@ -12,6 +12,7 @@ from simian_army.core.protocols import ConfiguredMonkey, Scene
 from simian_army.core.resilience.names import DEPENDENCY, RESILIENCE, TEST_POD
 from simian_army.core.subjects import REVISION
 from simian_army.core.targets import WORKLOAD_KINDS, group_label, owners_of
+from simian_army.core.times import TimeForm, format_time
 from simian_army.core.values import Value, constructor, replace
 from simian_army.engine.conformity.findings import KUBERNETES
 from simian_army.engine.conformity.pod_monkeys import DEFAULT_USE, ReplicaBudget, matcher_of, pod_of
@@ -200,7 +201,7 @@ class CoverageTable(Value):
         attempts = [denial for fault in scheduled if (denial := self._latest_denial(group, fault))]
         if (tests := self.tests.get(group)) and tests.last_run:
             attempts.append(Denial(tests.last_run, tests.overlap))
-        return max(attempts, key=lambda each: each.at).reason if attempts else ""
+        return _describe(max(attempts, key=lambda each: each.at)) if attempts else ""
 
     def _latest_denial(self, group: str, fault: ConfiguredFault) -> Denial | None:
         monkey = fault.monkey.name
@@ -232,8 +233,11 @@ class CoverageTable(Value):
             return Cell("never run", SCALED_TO_ZERO)
         if target and (decision := self._lasting_denial(fault, target)):
             return Cell("denied", f"{decision.guard}: {explain(decision)}")
-        if denial := self._latest_denial(group_label(candidate.workload), fault):
+        denial = self._latest_denial(group_label(candidate.workload), fault)
+        if denial and not denial.is_temporary:
             return Cell("denied", denial.reason, at=denial.at)
+        if denial and not target:  # the guards cannot be checked again, and even a budget can deny a drain forever
+            return Cell("never run", _describe(denial), at=denial.at)
         return Cell("never run", f"monkey {monkey.name} is in dry-run mode" if self.context.is_dry_run(monkey) else "")
 
     def _lasting_denial(self, fault: ConfiguredFault, target: Target) -> Decision | None:
@@ -246,6 +250,13 @@ class CoverageTable(Value):
         decisions = (ask_guard(guard, scene) for guard in guards.early if guard.name not in guards.temporary)
         denial = next((decision for decision in decisions if not decision.allowed), None)
         return denial or (self.budget.denial(scene) if target.kind == "pod" else None)
+
+
+def _describe(denial: Denial) -> str:
+    """Return a denial's reason, as a past event if the denial may have expired."""
+    if not denial.is_temporary:
+        return denial.reason
+    return f"the last attempt, on {format_time(denial.at, TimeForm.DATE)}, was denied by {denial.reason}"
 
 
 def _with_reason(cell: Cell, reason: str) -> Cell:

@@ -30,8 +30,8 @@ NOT_APPLICABLE = "-"
 
 LEGEND = (
     "A workload counts as tested if it has an up-to-date result (pass or fail). A result becomes outdated after "
-    f"{MAX_AGE.days} days, or when the workload gets a new revision. An open weakness makes a workload failed until a "
-    "test resolves it. A startup test alone is inconclusive. A cell is empty if its test does not apply."
+    f"{MAX_AGE.days} days, or when the workload gets a new revision. A workload is failing until a retest or a "
+    "write-off closes its weaknesses. A startup test alone is inconclusive. A cell is empty if its test does not apply."
 )
 
 OPEN_WEAKNESSES = "Open weaknesses"
@@ -39,7 +39,7 @@ WEAKNESS_HEADS = ("Workload", "Owner", "Weakness", "Since", "Run", "Evidence")
 EXEMPT_WEAKNESSES = "Exempt weaknesses"
 EXEMPT_HEADS = ("Workload", "Owner", "Weakness", "Exemption", "Evidence")
 OWNERS = "Totals per owner"
-OWNER_HEADS = ("Owner", "Tested", "Passed", "Failed", "Not opted in")
+OWNER_HEADS = ("Owner", "Tested", "Passed", "Failing", "Not opted in")
 SELF_REPORTED = self_reports.TITLE
 SELF_REPORTED_HEADS = ("Workload", "Owner", "Result", "Details")
 SELF_REPORTED_CAVEAT = self_reports.CAVEAT
@@ -117,7 +117,7 @@ def self_report_rows(coverage: Coverage) -> list[list[str]]:
 
 def overall_text(workload: WorkloadCoverage) -> str:
     """Return the text of a workload's overall state."""
-    return qualified(workload.state, workload.qualifier)
+    return "failing" if workload.weaknesses else qualified(workload.state, workload.qualifier)
 
 
 def cell_text(cell: Cell | None) -> str:
@@ -176,10 +176,10 @@ def exempt_rows(workloads: Sequence[WorkloadCoverage]) -> list[list[str]]:
     ]
 
 
-def reason_rows(coverage: Coverage) -> list[list[str]]:
+def reason_rows(coverage: Coverage, named: int = NAMED) -> list[list[str]]:
     """Return table rows that explain why workloads lack an up-to-date, measured result, with one row per reason.
 
-    ``REASON_HEADS`` has the column headings.
+    ``REASON_HEADS`` has the column headings. A row names at most ``named`` workloads.
     """
     tests: defaultdict[tuple[str, str], dict[str, None]] = defaultdict(dict)
     names: defaultdict[tuple[str, str], dict[str, None]] = defaultdict(dict)
@@ -192,7 +192,7 @@ def reason_rows(coverage: Coverage) -> list[list[str]]:
                 tests[reason][test] = None
                 names[reason][workload.name] = None
     return [
-        [state, ", ".join(tests[state, reason]), join_first(list(names[state, reason]), NAMED), reason]
+        [state, ", ".join(tests[state, reason]), join_first(list(names[state, reason]), named), reason]
         for state, reason in sorted(names)
     ]
 
@@ -221,7 +221,7 @@ def total_owner_rows(fleets: Sequence[Coverage]) -> list[list[str]]:
 def attention_text(coverage: Coverage) -> str:
     """Return sentences that name the failed workloads and the untested ones; empty if there are none."""
     names = [workload.name for workload in coverage.failed]
-    return f"{f'Failed: {join_first(names, NAMED)}.' if names else ''} {untested_text(coverage)}".strip()
+    return f"{f'Failing: {join_first(names, NAMED)}.' if names else ''} {untested_text(coverage)}".strip()
 
 
 def untested_text(coverage: Coverage) -> str:

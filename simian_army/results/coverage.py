@@ -200,10 +200,10 @@ class Totals(Value):
         return 100 * self.tested / (self.opted_in or 1)
 
     def __str__(self) -> str:
-        """Return a summary such as ``3 of 8 opted-in workloads tested; 1 failed; 2 have not opted in``."""
+        """Return a summary such as ``3 of 8 opted-in workloads tested; 1 failing; 2 have not opted in``."""
         parts = (
             f"{self.tested} of {counted(self.opted_in, 'opted-in workload')} tested",
-            f"{self.failed} failed" if self.failed else "",
+            f"{self.failed} failing" if self.failed else "",
             counted(self.self_reported, "self-reported result") if self.self_reported else "",
             f"{self.not_opted_in} {'has' if self.not_opted_in == 1 else 'have'} not opted in",
             f"{self.protected} {'is' if self.protected == 1 else 'are'} protected" if self.protected else "",

@@ -67,10 +67,11 @@ class PastResult(Value):
 
 
 class Denial(Value):
-    """A guard's denial of a fault that a monkey had selected."""
+    """A guard's denial of a fault that a monkey had selected. ``is_temporary`` is True if it may have expired."""
 
     at: datetime
     reason: str
+    is_temporary: bool = False
 
 
 def read_fault_results(
@@ -167,7 +168,8 @@ def read_denials(
             new_keys = [key for key in keys if key not in found]
             if new_keys and (denials := [decision for decision in fault.decisions if not decision.allowed]):
                 decision = min(denials, key=lambda denial: denial.guard in temporary)
-                found |= dict.fromkeys(new_keys, Denial(event.at, f"{decision.guard}: {decision.reason}"))
+                reason = f"{decision.guard}: {decision.reason}"
+                found |= dict.fromkeys(new_keys, Denial(event.at, reason, decision.guard in temporary))
 
     for key, refusal in _read_left_running(ledger, since, cluster, embedded=embedded):
         if key not in found or found[key].at < refusal.at:

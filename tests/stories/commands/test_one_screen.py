@@ -13,6 +13,7 @@ COLUMNS = 100
 
 SCREENS = [
     # the command, whether the fleet is paused, and a text that shows that the command has done its job
+    ("coverage", False, "8 failing"),
     ("conform", False, "last-fault"),
     ("conform --owner payments", False, "2 errors"),
 ]

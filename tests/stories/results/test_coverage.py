@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import re
 from datetime import timedelta
+from pathlib import Path
 
 import pytest
 
@@ -12,11 +14,22 @@ from simian_army.app.fleet import build_fleet
 from simian_army.app.monitoring import start_monitoring
 from simian_army.core.resilience.model import ResilienceTest
 from simian_army.engine import observe
-from simian_army.terminal import output
 from tests.stories.failures import DELETE_WEB, run_that_fails, simian
+from tests.stories.large_fleet import FAILING, HEALTHY, open_large_fleet
 from tests.stories.resilience_results import DRAINS, DROPS_REQUESTS, record_test
-from tests.stories.shop import EVICT_PODS, OPT_IN, Shop, finish, monkey, revert_all, run_monkey, workload
+from tests.stories.shop import (
+    ALWAYS_BLACKOUT,
+    EVICT_PODS,
+    OPT_IN,
+    Shop,
+    finish,
+    monkey,
+    revert_all,
+    run_monkey,
+    workload,
+)
 from tools.cluster.waiting import until
+from tools.command import run_in_terminal
 
 WEB = "shop/Deployment/web"
 
@@ -274,8 +287,7 @@ def test_refusal_of_a_service_shows_for_its_workload(shop: Shop) -> None:
 
 
 @pytest.mark.slow
-def test_table_omits_unused_tests_and_continues_below_if_it_is_wide(shop: Shop, monkeypatch) -> None:
-    monkeypatch.setattr(output, "width", lambda: 80)
+def test_table_omits_unused_tests_and_is_never_split(shop: Shop) -> None:
     faults = (
         "pod-evict",
         "pod-delete",
@@ -286,10 +298,37 @@ def test_table_omits_unused_tests_and_continues_below_if_it_is_wide(shop: Shop, 
         "node-taint",
     )
     shop.configure(*(monkey(fault, fault) for fault in faults))
-    lines = simian(shop, "coverage", "-n", "shop").stdout.splitlines()
-    heads = [line.split() for line in lines if line.startswith("WORKLOAD")]
-    assert sorted(head for part in heads for head in part[1:]) == sorted(["OWNER", "OVERALL", *map(str.upper, faults)])
-    assert max(len(line) for line in lines if line.startswith(("WORKLOAD", "shop/"))) <= 120
+    heads = simian(shop, "coverage", "-n", "shop").stdout.splitlines()[0].split()
+    screen = run_in_terminal("coverage", "-n", "shop", cwd=shop.folder).stdout
+    assert sorted(heads) == sorted(["WORKLOAD", "OWNER", "OVERALL", *map(str.upper, faults)])
+    assert screen.count("WORKLOAD") == 1
+    assert max(map(len, screen.splitlines())) <= 100
+    assert [fault for fault in faults if fault not in screen] == []
 
     shop.label("Deployment", "web", "simian-army/resilience", "enabled")
     assert "SHUTDOWN" in simian(shop, "coverage", "-n", "shop").stdout
+
+
+@pytest.mark.slow
+def test_past_blackout_is_not_the_current_state(shop: Shop) -> None:
+    shop.configure(EVICT_PODS, safety=ALWAYS_BLACKOUT)
+    evict(shop)
+    shop.configure(EVICT_PODS)
+
+    cell = rows(shop)["shop/web"]["cells"]["pod-evict"]
+
+    assert (cell["state"], cell["detail"]) == ("never run", "")
+
+
+@pytest.mark.slow
+def test_large_fleet_is_folded_only_in_a_terminal(tmp_path: Path) -> None:
+    with open_large_fleet(tmp_path, 20) as fleet:
+        folded = fleet.terminal("coverage").stdout
+        expanded = [fleet.terminal("coverage", "--verbose"), fleet.terminal("coverage", "--owner", "media")]
+        piped = fleet.pipe("coverage").stdout.splitlines()
+
+    assert HEALTHY not in folded
+    assert [name for name in FAILING if name not in folded] == []
+    assert all(HEALTHY in done.stdout for done in expanded)
+    assert len([line for line in piped if re.match(r"\w+/\S+ +\w+ ", line)]) == 20
+    assert len([line for line in piped if fleet.runs["ads/api"] in line and line.endswith("are ready")]) == 1

@@ -1,0 +1,112 @@
+"""Print the result of ``simian coverage``: every workload of a small fleet, and counts for a large one."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from shlex import quote
+
+from simian_army.core.printed_commands import simian
+from simian_army.core.text import counted, tally
+from simian_army.core.times import TimeForm, format_time
+from simian_army.core.values import replace
+from simian_army.report import coverage as text
+from simian_army.results.coverage import Coverage, WorkloadCoverage, by_owner
+from simian_army.results.phrases import short_names
+from simian_army.results.resilience import self_reports
+from simian_army.terminal import output
+
+
+def print_coverage(found: Coverage, namespace: str | None, *, expand: bool) -> None:
+    """Print the coverage, which was filtered by ``namespace``. With ``expand``, no list is folded into counts."""
+    relevant = [workload for workload in found.workloads if workload.is_counted or workload.weaknesses]
+    is_folded = not expand and len(found.workloads) > output.MAX_ROWS
+    if not is_folded:
+        _print_workloads(found)
+    elif len(relevant) <= output.MAX_ROWS:
+        _print_workloads(replace(found, workloads=relevant))
+    else:
+        _print_counts(found)
+    if is_folded:
+        command = f"coverage -n {quote(namespace)}" if namespace else "coverage"
+        if any(workload.owners for workload in found.workloads):
+            output.say(f"To list one team's workloads: {simian(f'{command} --owner TEAM')}")
+        output.say(f"To list all workloads: {simian(f'{command} --verbose')}")
+    for gap in found.gaps:
+        output.note(f"could not read {gap}")
+
+
+def _print_counts(found: Coverage) -> None:
+    failing = found.failed
+    if len(failing) == 1:
+        _print_list(text.OPEN_WEAKNESSES, _weaknesses(failing))
+    elif 0 < len(failing) <= output.MAX_ROWS:
+        output.say("")
+        output.table(("FAILING", "OWNER", "SINCE", "RUN", "WEAKNESS"), map(_failure_row, failing))
+
+    # The owners with the most failures, and then those with the most untested workloads, keep their rows.
+    totals = by_owner(found.workloads)
+    worst = sorted(totals, key=lambda owner: (-totals[owner].failed, totals[owner].tested - totals[owner].opted_in))
+    shown = {owner or text.NO_OWNER for owner in worst[: output.MAX_ROWS]}
+    _print_owners([row for row in text.owner_rows(found.workloads) if row[0] in shown])
+    if len(totals) > len(shown):
+        output.say(f"and {counted(len(totals) - len(shown), 'more owner')}")
+
+    output.say("")
+    if untested := found.untested:
+        output.say(f"Not tested: {tally(text.overall_text(workload) for workload in untested)}")
+
+
+def _failure_row(workload: WorkloadCoverage) -> list[str]:
+    first, *others = sorted(workload.weaknesses, key=lambda weakness: weakness.at)
+    weakness = short_names(first.name) + (f" and {len(others)} more" if others else "")
+    return [workload.name, text.owners_text(workload), format_time(first.at, TimeForm.DATE), first.run, weakness]
+
+
+def _print_workloads(found: Coverage) -> None:
+    if found.workloads:
+        _print_table([head.upper() for head in text.heads(found)], list(text.rows(found)))
+    owners = text.owner_rows(found.workloads)
+    _print_owners(owners if len(owners) > 1 else [])
+    _print_list(text.OPEN_WEAKNESSES, _weaknesses(found.workloads))
+    exempt = text.exempt_rows(found.workloads)
+    _print_list(text.EXEMPT_WEAKNESSES, [f"{name}: {what} ({why}): {seen}" for name, _, what, why, seen in exempt])
+    reasons = text.reason_rows(found, named=len(found.workloads))
+    _print_list(text.REASONS, [f"{names}: {tests} {state}: {reason}" for state, tests, names, reason in reasons])
+    if reported := text.self_report_rows(found):
+        _print_list(self_reports.TITLE, [f"{name}: {result}: {details}" for name, _, result, details in reported])
+        output.say(self_reports.CAVEAT, hang=0)
+
+
+def _print_table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
+    """Print the workloads' table. If it is too wide for the terminal, the tests share one column, which can wrap."""
+    widest = output.GAP.join(max(column, key=len) for column in zip(heads, *rows, strict=True))
+    if len(widest) <= output.width() or not output.is_terminal():
+        output.table(heads, rows)
+        return
+
+    tests = heads[3:]
+    merged = []
+    for name, owner, overall, *cells in rows:
+        states = zip(map(str.lower, tests), cells, strict=True)
+        results = [f"{test}: {state}" for test, state in states if state != text.NOT_APPLICABLE]
+        merged.append((name, owner, overall, "; ".join(results)))
+    output.table((*heads[:3], "RESULTS"), merged)
+
+
+def _print_owners(rows: Sequence[Sequence[str]]) -> None:
+    if rows:
+        output.say("")
+        output.table([head.upper() for head in text.OWNER_HEADS], rows)
+
+
+def _weaknesses(workloads: Sequence[WorkloadCoverage]) -> list[str]:
+    rows = text.weakness_rows(workloads)
+    return [f"{name}: {what} ({since}, run {run}): {seen}" for name, _, what, since, run, seen in rows]
+
+
+def _print_list(title: str, lines: Sequence[str]) -> None:
+    if lines:
+        output.say(f"\n{title}", "bold")
+    say = output.say if output.is_terminal() else output.say_unwrapped
+    for line in lines:
+        say(f"  {line}")
