@@ -418,7 +418,7 @@ class BudgetCounter(Value):
     def _count_weighted_share(self, percent: int, faults: Sequence[Attempt], health: Health) -> Count:
         """Check ``max_percent`` for one instance of a weighted group, of which the monkey may select only a part."""
         target = self.scene.fault.target
-        total = health.units(peer.id for peer in self.scene.peers)
+        total = sum(health.weights.get(peer.id, 0) for peer in self.scene.peers)  # a warm instance adds no capacity
         share = _WeightedShare(health, total, percent, rounds_up=self.at_least_one)
         text, fix = share.check(target.group, [target.id], self._affected(faults, health) - {target.id})
         return self._result("max_percent", text, room=fix is None)._replace(fix=fix)
@@ -455,7 +455,7 @@ class BudgetCounter(Value):
             return self._result(name, f"not applicable: {exemption}", room=True)
         if is_whole_group(target):
             return self._count_workload_share(percent, faults, where)
-        if scene.health and scene.health.weights:
+        if scene.peers and scene.health and scene.health.weights:
             return self._count_weighted_share(percent, faults, scene.health)
         return self._count_share(name, percent, faults, where, len(scene.peers))
 

@@ -158,7 +158,8 @@ def scene_of(
     reach_health = _reach_health(monkey, reach) if stopped == BLAST_RADIUS else None
     callers = read_callers(context, monkey, fault, reach)
     # Read health before the ledger, so that a member that goes down in between is counted in at least one of them.
-    group_health = _group_health(monkey, fault.target) if stopped == TARGET else None
+    needs_health = stopped == TARGET or fault.target.kind == "instance"  # the budget needs the instances' weights
+    group_health = _group_health(monkey, fault.target) if needs_health else None
     halts = context.halts.read_now(monkey.platform.name, scopes_of(fault, reach, callers))
     recent = context.ledger.attempts(history_start(context, now), with_tests=options.is_test)
     identity = monkey.platform.identity(fault.target)

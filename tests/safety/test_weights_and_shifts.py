@@ -63,6 +63,11 @@ def test_active_faults_use_up_units():
     assert not budget(15)(terminating("a", WEIGHTED, earlier)).allowed
 
 
+def test_instance_out_of_service_adds_no_units():
+    warm = replace(MEMBERS["a"], id="warm")
+    assert not budget(50)(replace(terminating("d", WEIGHTED), peers=(*MEMBERS.values(), warm))).allowed
+
+
 def test_number_to_keep_still_counts_instances():
     assert QuorumGuard(STOPS, Amount(3))(terminating("d", WEIGHTED)).allowed
     assert not QuorumGuard(STOPS, Amount(4))(terminating("a", WEIGHTED)).allowed

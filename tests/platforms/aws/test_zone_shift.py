@@ -134,6 +134,19 @@ def test_nodes_that_ec2_hides_are_counted(world: ZonalWorld, aws: Aws) -> None:
     assert prepared(aws, "auto", "eks-cluster", all_pods_of=["auto"], zone=A).undo == {"zone": A}
 
 
+def test_groups_behind_a_balancer_are_listed_without_instances(world: ZonalWorld, aws: Aws) -> None:
+    world.balancers.make("fleet", OPTED_IN, world.balancers.start_instances({}, (1, 1, 1)))
+    included = set()
+
+    def note(request: AwsRequest) -> HttpAnswer:
+        included.add(request.params.get("IncludeInstances"))
+        return request.pass_on()
+
+    with answering(world.server, "autoscaling:DescribeAutoScalingGroups", note):
+        prepared(aws, "fleet")
+    assert included == {"false"}
+
+
 def test_zone_of_a_weighted_group_counts_its_capacity_units(world: ZonalWorld, aws: Aws) -> None:
     world.scaling_groups.make("web", OPTED_IN)
     members = world.scaling_groups.described("web")["Instances"]

@@ -33,7 +33,7 @@ def is_allowed(cluster, folder, placement):
     with open_context(read_config(made.config)) as context, build_app(context, dry_run=True) as app:
         context.lease.acquire()
         run = run_monkey(app, "trial", only=target["metadata"]["uid"])
-    (checked,) = [*run.taken, *run.denied]
+    (checked,) = run.taken or run.denied
     (decision,) = [decision for decision in checked.decisions if decision.guard == "preemption"]
     return decision.allowed
 

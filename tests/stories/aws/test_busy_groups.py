@@ -114,10 +114,11 @@ def weigh(estate: Estate, *weights: int, desired: int) -> AbstractContextManager
     return answering(estate.world.server, "autoscaling:DescribeAutoScalingGroups", answer)
 
 
-def test_large_instance_exceeds_the_percentage_limit(estate: Estate) -> None:
-    estate.group()
+@pytest.mark.parametrize("fault", ["instance-terminate", "instance-latency --set sources=db.example.com"])
+def test_large_instance_exceeds_the_percentage_limit(estate: Estate, fault: str) -> None:
+    estate.group(**{"simian-army/latency": "enabled"})
     with weigh(estate, 16, 2, 2, 2, desired=22):
-        assert "16 of 22 capacity units" in denial(estate, "inject", "instance-terminate", estate.members()[0])
+        assert "16 of 22 capacity units" in denial(estate, "inject", *fault.split(), estate.members()[0])
 
 
 def test_spare_capacity_tests_no_replacement(estate: Estate) -> None:
