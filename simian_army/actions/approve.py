@@ -7,42 +7,52 @@ from collections.abc import Iterator
 from simian_army.app.actors import user_name, verified_name
 from simian_army.app.context import Context
 from simian_army.config.schema import Settings
-from simian_army.core.approvals import pending_approvals, read_operators_approval
+from simian_army.core.approvals import read_approvers
 from simian_army.core.errors import Refused, UsageError
-from simian_army.core.events import AuditEvent, Phase, Run
+from simian_army.core.events import Phase, Run
 from simian_army.core.payloads.base import AnyData, EventData
 from simian_army.core.payloads.fleet import RequestData
 from simian_army.core.payloads.game_days import OrderData, StepStartData
 from simian_army.core.printed_commands import simian
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.game_day_progress import DAY_STARTED, REPEAT
+from simian_army.results.pending_runs import PendingRun, pending_runs
 
 
-def approve_run(context: Context, run: str, reason: str) -> AuditEvent:
-    """Record that this process's user approves a run's pending faults. The leader then injects them.
+def check_approval(context: Context, run: str) -> PendingRun:
+    """Return the pending run, if this process's user may approve it.
 
     Raises:
         UsageError: the run is not awaiting approval.
         Refused: the name is not verified, or the run needs another kind of approval, or another person's.
     """
-    ledger = context.ledger
-    now = context.clock.now()
-    pending = next((each for each in pending_approvals(ledger, now) if each.run.id == run), None)
-    if pending is None:
+    found = next((each for each in pending_runs(context.ledger, context.clock.now()) if each.id == run), None)
+    if found is None:
         raise UsageError(f"run {run} is not awaiting approval; `{simian('status')}` lists the runs that are")
+    pending = found.faults[0]
     if not (pending.needs_operator or _needs_operator_now(context.loaded.settings, pending.run.entry)):
         raise Refused(f"run {run} needs an annotation, because `approval.by` is not set; run `{pending.command}`")
 
     verified_name("an approval")
     approver = user_name(context.event_factory.actor)
-    if approver in map(user_name, _requesters(ledger, run)):
+    if approver in map(user_name, _requesters(context.ledger, run)):
         raise Refused(f"{approver} requested run {run} or led its game day, so another operator must approve it")
-    if earlier := read_operators_approval(ledger, run):
-        raise Refused(f"run {run} has already been approved by {earlier}")
+    if len(found.approvers) >= pending.approvers_needed:
+        raise Refused(f"run {run} has already been approved by {' and '.join(found.approvers)}")
+    if approver in map(user_name, found.approvers):
+        raise Refused(f"{approver} has already approved run {run}, which also needs another operator's approval")
+    return found
 
-    approved = Run(run, pending.run.entry, now, "")
-    event = context.event_factory.create(Phase.APPROVED, approved, payload=AnyData(reason=reason))
-    return ledger.append(event)[0]
+
+def approve_run(context: Context, run: str, reason: str) -> bool:
+    """Record this process's user's approval, and return True if the run needs no other. The leader then injects it.
+
+    Raises the same errors as ``check_approval``.
+    """
+    pending = check_approval(context, run).faults[0]
+    approved = Run(run, pending.run.entry, context.clock.now(), "")
+    context.ledger.append(context.event_factory.create(Phase.APPROVED, approved, payload=AnyData(reason=reason)))
+    return len(read_approvers(context.ledger, run)) >= pending.approvers_needed
 
 
 def _needs_operator_now(settings: Settings, monkey: str) -> bool:

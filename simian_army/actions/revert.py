@@ -18,6 +18,7 @@ from simian_army.agent.client import AgentClient, no_answer
 from simian_army.app.build import build_app
 from simian_army.app.context import Context
 from simian_army.app.without_ledger import open_without_ledger
+from simian_army.core.approvals import deny_pending
 from simian_army.core.clock import wait_until
 from simian_army.core.errors import SimianError, UsageError
 from simian_army.core.events import ENDS, AuditEvent, Phase, target_name
@@ -27,7 +28,7 @@ from simian_army.core.payloads.findings import FindingData
 from simian_army.core.payloads.fleet import RequestData, RevertResponseData
 from simian_army.core.payloads.runs import SkipData
 from simian_army.core.printed_commands import simian
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
 from simian_army.recovery.ledger_warnings import UNREADABLE
 from simian_army.recovery.without_ledger import RevertedFault
 from simian_army.results.record import reverted_by
@@ -44,6 +45,7 @@ class Reverted(Value):
     - ``doubts``: reasons why some faults may have been missed, such as a read failure or a refusal by the agent.
     - ``others``: faults from other runs that were reverted too, because no process was managing them.
     - ``elsewhere``: a message for each fault that is active in another cluster, account or server.
+    - ``rejected``: the denial of each fault that was awaiting approval.
     """
 
     held: int
@@ -51,6 +53,7 @@ class Reverted(Value):
     doubts: Sequence[str] = ()
     others: Sequence[AuditEvent] = ()
     elsewhere: Sequence[str] = ()
+    rejected: Sequence[AuditEvent] = ()
 
 
 class NothingHeld(UsageError):
@@ -68,14 +71,25 @@ def agent_runs(context: Context) -> bool:
 def revert_faults(context: Context, run: str, reason: str, *, by_agent: bool) -> Reverted:
     """Revert the faults through the agent, or in this process if no agent is running, and wait for completion.
 
+    If a run is named, its faults that await approval are rejected first.
+
     Raises:
-        UsageError: the run has no active fault.
+        UsageError: the run has no active or pending fault.
         LedgerError: the ledger is unavailable; use ``revert_without_ledger`` instead.
     """
-    if by_agent:
-        return _ask_agent(context, run, reason)
-    context.ledger.check_writable()  # fail early, or the reverts could not be recorded
-    return _revert_here(context, run, reverted_by(context.event_factory.actor, reason))
+    if not by_agent:
+        context.ledger.check_writable()  # fail early, or the reverts could not be recorded
+    rejected = _reject(context, run, reason) if run else ()
+    if rejected and not _open_faults(context, run):
+        reverted = Reverted(0, ())
+        if by_agent:  # the run may be about to request more faults; nothing needs to wait for the response
+            client = AgentClient(context.ledger, context.event_factory, context.clock)
+            client.request("revert", details=RequestData(run=run, reason=reason))
+    elif by_agent:
+        reverted = _ask_agent(context, run, reason)
+    else:
+        reverted = _revert_here(context, run, reverted_by(context.event_factory.actor, reason))
+    return replace(reverted, rejected=rejected)
 
 
 def nothing_held(run: str) -> NothingHeld:
@@ -83,6 +97,14 @@ def nothing_held(run: str) -> NothingHeld:
     return NothingHeld(
         f"run {run} has no active fault; see `{simian('status')}` for active faults or `{simian('audit')}` for all runs"
     )
+
+
+def _reject(context: Context, run: str, reason: str) -> list[AuditEvent]:
+    """Deny the run's pending faults, and return the denials that came in time. The ledger refuses a later intent."""
+    why = ": ".join(filter(None, (f"rejected by {context.event_factory.actor}", reason.strip())))
+    denials = deny_pending(context.ledger, context.event_factory, run, why)
+    injected = {event.target for event in context.ledger.query(run=run, phase=Phase.INTENDED)}
+    return [denial for denial in denials if denial.target not in injected]
 
 
 def _revert_here(context: Context, run: str, why: str) -> Reverted:

@@ -21,7 +21,7 @@ from simian_army.core.approvals import (
     PendingApproval,
     answered_faults,
     approval_object_of,
-    read_operators_approval,
+    read_approvers,
     still_pending,
 )
 from simian_army.core.denial_keys import explain
@@ -125,7 +125,9 @@ class ApprovalWatcher(Struct):
         """
         monkey = self._monkey_of(pending)  # its configuration may have become stricter since the request
         if pending.needs_operator or (monkey and monkey.needs_operator):
-            return read_operators_approval(self.engine.context.ledger, pending.run.id)
+            approvers = read_approvers(self.engine.context.ledger, pending.run.id)
+            is_approved = len(approvers) >= pending.approvers_needed
+            return Approval(frozenset({pending.run.id}), " and ".join(approvers)) if is_approved else None
         if pending.annotated not in annotations:
             annotations[pending.annotated] = self._read_approval(pending, pending.annotated)
         return annotations[pending.annotated]

@@ -75,6 +75,8 @@ def revert(
 ) -> int:
     """Revert the faults of one run, or of all runs with --all, before their deadline.
 
+    A run that awaits approval is rejected.
+
     If an agent is running, it performs the revert; otherwise, this command does. Reverting works even without the
     ledger, because each fault leaves a signed mark on its target. Exit code 1 means that a fault is still active.
     """
@@ -137,7 +139,7 @@ def _result(options: _Options, reverted: Reverted) -> FleetResult:
     for message in reverted.elsewhere:
         output.note(message)
     if options.as_json:
-        output.dump({"run": options.run, "held": held, "doubts": list(unreadable)})
+        output.dump({"run": options.run, "held": held, "doubts": list(unreadable), "rejected": len(reverted.rejected)})
     else:
         _print_unreadable(unreadable)
     if held:
@@ -148,6 +150,9 @@ def _result(options: _Options, reverted: Reverted) -> FleetResult:
             "may still be active; fix the reported errors and retry",
             1,
         )
+    if reverted.rejected:
+        others = ", and its other faults are reverted" if reverted.ended else ""
+        return FleetResult(f"run {options.run} is rejected{others}")
     faults = output.count(len(reverted.ended), "fault") if reverted.ended else "none were active"
     return FleetResult(f"run {options.run} is reverted" if options.run else f"all faults have been reverted ({faults})")
 

@@ -121,7 +121,8 @@ def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
             ends = list(ends_after(context, run, halt) if halt else found.ended)
         given_up = sum(EndData.of(event).is_forced for event in ends)
         notes = list(map(also_reverted, found.others))
-        return _Left(found.held + given_up, found.doubts, list(map(describe_ending, ends)), notes)
+        rejections = [f"{target_name(denial)}: rejected before its injection." for denial in found.rejected]
+        return _Left(found.held + given_up, found.doubts, [*map(describe_ending, ends), *rejections], notes)
     except LedgerError as error:
         done = list[RevertedFault]()
         loaded = visit.console.context.loaded

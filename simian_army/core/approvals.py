@@ -7,11 +7,11 @@ from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
 from simian_army.core.backends import Ledger
-from simian_army.core.events import BY_INJECT, AuditEvent, Phase, Run
+from simian_army.core.events import BY_INJECT, AuditEvent, EventFactory, Phase, Run
 from simian_army.core.measure_options import MeasureOptions
 from simian_army.core.model import Fault, Target
 from simian_army.core.payloads.base import EventData
-from simian_army.core.payloads.faults import PendingData
+from simian_army.core.payloads.faults import CheckedData, PendingData
 from simian_army.core.printed_commands import kubectl, simian
 from simian_army.core.times import format_time
 from simian_army.core.values import Value, replace
@@ -59,7 +59,7 @@ class PendingApproval(Value):
 
     ``restarts`` names the callers that the fault would restart, such as ``shop/Deployment/cart``. If
     ``is_attended``, the request also expires when the command that made it ends. If ``needs_operator``, only
-    `simian approve` can approve it.
+    `simian approve` can approve it. ``requester`` is empty if an older release recorded the fault.
     """
 
     run: Run
@@ -68,6 +68,17 @@ class PendingApproval(Value):
     restarts: Sequence[str] = ()
     is_attended: bool = False
     needs_operator: bool = False
+    requester: str = ""
+
+    @property
+    def has_unknown_requester(self) -> bool:
+        """True for the run of a GameDay object. Kubernetes does not record who created an object."""
+        return bool(self.run.only_in)
+
+    @property
+    def approvers_needed(self) -> int:
+        """How many different operators must run `simian approve`. One of them may be an unknown requester."""
+        return 2 if self.has_unknown_requester else 1
 
     @property
     def key(self) -> tuple[str, str]:
@@ -147,6 +158,8 @@ def to_event_data(pending: PendingApproval) -> PendingData:
         required_limits=run.required_limits,
         is_attended=pending.is_attended,
         needs_operator=pending.needs_operator,
+        requester=pending.requester,
+        run_reason=run.reason,
     )
 
 
@@ -166,20 +179,35 @@ def from_event(event: AuditEvent) -> PendingApproval:
     )
     run = Run(event.run, event.entry, data.at, data.seed, data.digest, only_in=data.only_in, measures=measures)
     run = replace(run, waiver=EventData.of(event).waiver, required_limits=tuple(data.required_limits))
+    run = replace(run, reason=data.run_reason)
     run = replace(run, required_probes=tuple((target.id, probe) for probe in data.required_probes))
     fault = Fault(data.fault, target, data.params, hold=timedelta(seconds=data.hold))
     is_attended = data.is_attended or event.entry == BY_INJECT  # older releases did not store the flag
-    return PendingApproval(run, fault, data.until, tuple(data.restarts), is_attended, data.needs_operator)
+    return PendingApproval(
+        run, fault, data.until, tuple(data.restarts), is_attended, data.needs_operator, data.requester
+    )
 
 
-def read_operators_approval(ledger: Ledger, run: str) -> Approval | None:
-    """Return the approval that `simian approve` has recorded for a run, if any.
+def read_approvers(ledger: Ledger, run: str) -> list[str]:
+    """Return the different operators who have approved a run with `simian approve`.
 
     Raises:
         LedgerError: the ledger cannot be read.
     """
-    events = ledger.query(run=run, phase=Phase.APPROVED)
-    return next((Approval(frozenset({run}), event.actor) for event in events), None)
+    return list(dict.fromkeys(event.actor for event in ledger.query(run=run, phase=Phase.APPROVED)))
+
+
+def deny_pending(ledger: Ledger, event_factory: EventFactory, run: str, reason: str) -> Sequence[AuditEvent]:
+    """Deny a run's faults that await approval, and return the denials.
+
+    Raises:
+        LedgerError: the ledger is unavailable.
+    """
+    denials = list[AuditEvent]()
+    for pending in still_pending(ledger, ledger.query(run=run, phase=Phase.PENDING)):
+        data = CheckedData(fault=pending.fault.kind, reason=reason, decisions=[])
+        denials += ledger.append(event_factory.create(Phase.DENIED, pending.run, pending.fault.target, data))
+    return denials
 
 
 def answered_faults(ledger: Ledger, runs: Iterable[str]) -> set[tuple[str, str]]:

@@ -34,6 +34,7 @@ from simian_army.engine.model import Candidates, CheckedFault, FiredRun, denial
 from simian_army.engine.select import Selection
 from simian_army.measuring.run_measurements import seconds_to_recover
 from simian_army.measuring.timeline import effect_source
+from simian_army.results.view_reader import RunViews
 
 
 def record_intent(
@@ -207,7 +208,10 @@ def record_pending(
 
     If the fault is approved, the leader agent injects it.
     """
-    pending = replace(checked.pending(run, context.clock.now() + max_wait), is_attended=is_attended)
+    now = context.clock.now()
+    view = RunViews(context.ledger, now).of(list(context.ledger.query(run=run.id)))
+    pending = checked.pending(replace(run, reason=view.reason), now + max_wait)
+    pending = replace(pending, is_attended=is_attended, requester=view.started_by)
     data = to_event_data(pending) | _checks_data(checked) | subjects_data((), checked.identity)
     context.ledger.append(context.event_factory.create(Phase.PENDING, run, checked.fault.target, data))
     return pending.until

@@ -51,7 +51,7 @@ from simian_army.ledger.schema import check_revision, is_up_to_date, migrate
 from simian_army.ledger.sqlite import SqliteDatabase
 from simian_army.ledger.url import parse_url
 from simian_army.ledger.verify import find_problems
-from simian_army.ledger.withdrawals import is_withdrawn
+from simian_army.ledger.withdrawals import is_rejected, is_withdrawn
 
 DEFAULT_LOOK_BACK = timedelta(days=8)
 """How far back ``reserve`` reads past faults by default. The guards check each new fault against this history."""
@@ -227,7 +227,7 @@ class SqlLedger(Struct):
         with self.database.write() as connection:
             since = since or intended.at - DEFAULT_LOOK_BACK
             denials = self._check_target_is_free(connection, intended)
-            if is_withdrawn(connection, intended.run):
+            if is_withdrawn(connection, intended.run) or is_rejected(connection, intended):
                 denials = [WITHDRAWN]
             if not denials:
                 decisions = recheck(self.history.find(connection, since), find_halt(connection))

@@ -1,14 +1,24 @@
-"""Decide whether the request for a run was withdrawn in time. The order of the ledger's rows settles a race."""
+"""Decide whether a request was withdrawn, or a fault rejected, in time. The order of the rows settles a race."""
 
 from __future__ import annotations
 
+from simian_army.core.events import AuditEvent
 from simian_army.core.payloads.base import EventData
+from simian_army.core.payloads.faults import IntentData
 from simian_army.core.run_requests import WITHDRAW, WITHDRAWABLE_UNTIL, note_key
 from simian_army.ledger.database import Connection
 from simian_army.ledger.rows import from_row
 
 # "|| ''" and "+" make the databases use the index on the run
 _OF_RUN = "SELECT * FROM events WHERE run = :run AND phase || '' = :phase ORDER BY +seq LIMIT 1"
+
+
+def is_rejected(connection: Connection, intended: AuditEvent) -> bool:
+    """Return whether an approved fault was denied while the agent was still checking it."""
+    if not IntentData.of(intended).approved:
+        return False
+    query = "SELECT seq FROM events WHERE run = :run AND phase || '' = 'denied' AND target || '' = :target LIMIT 1"
+    return connection.value(query, run=intended.run, target=intended.target) is not None
 
 
 def is_withdrawn(connection: Connection, run: str) -> bool:

@@ -182,7 +182,7 @@ def _reads_input(command: FleetCommand) -> bool:
     """Return whether the command reads stdin. Other commands must leave it alone, for a shell loop that reads it."""
     if command.name == "analyse":
         return not any(command.values.get(option) for option in ("cause", "file", "template", "done", "route"))
-    return command.name in ("gameday", "day") and has_keyboard()
+    return command.name in ("gameday", "day", "approve") and has_keyboard()
 
 
 def _send_input(channel: Channel) -> None:
@@ -195,4 +195,4 @@ def _send_input(channel: Channel) -> None:
 def _terminal() -> Terminal:
     environment = {name: os.environ[name] for name in COLOUR_VARIABLES if name in os.environ}
     environment["COLUMNS"] = str(output.width())
-    return Terminal(sys.stdout.isatty(), sys.stderr.isatty(), has_keyboard(), environment)
+    return Terminal(sys.stdout.isatty(), sys.stderr.isatty(), has_keyboard(), environment, can_confirm=True)

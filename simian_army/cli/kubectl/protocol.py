@@ -36,12 +36,16 @@ class Hello(Struct, tag=True):
 
 
 class Terminal(Struct):
-    """The user's terminal. ``environment`` has the variables that control the output's width and colours."""
+    """The user's terminal. ``environment`` has the variables that control the output's width and colours.
+
+    Older plug-ins lack ``can_confirm``. They forward no input to `approve`, so its question would wait forever.
+    """
 
     stdout_is_tty: bool
     stderr_is_tty: bool
     has_keyboard: bool
     environment: dict[str, str]
+    can_confirm: bool = False
 
 
 class Start(Struct, tag=True):

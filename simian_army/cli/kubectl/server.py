@@ -67,6 +67,8 @@ def serve_session(command: str, operator: str | None = None) -> int:
 
     session = _Session(channel, keyboard, stops_when_lost=command not in FINISH_UNATTENDED)
     sys.argv = ["simian", command, *start.arguments]
+    if command == "approve" and not start.terminal.can_confirm:
+        start.terminal.has_keyboard = False
     user = _connect_to_user(session, start, operator)
     program: Callable[[], object] = app
     if user.is_restricted:

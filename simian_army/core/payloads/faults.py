@@ -74,7 +74,8 @@ class PendingData(FaultData):
     ``approve`` is the command that approves the fault, and ``until`` is the deadline for running that command.
     ``restarts`` names the callers that the approver is asked to let the fault restart. ``is_attended`` is set if
     the fault may be injected only while the command that requested it is running.
-    ``needs_operator`` is True if only `simian approve` can approve it.
+    ``needs_operator`` is True if only `simian approve` can approve it. ``requester`` and ``run_reason`` are those of
+    the run's view, for a notification, which has only this event.
     """
 
     at: datetime = time("at")
@@ -91,6 +92,8 @@ class PendingData(FaultData):
     approve: str = text("approve")
     needs_operator: bool = flag("needs_operator", optional=True)
     is_attended: bool = flag("attended", optional=True)
+    requester: str = text("requester", optional=True)
+    run_reason: str = text("run_reason", optional=True)
 
 
 class OriginRow(Payload):

@@ -14,7 +14,7 @@ from datetime import datetime, timedelta
 from hashlib import sha256
 
 from simian_army.agent.game_day_steps import GameDayPlan, Step
-from simian_army.core.approvals import still_pending
+from simian_army.core.approvals import deny_pending
 from simian_army.core.backends import Ledger
 from simian_army.core.errors import AlreadyThere, SimianError
 from simian_army.core.events import (
@@ -23,7 +23,6 @@ from simian_army.core.events import (
     Phase,
     Run,
 )
-from simian_army.core.payloads.faults import CheckedData
 from simian_army.core.payloads.game_days import (
     DayEndData,
     DayStartData,
@@ -242,10 +241,7 @@ class GameDayLog(Value):
     def cancel_pending(self, runs: Sequence[str], why: str) -> None:
         """Deny any faults in these runs that are still awaiting approval."""
         for run in runs:
-            for pending in still_pending(self.ledger, list(self.ledger.query(run=run, phase=Phase.PENDING))):
-                data = CheckedData(fault=pending.fault.kind, reason=f"the game day: {why}", decisions=[])
-                event = self.event_factory.create(Phase.DENIED, pending.run, pending.fault.target, data)
-                self.ledger.append(event)
+            deny_pending(self.ledger, self.event_factory, run, f"the game day: {why}")
 
     def record_bad_outcome(self, run: str, target: str, why: str, began: float | None = None) -> None:
         """Record a failed outcome for a fault, which is identified by its run ID and target ID.

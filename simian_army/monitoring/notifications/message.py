@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 
+from simian_army.core.approvals import from_event
 from simian_army.core.callers import MOST_NAMED
 from simian_army.core.events import AuditEvent, EventFactory, Phase, target_name
 from simian_army.core.fault_evidence import ResultKind
@@ -30,6 +32,7 @@ from simian_army.results.explanation import Advice, Explanation
 from simian_army.results.model import qualified
 from simian_army.results.outcome_explanations import explain_outcome
 from simian_army.results.outcomes import outcome_kind
+from simian_army.results.pending_runs import PendingRun
 from simian_army.results.phrases import monkey_text
 from simian_army.results.view import label_of_outcome
 
@@ -47,7 +50,7 @@ NEXT_STEPS = {
         "the agent is still retrying the revert. If `simian status{config}` continues to show the fault as stuck, "
         "repair the target manually, then close the fault: `simian revert {run} --force --reason TEXT{config}`."
     ),
-    Phase.PENDING: "approve the fault with `{approve}`. To list all pending approvals, run `simian status{config}`.",
+    Phase.PENDING: "approve the fault with `{approve}`, or reject it with `simian revert {run}{config}`.",
     Phase.ANALYSED: (
         "this failure no longer blocks faults or releases. `simian audit --run {run}{config}` shows the analysis."
     ),
@@ -71,7 +74,7 @@ def notice_of(event: AuditEvent, fleet: str, callers: Sequence[str] = (), *, wit
     lines = [
         *_context_lines(event, fleet),
         *_caller_lines(callers),
-        *(f"Restarts: {plain(caller)}" for caller in PendingData.of(event).restarts),
+        *_approval_lines(event),
         *([f"What: {plain(details)}"] if details else []),
         f"Next: {_next_step(event)}",
     ]
@@ -157,6 +160,15 @@ def _title(event: AuditEvent, fleet: str, headline: str) -> str:
     return f"({fleet}{modes}) {plain(f'{phase}: {headline}', MAX_TITLE)}"
 
 
+def _approval_lines(event: AuditEvent) -> Iterator[str]:
+    if event.phase is not Phase.PENDING:
+        return
+    with suppress(KeyError, TypeError, ValueError):  # a damaged event must still be notified
+        for label, text in PendingRun([from_event(event)]).rows(is_public=True):
+            if label != "waiver":  # every notification has that line
+                yield f"{label.capitalize()}: {plain(text, 2 * MAX_VALUE)}"
+
+
 def _caller_lines(callers: Sequence[str]) -> list[str]:
     return [f"Callers: {join_first([plain(caller) for caller in callers], MOST_NAMED)}"] if callers else []
 
@@ -239,7 +251,7 @@ def _next_step(event: AuditEvent) -> str:
     approve = PendingData.of(event).approve
     step = NEXT_STEPS.get(event.phase, default)
     if event.phase is Phase.PENDING and not _COMMAND.fullmatch(approve):
-        step = "run `simian status{config}` to see how to approve the fault."
+        step = "run `simian status{config}` to see how to approve or reject the fault."
     return with_plugin(step.format(run=run, approve=approve, config=config_option()))
 
 

@@ -45,7 +45,7 @@ def session_of(name: str, *, is_verified: bool = True, files: dict[str, bytes] |
         set_remote_user(None)
 
 
-def as_operator(shop: Shop, name: str, *words: str, is_verified: bool = True, day: str = "") -> Done:
+def as_operator(shop: Shop, name: str, *words: str, is_verified: bool = True, day: str = "", typed: str = "") -> Done:
     """Run a command in this process, as an operator who has sent the file ``day.yaml``."""
     with session_of(name, is_verified=is_verified, files={"day.yaml": day.encode()}):
-        return run_simian(*words, cwd=shop.folder)
+        return run_simian(*words, cwd=shop.folder, typed=typed)

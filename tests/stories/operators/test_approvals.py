@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from datetime import timedelta
 
 import pytest
 
 from simian_army.agent.client import AgentClient
-from simian_army.agent.game_day_steps import GameDayPlan
+from simian_army.agent.game_day_steps import GameDayPlan, Step
 from simian_army.app.context import read_config
 from simian_army.core.approvals import APPROVE, PendingApproval
 from simian_army.core.errors import ConfigError, Refused
@@ -15,10 +16,13 @@ from simian_army.core.events import Phase
 from simian_army.core.payloads.fleet import RequestData
 from simian_army.core.payloads.game_days import OrderData
 from simian_army.core.values import replace
+from simian_army.engine.find import find_targets
 from simian_army.features.gameday.log import GameDayLog
+from simian_army.features.gameday.objects.days import monkey_in
 from simian_army.results.game_day_progress import GO_ON, ORDERED, REPEAT
+from simian_army.results.pending_runs import pending_runs
 from tests.stories.operators.fleet import as_operator, restrict
-from tests.stories.shop import NOON, events, monkey, run_monkey
+from tests.stories.shop import NOON, events, monkey, run_monkey, running_agent
 
 PODS = monkey("pods", "pod-evict", select="{labels: app=web}", approval="{by: another-operator}")
 PLAN = GameDayPlan("a day", "day.yaml", "digest", ())
@@ -96,6 +100,56 @@ def test_operator_who_has_a_step_repeated_cannot_approve_it(shop, app):
     run = run_monkey(app, "pods").run.id
     log.start_step(day, 1, run)
     assert [as_operator(shop, name, "approve", run).returncode for name in ("bob", "eve")] == [Refused.exit_code, 0]
+
+
+def test_run_of_a_game_day_object_needs_two_approvers(shop, app):
+    in_shop = monkey_in(app.monkeys, "shop", Step("evict", monkey="pods"))
+    run = app.engine.fire(in_shop, NOON).run.id
+    assert as_operator(shop, "ada", "approve", run).returncode == 0
+    assert as_operator(shop, "ada", "approve", run).returncode == Refused.exit_code
+    assert evictions(shop, app) == 0
+
+    (pending,) = pending_runs(app.context.ledger, shop.clock.now())
+    assert "unknown" in dict(pending.rows())["requester"]
+    assert "ada" in dict(pending.rows())["approvers"]
+
+    assert as_operator(shop, "bob", "approve", run).returncode == 0
+    assert evictions(shop, app) == 1
+
+
+@pytest.mark.parametrize(("typed", "evicted"), [("y\n", 1), ("\n", 0), ("", 0)])
+def test_approve_describes_the_run_and_asks_in_a_terminal(shop, app, monkeypatch, typed, evicted):
+    run = requested_run(app, "ada (kubectl, verified)")
+    monkeypatch.setattr("simian_army.cli.approve.has_keyboard", lambda: True)
+    done = as_operator(shop, "bob", "approve", run, typed=typed)
+    assert "ada (kubectl, verified)" in done.stderr
+    assert done.returncode == (0 if evicted else Refused.exit_code)
+    assert evictions(shop, app) == evicted
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_agent", [False, True])
+def test_revert_rejects_a_pending_run(shop, app, has_agent):
+    run = run_monkey(app, "pods").run.id
+    with running_agent(app) if has_agent else nullcontext():
+        assert as_operator(shop, "bob", "revert", run, "--reason", "not today").returncode == 0
+    (denial,) = (event for event in events(app, Phase.DENIED) if event.target)
+    assert denial.actor == "bob (kubectl, verified)"
+    assert "not today" in as_operator(shop, "eve", "report", run).stdout
+    assert as_operator(shop, "eve", "approve", run).returncode == 2
+    assert shop.evictions() == 0
+
+
+def test_rejection_wins_while_the_agent_checks_an_approved_fault(shop, app, monkeypatch):
+    run = run_monkey(app, "pods").run.id
+    as_operator(shop, "bob", "approve", run)
+
+    def reject_first(monkey):
+        assert as_operator(shop, "eve", "revert", run).returncode == 0
+        return find_targets(monkey)
+
+    monkeypatch.setattr("simian_army.agent.approvals.find_targets", reject_first)
+    assert evictions(shop, app) == 0
 
 
 def test_annotation_and_unverified_name_do_not_count(shop, app):
