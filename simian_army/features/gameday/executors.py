@@ -88,14 +88,14 @@ class LocalExecutor(Struct):
 class AgentExecutor(Struct):
     """Delegates each step to the running agent.
 
-    ``attendance`` returns the lock, if any, that this process must hold for a step's faults to continue.
+    ``attendance`` names the lock, if any, that this process must hold for a step's faults to continue.
     """
 
     context: Context
     agent: AgentClient
     log: GameDayLog
     watch: AgentWatch
-    attendance: Callable[[int], RequestData]
+    attendance: RequestData
     _interrupted: threading.Event = field(default_factory=threading.Event)
     _is_cut_off: bool = False
 
@@ -103,7 +103,7 @@ class AgentExecutor(Struct):
         self.log.start_step(day, number)
         reason = f"step {number} of {day.id}"
         details = RequestData(only=step.target, reason=reason, step=step.json(), day=day.id, number=number)
-        request = RunRequest.once(step.entry, details | RequestData(waiver=day.waiver) | self.attendance(number))
+        request = RunRequest.once(step.entry, details | RequestData(waiver=day.waiver) | self.attendance)
         self._interrupted.clear()
         self._is_cut_off = False
         with sending(self.context, self.agent, request) as sent:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import secrets
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
@@ -16,7 +16,7 @@ from simian_army.agent.game_day_steps import GameDayPlan
 from simian_army.agent.temporary_monkeys import monkey_for_step
 from simian_army.app.build import build_app
 from simian_army.app.context import Context
-from simian_army.config.gameday import missing_targets, steady_states_of
+from simian_army.config.gameday import missing_targets
 from simian_army.core.errors import UsageError
 from simian_army.core.model import Selector, Target
 from simian_army.core.payloads.fleet import RequestData
@@ -26,7 +26,7 @@ from simian_army.features.gameday.build import open_steady_states
 from simian_army.features.gameday.executors import AgentExecutor, LocalExecutor
 from simian_army.features.gameday.leader import DayLeader, DayOptions, RunnerDependencies
 from simian_army.features.gameday.log import GameDayLog
-from simian_army.features.gameday.running_steps import DAY, StepExecutor
+from simian_army.features.gameday.running_steps import StepExecutor
 from simian_army.results.model import Result
 from simian_army.scheduler.monkeys import Monkeys
 
@@ -56,7 +56,7 @@ def _open_dependencies(
         def ask_agent(agent: AgentClient) -> RunnerDependencies:
             steady_states = closing.enter_context(open_steady_states(context, plan))
             watch = AgentWatch(context.lease, context.clock)
-            attendance = closing.enter_context(_attending_probed_steps(context, plan))
+            attendance = closing.enter_context(_attending_steps(context))
             return RunnerDependencies(lambda log: AgentExecutor(context, agent, log, watch, attendance), steady_states)
 
         def run_here() -> RunnerDependencies:
@@ -66,24 +66,22 @@ def _open_dependencies(
 
 
 @contextmanager
-def _attending_probed_steps(context: Context, plan: GameDayPlan) -> Iterator[Callable[[int], RequestData]]:
-    """Hold a lock, and yield a function that returns its details for each step that this process's probes cover.
+def _attending_steps(context: Context) -> Iterator[RequestData]:
+    """Hold a lock, and yield its details for each step's request.
 
-    The agent reverts those steps once the lock is released. Otherwise, if this process died or lost the ledger, their
-    faults would continue with no probe to end them.
+    The agent reverts the steps once the lock is released. Otherwise, if this process died or lost the ledger, their
+    faults would continue with no probe or person to end them.
     """
     locks = context.day_locks
-    probed = steady_states_of(plan, context.loaded.settings.game_day_objects.probes)
-    details = RequestData()
-    with ExitStack() as attendance:
-        if probed:
-            name = f"probes-{secrets.token_hex(8)}"
-            lock = attendance.enter_context(locks.keep(name))
-            attendance.callback(locks.remove, name)
-            is_shared = bool(lock and lock.is_lock_shared)
-            if is_shared or not locks.on_server:  # behind a pooler, the agent could not see the lock, and would refuse
-                details = RequestData(lock=name, is_lock_shared=is_shared)
-        yield lambda number: details if DAY in probed or number in probed else RequestData()
+    name = f"steps-{secrets.token_hex(8)}"
+    with locks.keep(name) as lock:
+        is_shared = bool(lock and lock.is_lock_shared)
+        # Behind a pooler, the agent cannot see the lock, and would refuse the steps.
+        is_visible = is_shared or not locks.on_server
+        try:
+            yield RequestData(lock=name, is_lock_shared=is_shared) if is_visible else RequestData()
+        finally:
+            locks.remove(name)
 
 
 @contextmanager
