@@ -110,8 +110,8 @@ def _run_session(cluster: Cluster, pod: str, command: FleetCommand, start: Start
 
     if has_started:
         raise AgentGone(
-            f"lost the connection to pod {pod}: {detail}\nA game day or `inject` that this command was running stops "
-            f"and is reverted. To see the fleet's state, run `{cluster.plugin('status')}`"
+            f"lost the connection to pod {pod}: {detail}\nThe command's result is unknown, and faults may still be "
+            f"active. To find out, run `{cluster.plugin('status')}`"
         )
     if kubectl.returncode == UsageError.exit_code:  # kubectl exits with the command's code, and with 1 if it fails
         raise OlderAgent(f"the agent in pod {pod} is older than this plug-in")

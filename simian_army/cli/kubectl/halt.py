@@ -46,5 +46,5 @@ def _confirm(cluster: Cluster, configmap: str, reason: str, *, as_json: bool) ->
         output.dump({"halted": True, "source": "configmap", "reason": reason, "configmap": result})
         return
     output.say(f"halted through ConfigMap {configmap}: no new faults will start", "bold")
-    output.say("An agent reverts the active faults when it sees the halt. If none is running, the watchdog does.")
+    output.say("No revert has been confirmed. An agent reverts the active faults when it sees the halt.")
     output.say(f"Once an agent is reachable, `{cluster.plugin('resume', '--reason', 'TEXT')}` lifts the halt.")

@@ -8,7 +8,7 @@ import signal
 import sys
 import threading
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from queue import Full, Queue
@@ -29,6 +29,7 @@ from simian_army.cli.kubectl.protocol import (
     Output,
     Start,
 )
+from simian_army.cli.kubectl.watch_slots import is_watching, take_watch_slot
 from simian_army.core.errors import UsageError
 from simian_army.core.remote_user import RemoteUser, set_remote_user
 from simian_army.core.threads import start_thread
@@ -70,12 +71,7 @@ def serve_session(command: str, operator: str | None = None) -> int:
     if command == "approve" and not start.terminal.can_confirm:
         start.terminal.has_keyboard = False
     user = _connect_to_user(session, start, operator)
-    program: Callable[[], object] = app
-    if user.is_restricted:
-        from simian_army.cli.kubectl.restricted import run_restricted
-
-        is_stopping = command in FINISH_UNATTENDED or (command == "day" and "stop" in start.arguments)
-        program = partial(run_restricted, command, user, is_stopping=is_stopping)
+    program = partial(_run_command, command, start.arguments, user)
     code = 130
     signal.signal(signal.SIGINT, signal.default_int_handler)  # the container runtime may have left it ignored
     with suppress(KeyboardInterrupt):
@@ -84,6 +80,19 @@ def serve_session(command: str, operator: str | None = None) -> int:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     session.close(code)
     return code
+
+
+def _run_command(command: str, arguments: Sequence[str], user: RemoteUser) -> None:
+    if is_watching(command, arguments):  # before the imports below, so that a crowd of refused watchers stays small
+        take_watch_slot()
+    if not user.is_restricted:
+        app()
+        return
+
+    from simian_army.cli.kubectl.restricted import run_restricted
+
+    is_stopping = command in FINISH_UNATTENDED or (command == "day" and "stop" in arguments)
+    run_restricted(command, user, is_stopping=is_stopping)
 
 
 class _Session:

@@ -14,6 +14,7 @@ from typing import Any
 from simian_army.app.context import actor
 from simian_army.config.halt import HALT_CONFIGMAP
 from simian_army.config.yaml_text import parse
+from simian_army.core import marks
 from simian_army.core.errors import PlatformError, SimianError, UsageError
 from simian_army.core.printed_commands import plugin_command
 from simian_army.core.values import Value, replace
@@ -23,6 +24,7 @@ from simian_army.terminal.kubectl.invocation import Invocation
 
 CHART_OBJECTS = "app.kubernetes.io/name=simian-army"
 AGENT_PODS = f"{CHART_OBJECTS},app.kubernetes.io/component=agent"
+WATCHDOG_PODS = f"{CHART_OBJECTS},app.kubernetes.io/component=watchdog"
 AGENT_CONTAINER = "agent"
 CONFIG_KEY = "simian.yaml"
 
@@ -138,10 +140,24 @@ class Cluster(Value):
         if running:
             return [pod["metadata"]["name"] for pod in sorted(running, key=_is_ready, reverse=True)]
 
-        problem = f"no agent is running in namespace {self.fleet_namespace} of context {self.context}"
-        if pods:
-            raise PlatformError(f"{problem}; see `{printed(self.kubectl('describe', 'pods', '-l', AGENT_PODS))}`")
-        raise PlatformError(f"{problem}; if the chart is in another namespace, name it with --fleet-namespace")
+        place = f"namespace {self.fleet_namespace} of context {self.context}"
+        watchdogs = self._list("pods", WATCHDOG_PODS)
+        if not (pods or watchdogs):
+            hint = "if the chart is in another namespace, name it with --fleet-namespace"
+            raise PlatformError(f"no agent is running in {place}; {hint}")
+        raise PlatformError(f"the agent is down in {place}\n{self._without_agent(watchdogs)}")
+
+    def _without_agent(self, watchdogs: Sequence[Mapping[str, Any]]) -> str:
+        """Explain what becomes of active faults while the agent is down, and how to check."""
+        reverts = "The watchdog is running, and reverts all active faults once the agent has been gone for a minute."
+        if not any(map(_is_ready, watchdogs)):
+            reverts = "The watchdog is down too, so active faults remain until one of them starts."
+        marked = printed([*self.program, "get", "all,configmaps,nodes", "-A", "-l", marks.LABEL])
+        describe = printed(self.kubectl("describe", "pods", "-l", CHART_OBJECTS))
+        return (
+            f"{reverts}\nTo list the objects that still have a fault, if you may read them, run `{marked}`\n"
+            f"To check the agent and the watchdog, run `{describe}`"
+        )
 
     def chart_settings(self) -> ChartSettings | None:
         """Read the settings from the chart's ConfigMap. Return None if it is missing or unreadable."""

@@ -33,7 +33,8 @@ def kubectl(words: list[str], cluster: dict[str, Any]) -> int:
         print(cluster["user"])
         return 0 if cluster["user"] else 1
     elif verb == "get":
-        print(json.dumps({"items": cluster[arguments[0]] if namespace == cluster["namespace"] else []}))
+        items = cluster.get("watchdogs", []) if "component=watchdog" in arguments[2] else cluster[arguments[0]]
+        print(json.dumps({"items": items if namespace == cluster["namespace"] else []}))
     elif verb == "port-forward":
         print("Forwarding", flush=True)
         threading.Event().wait()

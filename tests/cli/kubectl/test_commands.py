@@ -123,6 +123,16 @@ def test_a_ready_replica_is_preferred(shop: Shop, laptop: Laptop) -> None:
     assert "ready" in laptop.calls("exec")[0]
 
 
+@pytest.mark.parametrize(("is_ready", "state"), [(True, "is running"), (False, "is down too")])
+def test_without_an_agent_the_watchdog_is_explained(laptop: Laptop, is_ready: bool, state: str) -> None:
+    laptop.set_cluster(pods=[], watchdogs=[agent_pod("watchdog", is_ready=is_ready)])
+    done = laptop.run("revert", "--all")
+    assert done.returncode == 1
+    assert f"The watchdog {state}" in flat(done.stderr)
+    assert "-l simian-army/held" in flat(done.stderr)
+    assert "--fleet-namespace" not in done.stderr
+
+
 def test_two_releases_in_one_namespace_are_refused(laptop: Laptop) -> None:
     laptop.set_cluster(pods=[agent_pod("a", release="a"), agent_pod("b", release="b")])
     assert laptop.run("once", "pods").returncode == 2

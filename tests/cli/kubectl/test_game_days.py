@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.cli.kubectl.laptop import ADA, PLUGIN_MODULE, Laptop, flat
+from tests.cli.kubectl.laptop import ADA, CURRENT_AGENT, PLUGIN_MODULE, Laptop, flat
 from tests.stories.game_days import CORDON_FOR_LONG, EVICT
 from tests.stories.shop import Shop, running_agent
 from tests.stories.team import terminal
@@ -78,6 +78,37 @@ def test_lost_connection_reverts_the_game_day(shop: Shop, laptop: Laptop, loss: 
         until("the revert", lambda: not shop.cordoned())
     until("the game day to end", lambda: "lost connection" in flat(laptop.run("audit").stdout))
     assert shop.evictions() == 0
+
+
+@pytest.mark.usefixtures("agent")
+def test_killed_session_of_a_game_day_without_probes_is_reverted(shop: Shop, laptop: Laptop) -> None:
+    laptop.set_cluster(program=f"import os, pathlib; pathlib.Path('pid').write_text(str(os.getpid())); {CURRENT_AGENT}")
+    laptop.write_day(CORDON_FOR_LONG)
+    with laptop.start("gameday", "day.yaml") as plugin:
+        until("the fault", shop.cordoned)
+        os.kill(int((shop.folder / "pid").read_text()), signal.SIGKILL)
+        _, stderr = plugin.communicate(timeout=BUSY)
+    assert "reverted" not in stderr
+    until("the revert", lambda: not shop.cordoned())
+
+
+@pytest.mark.usefixtures("agent")
+def test_watcher_without_a_slot_is_refused_but_other_commands_are_not(shop: Shop, laptop: Laptop) -> None:
+    (shop.folder / "limit").write_text(str(256 << 20))
+    small_container = (
+        "import pathlib, tempfile; from simian_army.cli.kubectl import watch_slots; "
+        "tempfile.tempdir = '.'; watch_slots.LIMIT_FILES = [pathlib.Path('limit')]"
+    )
+    laptop.set_cluster(program=f"{small_container}; {CURRENT_AGENT}")
+    laptop.write_day(CORDON_FOR_LONG)
+    with laptop.start("gameday", "day.yaml"):
+        until("the fault", shop.cordoned)
+        with laptop.start("day", "watch"):
+            until("the only slot", (shop.folder / "simian-watch-0.lock").exists)
+            refused = laptop.run("day", "--json", "watch")
+            assert laptop.run("day", "stop", "--reason", "watch").returncode == 0
+    assert refused.returncode == 3
+    assert "kubectl simian --context prod console" in flat(refused.stderr)
 
 
 @pytest.mark.usefixtures("agent")
