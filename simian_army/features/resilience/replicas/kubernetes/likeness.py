@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
+from typing import Any
 
 from simian_army.core.model import Json
 from simian_army.core.resilience.model import Detail
@@ -42,7 +43,7 @@ class Likeness(Value):
         """The annotations to set on the test pod."""
         return {REQUIRED_SCC: self.scc} if self.scc else {}
 
-    def apply(self, spec: Json) -> None:
+    def apply(self, spec: dict[str, Any]) -> None:
         """Set the images, their pull Secrets and the resources in a pod ``spec``."""
         if self.pull_secrets:
             spec["imagePullSecrets"] = list(self.pull_secrets)
