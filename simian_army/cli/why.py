@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simian_army.actions.recovered_faults import close_recovered_faults
+from simian_army.actions.recovered_faults import with_health_check
 from simian_army.actions.report import read_views
 from simian_army.agent.announcements import Announcement, announced_runs, group_or_id
 from simian_army.agent.config_in_force import other_configuration
@@ -78,8 +78,11 @@ def why(
         raise UsageError("specify a target (such as deployment/web), or use -n to specify a namespace")
     loaded = read_config_for_reading(config)
     commands = command_builder(loaded.settings)
-    with open_context(loaded) as context, output.working("checking all guards ..."), build_fleet(context) as fleet:
-        close_recovered_faults(context)
+    with (
+        open_context(loaded) as context,
+        output.working("checking all guards ..."),
+        build_fleet(with_health_check(context)) as fleet,
+    ):
         report = why_report(fleet.engine_context, fleet.monkeys, schedule_fixes(fleet.context))
         weaknesses = find_weaknesses(fleet.engine_context, fleet.platforms)
         found = _resolve(report, name, fleet, weaknesses)

@@ -19,7 +19,7 @@ from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.fault_events import fault_of
 from simian_army.core.kubernetes.pods import Callers
 from simian_army.core.model import Target
-from simian_army.core.payloads.faults import EndData, IntentData
+from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.reasons import Code
 from simian_army.core.severity import is_bad_outcome
@@ -332,7 +332,7 @@ def has_lasting_harm(fault: FaultRecord, events: Sequence[AuditEvent]) -> bool:
         return True
     if not (fault.judged and is_bad_outcome(fault.judged)):
         return False
-    has_recovered_later = bool(fault.later and EndData.of(fault.later).recovered is not None)
+    has_recovered_later = fault.later and (fault.ending.recovered is not None or fault.ending.is_unwatched)
     return not (has_recovered_later or _has_steady_state_returned(fault, events))
 
 

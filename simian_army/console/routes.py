@@ -26,7 +26,6 @@ from starlette.types import ASGIApp
 
 from simian_army.actions.report import events_of
 from simian_army.app.actors import console_actor
-from simian_army.app.context import Context
 from simian_army.console.access import only_from_here, read_form
 from simian_army.console.model import Action, Answer, Console, View, Visit
 from simian_army.console.pages import STATIC, Pages, policy
@@ -115,15 +114,15 @@ def _do(console: Console, action: Action, form: Mapping[str, str]) -> Answer:
 
 async def _show_report(console: Console, request: Request) -> Response:
     run = request.query_params.get("run", "").strip()[:MAX_NAME]
-    context = console.context
     if not run or not run.isprintable():
         raise UsageError("specify a run or a game day: /report?run=ID")
-    return HTMLResponse(await _in_thread(partial(_report_page, context, run)))
+    return HTMLResponse(await _in_thread(partial(_report_page, console, run)))
 
 
-def _report_page(context: Context, run: str) -> str:
+def _report_page(console: Console, run: str) -> str:
     """Return a run's HTML report, with a link back to the console and links to the tested workloads."""
-    report = read_report(context, events_of(context, run))
+    console.readings.recoveries.begin()()
+    report = read_report(console.context, events_of(console.context, run))
     workloads = dict.fromkeys(subject.name for subject in report.tested if subject.name.count("/") > 1)
     links = {name: f"/workload?{urlencode({'id': name})}" for name in islice(workloads, MAX_LINKS)}
     links = {"Back to the console": "/", **links}

@@ -44,14 +44,14 @@ def cached_reader(console: Console, size: int) -> RunReader:
     """
     ledger = console.context.ledger
 
-    def read(ids: tuple[str, ...], _newest_row: int = 0) -> list[ShownRun]:
+    def read(ids: tuple[str, ...], _version: tuple[int, ...] = ()) -> list[ShownRun]:
         return show_runs(console.views(), group_by_run(ids, ledger.read_runs(ids)).values())
 
     read_cached = lru_cache(size)(read)
 
     def read_current(ids: Iterable[str]) -> list[ShownRun]:
         wanted = tuple(ids)
-        runs = read_cached(wanted, ledger.last_seq())
+        runs = read_cached(wanted, (ledger.last_seq(), len(ledger.open_faults())))  # a health check adds no row
         return runs if all(run.stage is RunStage.FINISHED for run in runs) else read(wanted)
 
     return read_current

@@ -42,7 +42,8 @@ def open_console(
     files = [*game_days, *(loaded.file.parent / name for name in section.game_days)]
     closing = ExitStack()
     readings = Readings.of(context, agents_fleet.platforms if agents_fleet else None, closing)
-    console = Console(context, readings, closing, agents_fleet, tuple(dict.fromkeys(file.absolute() for file in files)))
+    day_files = tuple(dict.fromkeys(file.absolute() for file in files))
+    console = Console(readings.context, readings, closing, agents_fleet, day_files)
     host, configured_port = section.at
     with closing:
         app = console_app(console, _views(console))

@@ -27,10 +27,10 @@ class ActiveFaults(Struct):
     stop_reason: Reason = NO_REASON
     _ended_runs: dict[str, Reason] = field(default_factory=dict)
 
-    def add(self, held: HeldFault, end_reason: Reason) -> OpenFault:
+    def add(self, held: HeldFault, end_reason: Reason, *, is_adopted: bool = False) -> OpenFault:
         """Start tracking a fault. It ends immediately if its run or this process has been stopped."""
         with self.lock:
-            open_fault = self.faults.setdefault(held.key, OpenFault(held, end_reason))
+            open_fault = self.faults.setdefault(held.key, OpenFault(held, end_reason, is_adopted=is_adopted))
             if self.is_reversible(held):
                 open_fault.end(self.stop_reason or self.why_ended(held.run.id))
             if held.fault.is_test:  # the tests follow the pod themselves, and replace it several times

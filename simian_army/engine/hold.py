@@ -168,10 +168,10 @@ class FaultHolder:
 
     # Step 9: hold
 
-    def hold(self, held: HeldFault, end_reason: Reason = NO_REASON) -> None:
+    def hold(self, held: HeldFault, end_reason: Reason = NO_REASON, *, is_adopted: bool = False) -> None:
         """Track an injected fault and revert it by its deadline, or immediately if ``end_reason`` is set."""
         with self.active.lock:  # so that no revert is recorded without the extension's part
-            open_fault = self.active.add(held, end_reason)
+            open_fault = self.active.add(held, end_reason, is_adopted=is_adopted)
             hooks = self._attach(open_fault)
         if held.fault.is_test:
             return

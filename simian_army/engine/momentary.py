@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 
 from simian_army.core.errors import LedgerError, SimianError
@@ -68,8 +69,8 @@ def _has_target_recovered(context: CheckContext, open_fault: OpenFault) -> bool:
 def _close(context: CheckContext, open_fault: OpenFault, group: Health, detail: str) -> FaultUpdate:
     """Build the final ledger update for a momentary fault, such as a pod kill.
 
-    The update records how long the workload took to recover. If recovery cannot be confirmed, for example because the
-    workload was deleted, the outcome is inconclusive.
+    The update records how long the workload took to recover, if this process saw it. If recovery cannot be confirmed,
+    for example because the workload was deleted, the outcome is inconclusive.
     """
     held = open_fault.held
     data = EndData(detail=detail, fault=held.fault.kind)
@@ -81,8 +82,12 @@ def _close(context: CheckContext, open_fault: OpenFault, group: Health, detail: 
         open_fault.deviation = open_fault.deviation or unseen
         return open_fault, Phase.CLOSED, data | EndData(recovered=None, inconclusive=open_fault.deviation)
 
-    recovered = round((context.clock.now() - held.end).total_seconds(), 1)
-    return open_fault, Phase.CLOSED, data | EndData(recovered=recovered, has_shrunk=group.has_shrunk)
+    elapsed = round((context.clock.now() - held.end).total_seconds(), 1)
+    data |= EndData(has_shrunk=group.has_shrunk)
+    if open_fault.is_adopted and open_fault.reads.unhealthy_at == -math.inf:  # it may have recovered days ago
+        unwatched = EndData(detail=f"was healthy when checked: {detail}", recovered=None, checked_after=elapsed)
+        return open_fault, Phase.CLOSED, data | unwatched
+    return open_fault, Phase.CLOSED, data | EndData(recovered=elapsed)
 
 
 def _follow(

@@ -85,6 +85,7 @@ class OpenFault(Struct):
     - ``elsewhere``: an error message, set if the last revert was attempted on the wrong cluster, account or server. It
       names both the actual and the expected location.
     - ``judged``: True if the fault's result has been or will be recorded.
+    - ``is_adopted``: True if another process injected the fault.
     - ``effect_seen``: True if the fault's effect was observed.
     - ``effect_facts``: the ``facts`` of the last check of its effect before it began to end.
     - ``looks_in_vain``: the number of earlier checks that found no effect.
@@ -114,6 +115,7 @@ class OpenFault(Struct):
     deviation: Reason = NO_REASON
     hooks: Hooks | None = None
     steps: TwoStepRevert | None = None
+    is_adopted: bool = False
 
     @property
     def unreleased_steps(self) -> TwoStepRevert | None:

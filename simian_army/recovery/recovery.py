@@ -228,7 +228,7 @@ class Recovery(Struct):
         held = HeldFault(run, fault, mark, deadline, until)
         if end_reason:
             self._ending.add(held.key)
-        self.fault_holder.hold(held, end_reason)
+        self.fault_holder.hold(held, end_reason, is_adopted=True)
         if not kind.reversible or seconds_left <= 0 or end_reason:
             return None
         self.fault_holder.watchdog.take_over(held)

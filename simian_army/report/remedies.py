@@ -14,7 +14,7 @@ from typing import TypeAlias
 from simian_army.core.analyses import is_analysis
 from simian_army.core.events import AuditEvent, EventFactory, Phase, Run, target_name
 from simian_army.core.grouping import group_by
-from simian_army.core.payloads.faults import IntentData
+from simian_army.core.payloads.faults import EndData, IntentData
 from simian_army.core.payloads.findings import FindingData
 from simian_army.core.payloads.results import AnalysisData, OutcomeData
 from simian_army.core.subjects import name_with_cluster
@@ -47,11 +47,11 @@ def done_event(event_factory: EventFactory, run: Run, cause: Cause, reason: str)
 
 
 def is_follow_up(event: AuditEvent) -> bool:
-    """Return True if the event records a failure analysis, a completed remedy (planned fix) or a write-off.
+    """Return True if the event records a failure analysis, a completed remedy, a write-off or a late health check.
 
-    Users add these events after a run has ended.
+    These events are added after a run has ended.
     """
-    return is_analysis(event) or FindingData.of(event).rule in (DONE, WRITTEN_OFF)
+    return is_analysis(event) or EndData.of(event).is_unwatched or FindingData.of(event).rule in (DONE, WRITTEN_OFF)
 
 
 def causes_in(events: Iterable[AuditEvent]) -> list[Cause]:
@@ -62,7 +62,7 @@ def causes_in(events: Iterable[AuditEvent]) -> list[Cause]:
     """
     causes: list[Cause] = []
     for event in filter(is_follow_up, events):
-        if not is_analysis(event):
+        if FindingData.of(event).rule == DONE:
             number = FindingData.of(event).cause
             causes = [replace(cause, done=event.at) if cause.number == number else cause for cause in causes]
         analysis = AnalysisData.of(event)

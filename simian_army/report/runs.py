@@ -226,7 +226,8 @@ def probe_check(probe: MeasuredProbe) -> CheckResult:
 
 def evidence_of(events: Sequence[AuditEvent]) -> LedgerRows:
     """Return the range of ledger rows that these events span, with the hash of the last row."""
-    return LedgerRows(events[0].seq, events[-1].seq, events[-1].hash)
+    last = max(events, key=lambda event: event.seq)  # the end that a health check found has no row
+    return LedgerRows(events[0].seq, last.seq, last.hash)
 
 
 # --- the parts of a run
@@ -319,7 +320,9 @@ def _checks(
         if fault.report:
             yield from (as_check(fault.report.name, test) for test in fault.report.tests)
             continue
-        seconds = (fault.ended - fault.injected).total_seconds() if fault.ended else 0.0
+        seconds = (
+            (fault.ended - fault.injected).total_seconds() if fault.ended and not fault.ending.is_unwatched else 0.0
+        )
         # A momentary fault, such as an eviction, ends only when its group recovers, so `seconds` includes recovery.
         lasted = seconds + (fault.recovery_seconds or 0.0 if fault.is_held else 0.0)
         yield CheckResult(f"{fault.kind} on {fault.name}", STATUS_OF_KIND[found.kind], str(found), lasted)

@@ -161,4 +161,9 @@ def _later(fault: FaultRecord) -> list[str]:
         return [f"{fault.name} was force-closed {at} by {data.author}: {data.reason}."]
     if event.phase is Phase.REVERTED:
         return [f"{fault.name} was reverted {at}."]
-    return [f"{short_names(fault.group or fault.name)} recovered {at}."] if event.phase is Phase.CLOSED else []
+    if event.phase is not Phase.CLOSED:
+        return []
+    name = short_names(fault.group or fault.name)
+    if data.inconclusive:
+        return [f"The wait for {name} ended {at}, but {data.inconclusive}."]
+    return [f"{name} {'was healthy when checked' if data.is_unwatched else 'recovered'} {at}."]

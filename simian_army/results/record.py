@@ -180,8 +180,8 @@ class FaultRecord(Struct):
 
     @property
     def seconds(self) -> float:
-        """The seconds from when the fault ``began`` to the start of its revert; 0 if it has not ended."""
-        if self.revert_began is None or (self.has_restarts and self.delayed is None):
+        """The seconds from when the fault ``began`` to the start of its revert; 0 if that is not known."""
+        if self.revert_began is None or self.ending.is_unwatched or (self.has_restarts and self.delayed is None):
             return 0.0
         return max(0.0, (self.revert_began - self.began).total_seconds())
 

@@ -307,6 +307,12 @@ class EndData(EventData):
     reason: str = text("reason")
     was: str = text("was")
     left: Sequence[str] = texts("left")
+    checked_after: float | None = seconds_or_none("checked_after")
+
+    @property
+    def is_unwatched(self) -> bool:
+        """True if the group was already healthy at a new process's first check, ``checked_after`` seconds later."""
+        return self.checked_after is not None
 
     @property
     def reports_recovery(self) -> bool:

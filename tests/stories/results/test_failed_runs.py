@@ -8,14 +8,12 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.app.context import open_context, read_config
 from simian_army.app.notices import sending_notices
 from simian_army.forecast.one_run import forecast
 from tests.monitoring.notifications.receiver import receiver
 from tests.stories.failures import DELETE_WEB, run_that_fails, simian
 from tests.stories.notifications import notices
-from tests.stories.shop import NOON, Shop, denials, finish, monkey, result, run_monkey, skip_time
-from tools.cluster.waiting import BUSY, until
+from tests.stories.shop import NOON, Shop, denials, finish, monkey, result, run_monkey
 
 
 @pytest.mark.slow
@@ -33,30 +31,10 @@ def test_a_failed_run_stops_its_group_for_months_until_it_is_explained(shop: Sho
     assert run in simian(shop, "status").stdout
     assert f"simian analyse {run}" in simian(shop, "why", "shop/web").stdout
     explained = simian(shop, "analyse", run, typed="the node was cordoned\nwatch cordons\nann\n\n")
-    assert "shop/Deployment/web is no longer blocked" in explained.stdout
+    assert "shop/web is no longer blocked" in explained.stdout
     assert "the node was cordoned" in simian(shop, "audit", "--run", run).stdout
     with shop.app() as app:
         assert run_monkey(app, "pods", 6).taken
-
-
-@pytest.mark.parametrize("command", [("status",), ("why", "shop/web"), ("report", "--since", "1d")])
-def test_analysed_eviction_is_over_once_its_workload_recovers_without_an_agent(shop: Shop, command: tuple[str]) -> None:
-    def active_faults() -> int:
-        assert simian(shop, *command).stdout
-        with open_context(read_config(shop.config)) as context:
-            return len(context.ledger.open_faults())
-
-    shop.change("Node", "node-a", {"spec": {"unschedulable": True}})  # the only node where web may run
-    with shop.app() as app:
-        run = run_monkey(app, "pods").run.id
-        app.fault_holder.tick()
-        skip_time(shop, app, 301)
-        assert result(app, run)["outcome"] == "bad"
-    simian(shop, "analyse", run, "--cause", "no room")
-    assert active_faults() == 1
-
-    shop.change("Node", "node-a", {"spec": {"unschedulable": False}})
-    until("the fault to be over", lambda: not active_faults(), BUSY)
 
 
 def test_a_cause_alone_opens_no_remedy(shop: Shop) -> None:
