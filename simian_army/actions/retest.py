@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from simian_army.agent.retest import plan_retest
 from simian_army.app.context import Context
 from simian_army.app.fleet import build_fleet
+from simian_army.core.events import Phase
 from simian_army.core.model import Decision
 from simian_army.core.values import Value, replace
 from simian_army.core.waivers import COOLDOWN, Waiver, waive_options
@@ -14,6 +15,7 @@ from simian_army.engine.check import check_fault
 from simian_army.engine.decisions.advice import Change, CommandBuilder, changes
 from simian_army.engine.decisions.guards import denials
 from simian_army.engine.find import find_candidates
+from simian_army.ledger.checked_ledger import CheckedLedger
 from simian_army.results.failures import retest_command
 
 
@@ -31,19 +33,20 @@ class RetestAdvice(Value):
 def check_retest(context: Context, run: str, target: str = "") -> RetestAdvice:
     """Run the guards on the retest of a run, or of one of its workloads, without injecting or recording anything.
 
-    A run's fault stays active until its workload recovers. The fix ends that, so those denials are left out.
+    The workload may not have recovered yet. The fix ends that, so those denials are left out.
 
     Raises:
         SimianError: the retest could not close the failure, or could not be checked.
     """
     waivers = set[str]()
     obstacles = dict[str, Change]()  # one for each guard
-    awaits_fix = any(intent.run == run for intent, _ in context.ledger.open_faults())
-    with build_fleet(context) as fleet:
+    unrecovered = [intent for intent, _ in context.ledger.open_faults() if intent.run == run]
+    ends = [replace(intent, phase=Phase.CLOSED, data={}) for intent in unrecovered]
+    with build_fleet(replace(context, ledger=CheckedLedger.of(context.ledger, ends))) as fleet:
         engine_context = fleet.engine_context
         retest = plan_retest(engine_context, fleet.monkeys, run, target)
         neighbours = find_candidates(engine_context, retest.monkey).neighbours
-        # The budget guard offers no waiver while it has a second reason to deny, such as the unrecovered fault.
+        # The budget guard offers no waiver while it has a second reason to deny, such as another team's fault.
         # It does report one that it has applied.
         waiving = replace(retest.monkey, waiver=Waiver((COOLDOWN,), "", ""))
         for fault in retest.faults.values():
@@ -52,16 +55,12 @@ def check_retest(context: Context, run: str, target: str = "") -> RetestAdvice:
             waivers.update(decision.waived for decision in decisions if decision.waived)
             waivers.update(decision.lifted_by for decision in denied if decision.lifted_by)
             binding = [decision for decision in denied if not decision.lifted_by]
-            if awaits_fix:
-                binding = [decision for decision in binding if not _waits_for_active_fault(decision)]
+            if unrecovered:
+                binding = [decision for decision in binding if not _waits_for_recovery(decision)]
             obstacles |= {change.guard: change for change in changes(fault.target, binding, CommandBuilder())}
     command = retest_command(run, target) + waive_options(waivers, f"retest of run {run}")
     return RetestAdvice(command, list(obstacles.values()), retest.monkey.warnings)
 
 
-def _waits_for_active_fault(decision: Decision) -> bool:
-    """Return True if a denial ends with the active faults. A fix that joins it with a cooldown has no key."""
-    fix = decision.fix
-    if fix is None or fix.change != "wait" or fix.until:
-        return False
-    return decision.guard == "quorum" or (decision.guard == "budget" and bool(fix.key))
+def _waits_for_recovery(decision: Decision) -> bool:
+    return decision.guard == "quorum" and decision.fix is not None and decision.fix.change == "wait"

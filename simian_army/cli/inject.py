@@ -57,6 +57,9 @@ def inject(
         str | None,
         typer.Option("--retest", metavar="RUN", help="Repeat a failed run's fault, in order to close its failure."),
     ] = None,
+    workload: Annotated[
+        str | None, typer.Option("--target", metavar="WORKLOAD", help="With --retest, retest only this workload.")
+    ] = None,
     namespace: Namespace = None,
     params: Annotated[
         list[str] | None,
@@ -103,8 +106,8 @@ def inject(
     If an agent is running, the agent injects the fault. Either way, Ctrl-C or a lost connection reverts it.
     """  # noqa: D301 - the backspace character keeps the examples from being rewrapped
     loaded = read_config(config)
-    if retest is not None and (fault is not None or namespace or params or hold or no_measure or restart_callers):
-        raise UsageError("--retest repeats the failed run exactly; omit the fault, its target and its settings")
+    has_settings = any((fault is not None, namespace, params, hold, no_measure, restart_callers))
+    _check_retest_options(retest, workload, has_settings=has_settings)
     if fault is None and retest is None:
         with open_context(loaded) as context:
             _list_faults(context, as_json=as_json)
@@ -112,6 +115,7 @@ def inject(
 
     choices = [
         ("--retest", retest),
+        ("--target", workload),
         *(("--set", assignment) for assignment in params or ()),
         ("--hold", hold),
         ("--no-measure", no_measure),
@@ -119,7 +123,7 @@ def inject(
         ("--dry-run", dry_run),
     ]
     if fault is None:
-        request = _retest_request(loaded, retest or "", reason)
+        request = _retest_request(loaded, retest or "", workload or "", reason)
     else:
         check_fault_name(loaded, fault)
         request = FaultRequest(
@@ -179,17 +183,26 @@ def _print_all_needs(
     return bool(needs)
 
 
-def _retest_request(loaded: LoadedConfig, run: str, reason: str) -> FaultRequest:
+def _check_retest_options(retest: str | None, workload: str | None, *, has_settings: bool) -> None:
+    if retest is not None and has_settings:
+        raise UsageError("--retest repeats the failed run exactly; omit the fault, its target and its settings")
+    if workload is not None and retest is None:
+        raise UsageError(f"--target is only for --retest; use `{simian('inject FAULT TARGET')}`")
+    if workload == "":
+        raise UsageError("--target is empty: name a workload, or omit --target to retest the whole run")
+
+
+def _retest_request(loaded: LoadedConfig, run: str, workload: str, reason: str) -> FaultRequest:
     """Return the request to retest a run, or raise ``UsageError`` if the run has no open failure."""
     from simian_army.agent.retest import check_operators_retest, open_failures
 
     if not run.strip():
         raise UsageError(f"--retest is empty: specify a run; `{simian('coverage')}` lists the open failures")
     with open_context(loaded) as context:
-        failure, *_ = open_failures(context.ledger, run)
+        failure, *_ = open_failures(context.ledger, run, workload)
         if is_restricted_session():
             check_operators_retest(context.ledger, run, {monkey.name for monkey in loaded.settings.monkeys})
-    return FaultRequest("", "", reason=reason, retest=run, monkey=failure.judged.entry)
+    return FaultRequest("", workload, reason=reason, retest=run, monkey=failure.judged.entry)
 
 
 def _parse_params(fault: str, assignments: Sequence[str]) -> Json:

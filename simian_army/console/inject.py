@@ -119,14 +119,15 @@ def _read_request(visit: Visit) -> FaultRequest:
         UsageError: a field is invalid.
     """
     if run := visit.values.get("retest"):
-        failures = open_failures(visit.context.ledger, run)
+        workload = read_target(visit)
+        failures = open_failures(visit.context.ledger, run, workload)
         for failure in failures:
             _require_listed(visit, OutcomeData.of(failure.judged).fault)
         settings = visit.context.loaded.settings
         if settings.operators.restricted:
             check_operators_retest(visit.context.ledger, run, {monkey.name for monkey in settings.monkeys})
         monkey = failures[0].judged.entry
-        return FaultRequest("", "", reason=visit.reason, waiver=visit.waiver(), retest=run, monkey=monkey)
+        return FaultRequest("", workload, reason=visit.reason, waiver=visit.waiver(), retest=run, monkey=monkey)
 
     fault = visit.values.get("fault", "")
     _require_listed(visit, fault)
