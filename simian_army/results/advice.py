@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from simian_army.core.causes import CauseCode
+from simian_army.core.causes import FailureCause
 from simian_army.core.printed_commands import SHELL_COMMANDS, simian
 from simian_army.core.text import join_first
 from simian_army.results.explanation import Advice
@@ -22,17 +22,15 @@ def to_measure_callers() -> Advice:
     return Advice("Only callers that have opted in can be measured. To see what else they need, run", simian("check"))
 
 
-def to_record_cause(run: str, cause_code: str = "", *, is_inferred: bool = False, target: str = "") -> Advice:
+def to_record_cause(run: str, cause: FailureCause | None = None, target: str = "") -> Advice:
     """Return the command that records why a run failed, and so unblocks its workloads, or only the ``target``.
 
     It names a cause by its code, because the cause's text may quote a tenant. An inferred cause stays a guess.
     """
-    cause = "TEXT"
-    if cause_code not in ("", CauseCode.UNKNOWN):
-        cause = f"{'probably ' if is_inferred else ''}{cause_code.replace('-', ' ')}"
+    text = f"{'probably ' if cause.is_inferred else ''}{cause.code.replace('-', ' ')}" if cause else "TEXT"
     if target:
-        return Advice(RECORD_CAUSE, simian("analyse {} --target {} --cause {}", run, target, cause))
-    return Advice(RECORD_CAUSE, simian("analyse {} --cause {}", run, cause))
+        return Advice(RECORD_CAUSE, simian("analyse {} --target {} --cause {}", run, target, text))
+    return Advice(RECORD_CAUSE, simian("analyse {} --cause {}", run, text))
 
 
 def to_finish_revert() -> Advice:

@@ -309,9 +309,7 @@ def _explain(workload: str, judged: AuditEvent, analyses: Sequence[AuditEvent], 
     is_shared = len(_failed_workloads(judged)) > 1
     explanation = explain_for_owner(judged, [workload]) if is_shared else explain_outcome(judged)
 
-    causes = (cause for cause in data.causes if (cause.workload, cause.code) == (workload, explanation.cause_code))
-    is_inferred = any(cause.is_inferred for cause in causes)
-    analysis = to_record_cause(judged.run, explanation.cause_code, is_inferred=is_inferred, target=target)
+    analysis = to_record_cause(judged.run, data.cause_of(workload), target)
     is_done = is_analysed(workload, judged, analyses)
     steps = [step for step in explanation.next if step.text != RECORD_CAUSE]
     explanation = replace(explanation, next=tuple(steps if is_done else [*steps, analysis]))

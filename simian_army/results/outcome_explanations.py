@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from enum import Enum
 
 from simian_army.core.attempts import Attempt
@@ -26,7 +26,7 @@ from simian_army.results.model import sentence, worst_qualifier
 from simian_army.results.outbound import cut_route, describe_pass, has_hung, needs_optional_dependency, outbound_notes
 from simian_army.results.outcomes import outcome_kind, read_outcome, workload_results
 from simian_army.results.packets import packet_warnings
-from simian_army.results.phrases import LOSSES, FaultWords, duration_text, name_list, short_names
+from simian_army.results.phrases import LOSSES, FaultWords, duration_text, name_list, short_names, workload_names
 from simian_army.results.pods import NAMED, crash_reason, excuse_notes
 from simian_army.results.real_work import failing_services, stalled_workers, unmeasured_callers
 from simian_army.results.real_work_notes import annotation_notes
@@ -71,9 +71,9 @@ class _Harm(Enum):
     HEALTH_CHECK = "{workloads} failed a health check"
 
 
-def explain_outcome(judged: AuditEvent) -> Explanation:
-    """Explain a fault's outcome to an operator, who may see everything."""
-    return _Outcome.of(judged, None).explain()
+def explain_outcome(judged: AuditEvent, *, has_other_faults: bool = False) -> Explanation:
+    """Explain a fault's outcome to an operator, who may see everything. Its run's other faults may fail too."""
+    return replace(_Outcome.of(judged, None), has_other_faults=has_other_faults).explain()
 
 
 def explain_for_owner(judged: AuditEvent, workloads: Collection[str]) -> Explanation:
@@ -130,6 +130,7 @@ class _Outcome(Value):
     evidence: FaultEvidence
     owned: Collection[str] | None
     results: Mapping[str, WorkloadResult]
+    has_other_faults: bool = False
 
     @classmethod
     def of(cls, judged: AuditEvent, owned: Collection[str] | None) -> _Outcome:
@@ -156,9 +157,7 @@ class _Outcome(Value):
         is_blocked = self.data.outcome == BAD and (self.owned is None or kind == "failed") and not self.judged.dry_run
         steps = [*explanation.next, *(to_declare_callers(self.data.pods) if self.owned is None else ())]
         if is_blocked:
-            named = [cause for cause in self.data.causes if cause.code == explanation.cause_code]
-            is_inferred = any(cause.is_inferred for cause in named)
-            steps.append(to_record_cause(self.judged.run, explanation.cause_code, is_inferred=is_inferred))
+            steps += self._to_record_causes()
         names = {short_names(workload.name) for workload in self.evidence.workloads}  # AWS names may look like words
         return replace(
             explanation,
@@ -168,6 +167,15 @@ class _Outcome(Value):
             notes=tuple(map(short_names, notes)),
             next=tuple(dict.fromkeys(steps)),
         )
+
+    def _to_record_causes(self) -> Iterator[Advice]:
+        """Yield a command for each workload. An owner's command never covers another team's failure."""
+        workloads = [name for name in self.data.to_analyse if self.owned is None or name in self.owned]
+        if self.owned is None and len(workloads) <= 1 and not self.has_other_faults:
+            yield to_record_cause(self.judged.run, self.data.cause_of(workloads[0]) if workloads else None)
+            return
+        for workload, name in list(workload_names(workloads).items())[:NAMED]:
+            yield to_record_cause(self.judged.run, self.data.cause_of(workload), name)
 
     def _explain(self, kind: ResultKind) -> Explanation:
         if kind == "failed":

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from types import NoneType
 
-from simian_army.core.causes import FailureCause
+from simian_army.core.causes import CauseCode, FailureCause
 from simian_army.core.fault_evidence import PARTLY_MEASURED, FaultEvidence, WorkloadResult
 from simian_army.core.kubernetes.pods import PodReport
 from simian_army.core.model import Json
@@ -140,6 +140,11 @@ class OutcomeData(EventData):
         """True if the evidence includes HTTP requests."""
         evidence = self.evidence
         return evidence is not None and any(probe.requests for probe in evidence.probes)
+
+    def cause_of(self, workload: str) -> FailureCause | None:
+        """Return the first recognised cause of a workload's failure."""
+        known = (cause for cause in self.causes if cause.code is not CauseCode.UNKNOWN)
+        return next((cause for cause in known if cause.workload == workload), None)
 
     def without_verdict(self) -> OutcomeData:
         """Return a copy without the optional fields that a revised outcome must not inherit."""

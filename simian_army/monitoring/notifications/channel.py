@@ -16,7 +16,7 @@ from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.log import warn
 from simian_army.core.patterns import is_any_of
 from simian_army.core.payloads.base import AnyData, EventData
-from simian_army.core.payloads.faults import EndData
+from simian_army.core.payloads.faults import EndData, IntentData
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.protocols import Notice, Notifier
 from simian_army.core.run_requests import is_request_note
@@ -30,6 +30,7 @@ MAX_WAITING = 100  # notifications; later ones are dropped, because the first ar
 RETRY_DELAYS = (1.0, 5.0, 25.0)  # seconds before each retry; more retries would hold up the rest of the queue
 GRACE = 5.0  # seconds to flush a notifier's queue on exit; a hung notifier must not keep the process running
 IDLE_WAIT = 60.0  # seconds after which an idle thread checks its queue again
+REMEMBERED_FAULTS = 1000  # enough to know at each outcome whether its run has other faults
 
 FOR_CALLERS = frozenset({Phase.INTENDED, Phase.INJECTED, Phase.REVERTED, Phase.CLOSED, Phase.STUCK, Phase.UNKNOWN})
 """The phases of a fault that its callers' owners can subscribe to. They also get JUDGED if their caller failed."""
@@ -53,7 +54,7 @@ class Subscription(Value):
         """Return True if the notifier subscribes to this event."""
         return self.hears(event.phase, EventData.of(event).notified_owners)
 
-    def notice_for(self, event: AuditEvent, fleet: str) -> Notice | None:
+    def notice_for(self, event: AuditEvent, fleet: str, *, has_other_faults: bool = False) -> Notice | None:
         """Return this notifier's notification about an event; None if it does not subscribe to the event.
 
         An owner's notification names and explains only that owner's workloads.
@@ -61,7 +62,8 @@ class Subscription(Value):
         target = EventData.of(event).target
         is_included = self.includes(event)
         if not self.owners:
-            return notice_of(event, fleet, list(target.caller_owners)) if is_included else None
+            callers = list(target.caller_owners)
+            return notice_of(event, fleet, callers, has_other_faults=has_other_faults) if is_included else None
 
         reached = _owners_by_workload(event)
         own = [workload for workload, owners in reached.items() if self.hears(event.phase, owners)]
@@ -113,6 +115,7 @@ class Notifications(Value):
 
     fleet: str
     subscriptions: Sequence[Subscription]
+    _runs_of_faults: deque[str] = field(default_factory=lambda: deque(maxlen=REMEMBERED_FAULTS))
 
     def start(self) -> None:
         """Start each notifier's sender thread."""
@@ -127,8 +130,11 @@ class Notifications(Value):
             return
         if is_analysis(event):
             event = replace(event, phase=Phase.ANALYSED)
+        if event.phase is Phase.INTENDED and not IntentData.of(event).is_restart:
+            self._runs_of_faults.append(event.run)
+        has_other_faults = event.phase is Phase.JUDGED and self._runs_of_faults.copy().count(event.run) > 1
         for subscription in self.subscriptions:
-            if notice := subscription.notice_for(event, self.fleet):
+            if notice := subscription.notice_for(event, self.fleet, has_other_faults=has_other_faults):
                 subscription.channel.put(notice)
 
     def hears(self, phase: Phase, owners: Iterable[str]) -> bool:

@@ -64,12 +64,18 @@ NEXT_STEPS = {
 }
 
 
-def notice_of(event: AuditEvent, fleet: str, callers: Sequence[str] = (), *, with_details: bool = True) -> Notice:
+def notice_of(
+    event: AuditEvent,
+    fleet: str,
+    callers: Sequence[str] = (),
+    *,
+    with_details: bool = True,
+    has_other_faults: bool = False,
+) -> Notice:
     """Return the notification for an event. ``callers`` are the fault's callers that it may name."""
     if event.phase is Phase.JUDGED:
-        return outcome_notice(
-            event, fleet, outcome_kind(event), OutcomeData.of(event).shown_qualifier, explain_outcome(event)
-        )
+        explanation = explain_outcome(event, has_other_faults=has_other_faults)
+        return outcome_notice(event, fleet, outcome_kind(event), OutcomeData.of(event).shown_qualifier, explanation)
     details = _details(event) if with_details else ""
     lines = [
         *_context_lines(event, fleet),

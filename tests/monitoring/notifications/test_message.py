@@ -86,6 +86,16 @@ def test_a_notice_has_its_facts_for_programs() -> None:
     }
 
 
+@pytest.mark.parametrize("faults", [1, 2])
+def test_analysis_names_its_target_if_the_run_has_several_faults(faults: int) -> None:
+    notices: list[Notice] = []
+    channel: Any = SimpleNamespace(put=notices.append)
+    notifications = Notifications("shop-eu", [Subscription(channel, frozenset({Phase.JUDGED}))])
+    for event in (*[fault_event(Phase.INTENDED)] * faults, fault_event(Phase.JUDGED, **BAD)):
+        notifications.handle(event)
+    assert ("--target" in notices[0].body) == (faults > 1)
+
+
 def test_a_clean_outcome_needs_no_notice() -> None:
     notices: list[Notice] = []
     channel: Any = SimpleNamespace(put=notices.append)
