@@ -8,21 +8,24 @@ from typing import Annotated
 
 import typer
 
-from simian_army.actions.recovered_faults import close_recovered_faults
+from simian_army.actions.recovered_faults import with_health_check
 from simian_army.actions.report import events_of
 from simian_army.app.context import Context, open_context, read_config_for_reading
 from simian_army.app.coverage import read_coverage
 from simian_army.app.fleet import build_fleet
 from simian_army.core.errors import SimianError, UsageError
-from simian_army.core.printed_commands import simian
+from simian_army.core.events import Phase
+from simian_army.core.printed_commands import as_called, simian
 from simian_army.features.gameday.report import read_report
 from simian_army.features.resilience.report.formats import write
 from simian_army.report.formats import Format, format_of
 from simian_army.report.model import PeriodReport, Report
 from simian_army.report.periods import read_period, without_coverage
+from simian_army.results.failures import failures_in, read_analyses
 from simian_army.terminal import output
 from simian_army.terminal.options import DEFAULT_CONFIG, ConfigFile, moment_of
 from simian_army.terminal.personal import KubeContext, config_paths
+from simian_army.terminal.run_report import print_report
 
 
 def report(
@@ -40,9 +43,7 @@ def report(
         Format | None,
         typer.Option(
             "--format",
-            help=(
-                "The output format. Defaults to Markdown, unless the output file's extension implies another format."
-            ),
+            help="The output format. Defaults to the file's extension or Markdown. A terminal shows a run as text.",
         ),
     ] = None,
     file: Annotated[
@@ -61,15 +62,24 @@ def report(
     config, *others = config_paths([config], kube_context)
     for other in others:
         output.note(f"For the tests that you ran there with other credentials, use -c {other} instead of --context.")
-    with open_context(read_config_for_reading(config)) as context, output.working("reading the ledger ..."):
-        close_recovered_faults(context)
+    with open_context(read_config_for_reading(config)) as opened, output.working("reading the ledger ..."):
+        context = with_health_check(opened)
         found = _read_period(context, since) if since else _read_run(context, run)
-    text = write(found, form or (format_of(file) if file else Format.MARKDOWN))
+        outcomes = context.ledger.read_runs([run], Phase.JUDGED) if run else ()
+        failures = list(failures_in(outcomes, read_analyses(context.ledger)).values())
     if file:
-        output.save(file, text)
+        output.save(file, write(found, form or format_of(file)))
+    elif form is None and output.is_terminal() and isinstance(found, Report) and _has_faults(found):
+        print_report(found, failures)
+    elif form in (None, Format.MARKDOWN):
+        output.document(as_called(write(found, Format.MARKDOWN)))
     else:
-        output.document(text)
+        output.document(write(found, form))
     return 0
+
+
+def _has_faults(found: Report) -> bool:
+    return found.resilience is None and any(run.faults for run in found.runs)
 
 
 def _read_run(context: Context, run: str) -> Report:

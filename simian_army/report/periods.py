@@ -17,6 +17,7 @@ from msgspec import Struct, field
 
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.grouping import group_by
+from simian_army.core.payloads.findings import WriteOffData
 from simian_army.core.payloads.results import ResilienceData
 from simian_army.core.payloads.runs import RunData, SummaryData
 from simian_army.core.printed_commands import simian
@@ -43,12 +44,13 @@ from simian_army.report.model import (
 from simian_army.report.period_activities import read_conformity, read_game_days
 from simian_army.report.remedies import causes_of, read_causes, same_causes, same_failures
 from simian_army.report.runs import location_in, subjects_of
-from simian_army.results.advice import to_record_cause
 from simian_army.results.coverage import Coverage, WorkloadCoverage, proves_resilience
 from simian_army.results.explanation import Advice
-from simian_army.results.failures import FailureLog
+from simian_army.results.failures import WRITTEN_OFF, FailureLog, failures_in, read_analyses, retest_command
 from simian_army.results.faults import fault_result
 from simian_army.results.model import Result, ResultKind, sentence
+from simian_army.results.model import result as result_of_kind
+from simian_army.results.outcome_explanations import explain_for_owner, kind_for_owner, qualifier_for_owner
 from simian_army.results.outcomes import workload_results
 from simian_army.results.record import RunRecord
 from simian_army.results.resilience.closing import Unsettled, experiments_of, settle
@@ -56,6 +58,7 @@ from simian_army.results.resilience.result import report_result
 from simian_army.results.view_reader import RunViews
 
 NOT_YET = "not yet"
+RETIRED = "written off"
 
 RESILIENCE_TEST = "resilience test"
 """The name that replaces a fault kind for the tests of `simian test` and the resilience monkey."""
@@ -73,8 +76,8 @@ class TestedFault(Value):
     """One injected fault, or one workload's resilience tests, and the result, for use in a report.
 
     ``name`` is the workload. ``tested`` describes its revision, and ``location`` is its cluster, account or server.
-    ``report`` is set for resilience tests. For a fault, ``still_open`` has the earlier runs whose failures it has
-    neither closed nor repeated. ``limit`` says why a pass does not count for the workload, if it does not.
+    ``report`` is set for resilience tests. ``limit`` says why a pass does not count for the workload, if it does not.
+    For a fault, ``still_open`` has the runs in which the workload failed without a retest that closed the failure.
     """
 
     run: str
@@ -94,7 +97,8 @@ class WorkloadTests(Struct):
     """Accumulates one workload's results for a report.
 
     All results are counted, but only the failures and the latest result are stored in full. ``unresolved`` has, for
-    each run, the weaknesses that it found and that no later test has closed or found again.
+    each run, the weaknesses that it found and that no later test has closed or found again. ``open_runs`` are those in
+    which the workload failed a fault, until a retest closes that failure.
     """
 
     latest: TestedFault
@@ -102,23 +106,18 @@ class WorkloadTests(Struct):
     kinds: dict[str, None] = field(default_factory=dict)
     problems: list[Problem] = field(default_factory=list)
     unresolved: dict[str, Unsettled] = field(default_factory=dict)
+    open_runs: set[str] = field(default_factory=set)
 
     def add(self, found: TestedFault, causes: tuple[Cause, ...]) -> None:
         """Add a result. Results must be added in chronological order.
 
-        If the workload failed under the same kind of fault earlier and has not been retested since, this result is
-        recorded as the retest of that failure, provided that it closed the failure or failed again.
+        A fault that closes a failure is recorded as its retest. Until then, the latest one that failed again is.
         """
         result = found.result
         retest = f"{format_time(found.at, TimeForm.DATE)}: {_told(found.result)}"
-        if found.report:
-            retested = self._update_weaknesses(found.run, found.report)
-        else:
-            retested = {problem.run for problem in self.problems} - found.still_open - {found.run}
+        retested = self._update_weaknesses(found.run, found.report) if found.report else self._update_failures(found)
         self.problems = [
-            replace(problem, retest=retest)
-            if (problem.fault, problem.retest) == (found.kind, NOT_YET) and problem.run in retested
-            else problem
+            replace(problem, retest=retest) if problem.fault == found.kind and problem.run in retested else problem
             for problem in self.problems
         ]
         if result.kind == "failed":
@@ -127,6 +126,17 @@ class WorkloadTests(Struct):
         self.result_kinds[result.kind] += 1
         self.kinds[found.kind] = None
         self.latest = found
+
+    def _update_failures(self, found: TestedFault) -> set[str]:
+        """Apply a fault's result, and return the earlier runs whose failures it has repeated or closed."""
+        earlier = self.open_runs.intersection(each.run for each in self.problems if each.fault == found.kind)
+        earlier.discard(found.run)
+        if found.result.kind == "failed":
+            self.open_runs.add(found.run)
+            return earlier
+        closed = earlier - found.still_open if found.result.kind == "passed" else set()
+        self.open_runs -= closed
+        return closed
 
     def _update_weaknesses(self, run: str, report: ResilienceReport) -> set[str]:
         """Apply a report, and return the earlier runs all of whose weaknesses it has found again or ruled out."""
@@ -175,7 +185,8 @@ def read_period(  # noqa: PLR0913 - the last three are optional
         by_week[_monday(found.at), found.result.kind] += 1
     is_same_cluster = coverage and not is_other_cluster(coverage.cluster, cluster)
     rows = {row.id: row for row in coverage.workloads} if coverage and is_same_cluster else {}
-    workloads = tuple(_workload(name, found, rows.get(name)) for name, found in sorted(tested.items()))
+    written_off = _read_written_off(ledger)
+    workloads = tuple(_workload(name, found, rows.get(name), written_off) for name, found in sorted(tested.items()))
     summary = _summary(workloads) if ledger.last_seq() else EMPTY
     denied = _always_denied(ledger, since, tested)
     unreadable = _unreadable(ledger, since)
@@ -187,15 +198,15 @@ def read_period(  # noqa: PLR0913 - the last three are optional
         status=worst(workload.status for workload in workloads),
         summary=" ".join(filter(None, (summary, denied, unreadable, _follow_ups(open_remedies, came_back)))),
         workloads=workloads,
-        advice=tuple(_advice(workloads, open_remedies, coverage)),
+        advice=(*_advice_for_failures(ledger, tested, written_off), *_advice(open_remedies, coverage)),
         evidence=_evidence(ledger, since),
         locations=tuple(distinct(each.latest.location for each in tested.values() if each.latest.location)),
         open_remedies=open_remedies,
         came_back=came_back,
         failing=tuple(workload.name for workload in workloads if workload.status == "failed"),
-        fixed=tuple(workload.name for workload in workloads if _is_fixed(workload)),
+        fixed=tuple(workload.name for workload in workloads if _is_fixed(workload, tested[workload.name])),
         weeks=tuple(_weeks(by_week, since, until)),
-        gaps=tuple(filter(None, ("" if workloads else summary, denied, unreadable))),
+        gaps=tuple(filter(None, ("" if workloads else summary, unreadable))),
         conformity=read_conformity(ledger, since, rows),
         game_days=tuple(read_game_days(ledger, since)),
     )
@@ -221,9 +232,16 @@ def _with_coverage(report: PeriodReport, coverage: Coverage) -> PeriodReport:
     return replace(report, status=status, summary=summary, coverage=coverage, failing=failing)
 
 
-def _is_fixed(workload: Workload) -> bool:
-    is_retested = all(problem.retest != NOT_YET for problem in workload.problems)
-    return workload.status == "passed" and bool(workload.problems) and is_retested
+def _is_fixed(workload: Workload, tested: WorkloadTests) -> bool:
+    """Return True if a retest closed one of the workload's failures, and it is no longer failing."""
+    closed = (each for each in tested.problems if each.run not in (*tested.open_runs, *tested.unresolved))
+    return workload.status != "failed" and any(problem.retest != NOT_YET for problem in closed)
+
+
+def _read_written_off(ledger: SqlLedger) -> set[tuple[str, str]]:
+    """Return the run and the workload of each failure that a write-off closed."""
+    events = ledger.with_key(f"{WRITTEN_OFF}/")
+    return {(event.run, workload) for event in events for workload in WriteOffData.of(event).closed}
 
 
 def _monday(moment: datetime) -> date:
@@ -243,9 +261,9 @@ def _status(report: PeriodReport, *, is_complete: bool) -> Status:
 
 
 def _fault_results(ledger: SqlLedger, views: RunViews, since: datetime) -> Iterator[TestedFault]:
-    """Yield each fault that began at or after ``since``, with its result, oldest first. Skip running faults."""
+    """Yield the workloads' results in the faults that began at or after ``since`` and have a result, oldest first."""
     attempts = [attempt for attempt in ledger.attempts(since) if attempt.at >= since and not attempt.is_restart]
-    failures = defaultdict[str, FailureLog](partial(FailureLog.of, ledger))  # by cluster
+    failures = defaultdict[str, FailureLog](partial(FailureLog, ()))  # by cluster; only retests close these
     for first in range(0, len(attempts), AT_ONCE):
         some = attempts[first : first + AT_ONCE]
         events = ledger.read_runs({attempt.run for attempt in some})
@@ -259,11 +277,36 @@ def _fault_results(ledger: SqlLedger, views: RunViews, since: datetime) -> Itera
                 intent = intents[attempt.run, attempt.target]
                 name = attempt.group or attempt.name or attempt.target
                 about = attempt.run, attempt.at, attempt.kind, name, attempt.cluster
-                tested = TestedFault(*about, view.result, subjects_of(intent)[0], location_in([intent]))
-                if fault.judged:
-                    failures[attempt.cluster].add(fault.judged, workload_results(fault.judged))
-                still_open = () if tested.result.kind == "failed" else failures[attempt.cluster]
-                yield replace(tested, still_open=frozenset(failure.judged.run for failure in still_open))
+                subjects = subjects_of(intent)
+                tested = TestedFault(*about, view.result, subjects[0], location_in([intent]))
+                yield from _by_workload(tested, fault.judged, subjects, failures[attempt.cluster])
+
+
+def _by_workload(
+    tested: TestedFault, judged: AuditEvent | None, subjects: Sequence[Subject], failures: FailureLog
+) -> Iterator[TestedFault]:
+    """Add an outcome to ``failures``, and yield a result for each workload that failed it or had a failure closed.
+
+    The target's workload gets the fault's result, unless only others failed.
+    """
+    results = workload_results(judged) if judged else {}
+    open_before = {(failure.workload, failure.fault) for failure in failures}
+    if judged:
+        failures.add(judged, results)
+    closed = open_before - {(failure.workload, failure.fault) for failure in failures}
+    failed = [name for name, result in results.items() if result.result == "failed"]
+    names = dict.fromkeys((*(failed or [tested.name]), *sorted(workload for workload, _ in closed)))
+
+    for name in names:
+        still_open = frozenset(failure.judged.run for failure in failures if failure.workload == name)
+        own = replace(tested, name=name, still_open=still_open)
+        if name != tested.name:
+            own = replace(own, tested=next((each for each in subjects if each.name == name), Subject(name)))
+        has_own_result = len(failed) > 1 or name != (failed or [tested.name])[0]
+        if judged and has_own_result:
+            result = result_of_kind(kind_for_owner(judged, [name]), explain_for_owner(judged, [name]))
+            own = replace(own, result=replace(result, qualifier=qualifier_for_owner(judged, [name])))
+        yield own
 
 
 def _test_results(ledger: SqlLedger, since: datetime) -> Iterator[TestedFault]:
@@ -309,11 +352,15 @@ def _told(result: Result) -> str:
     return f"{result.label}. {result}"
 
 
-def _workload(name: str, tested: WorkloadTests, today: WorkloadCoverage | None) -> Workload:
+def _workload(
+    name: str, tested: WorkloadTests, today: WorkloadCoverage | None, written_off: Container[tuple[str, str]]
+) -> Workload:
     """Summarise a workload. Its row in the coverage table, if it has one, decides which weaknesses are open."""
     latest = tested.latest
     result = tested.latest.result
+    retired = {run for run in tested.open_runs if (run, latest.name) in written_off}
     in_period = sorted(weakness for found in tested.unresolved.values() for _, weakness in found)
+    in_period += [problem.fault for problem in tested.problems if problem.run in tested.open_runs - retired]
     weaknesses = dict.fromkeys([each.name for each in today.weaknesses] if today else in_period)
     status: Status = "inconclusive" if latest.limit else STATUS_OF_KIND[result.kind]
     remark = latest.limit
@@ -323,6 +370,9 @@ def _workload(name: str, tested: WorkloadTests, today: WorkloadCoverage | None) 
     elif today and latest.report and status == "failed":
         status = STATUS_OF_STATE[today.state]
         remark = " Since then, each weakness has been exempted or closed."
+    elif latest.run in retired:
+        status = "inconclusive"
+        remark = " Since then, the failure has been written off."
     return Workload(
         name=name,
         status=status,
@@ -333,7 +383,7 @@ def _workload(name: str, tested: WorkloadTests, today: WorkloadCoverage | None) 
         faults=tuple(tested.kinds),
         latest=latest.at,
         result=f"{latest.kind}: {_told(result)}{remark}",
-        problems=tuple(tested.problems),
+        problems=tuple(replace(each, retest=RETIRED) if each.run in retired else each for each in tested.problems),
         tested=tested.latest.tested,
         latest_run=latest.run,
     )
@@ -394,22 +444,30 @@ def _follow_ups(open_remedies: Sequence[Cause], came_back: Sequence[Recurrence])
     return " ".join(f"{what}: {count}." for what, count in counts.items() if count)
 
 
-def _advice(
-    workloads: Sequence[Workload], open_remedies: Sequence[Cause], coverage: Coverage | None
+def _advice_for_failures(
+    ledger: SqlLedger, tested: Mapping[str, WorkloadTests], written_off: Container[tuple[str, str]]
 ) -> Iterator[Advice]:
-    """Yield the suggested next steps for the report.
+    """Yield the next command for each open failure, newest first: its analysis, or else its retest."""
+    still_open = {(run, each.latest.name) for each in tested.values() for run in each.open_runs}
+    of_runs = failures_in(ledger.read_runs({run for run, _ in still_open}, Phase.JUDGED), read_analyses(ledger))
+    failures = [failure for key, failure in of_runs.items() if key in still_open and key not in written_off]
+    if len(failures) == 1:
+        yield Advice("See what happened", simian("report {}", failures[0].run))
+    for failure in sorted(failures, key=attrgetter("at"), reverse=True)[:NAMED]:
+        name = f"{failure.name} ({failure.cause})" if failure.cause else failure.name
+        if failure.is_analysed:
+            yield Advice(f"Retest {name} after the fix", retest_command(failure.run, failure.target))
+        else:
+            yield Advice(f"Record why {name} failed", failure.analyse_command)
+    if len(failures) > NAMED:
+        yield Advice(f"See all {len(failures)} failures", simian("status"))
 
-    If any failures have no recorded cause, suggest inspecting and analysing the latest one. If any remedies (planned
-    fixes) are open, show how to mark them as done. A weakness needs no analysis, so point to its fix instead.
-    """
+
+def _advice(open_remedies: Sequence[Cause], coverage: Coverage | None) -> Iterator[Advice]:
+    """Yield the next steps for weaknesses, which need a fix but no analysis, and for open remedies."""
     weak = (row for row in (coverage.failed if coverage else ()) if any(each.advice for each in row.weaknesses))
     if row := next(weak, None):
         yield Advice(f"See how to fix the weaknesses of {row.name}", simian("why {}", row.name))
-    waiting = [each for workload in workloads for each in workload.problems if not (each.causes or each.is_weakness)]
-    if waiting:
-        run = max(waiting, key=lambda problem: problem.at).run
-        yield Advice("See what happened", simian("report {}", run))
-        yield Advice("Then record the cause", to_record_cause(run).command)
     if open_remedies:
         yield Advice("Once a remedy has been implemented, mark it as done", simian("analyse RUN --done NUMBER"))
 

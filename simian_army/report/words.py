@@ -74,17 +74,23 @@ ENDS = {
 
 
 class KeyFigure(Value):
-    """A count that opens a period's report, such as 3 workloads failing. ``tone`` colours it, unless it is 0."""
+    """A count that opens a period's report, such as 3 workloads failing. ``tone`` colours it, unless it is 0.
+
+    ``total`` is the denominator, as in 3 of 8 workloads tested.
+    """
 
     count: int
     noun: str
     state: str
     caption: str
     tone: Status | None = None
+    total: int | None = None
 
     @property
     def label(self) -> str:
         """The words that follow the count."""
+        if self.total is not None:
+            return f"of {counted(self.total, self.noun)} {self.state}"
         return f"{self.noun}{'' if self.count == 1 else 's'} {self.state}".rstrip()
 
 
@@ -187,8 +193,13 @@ def result_parts(probe: MeasuredProbe) -> tuple[str, str]:
 
 def key_figures(report: PeriodReport) -> Iterator[KeyFigure]:
     """Yield the counts that open a period's report."""
-    tests = counted(sum(workload.tests for workload in report.workloads), "test")
-    yield KeyFigure(len(report.workloads), "workload", "tested", f"in {tests}")
+    tests = sum(workload.tests for workload in report.workloads)
+    if report.coverage:
+        totals = report.coverage.totals
+        caption = f"{counted(tests, 'test')} in this period"
+        yield KeyFigure(totals.tested, "workload", "tested", caption, total=totals.opted_in)
+    else:  # only coverage knows which workloads count as tested
+        yield KeyFigure(tests, "test", "", f"of {counted(len(report.workloads), 'workload')}")
     yield KeyFigure(len(report.failing), "workload", "failing", name_list(report.failing), "failed")
     yield KeyFigure(len(report.fixed), "workload", "fixed", name_list(report.fixed), "passed")
     if report.conformity:
@@ -269,7 +280,12 @@ def cause_rows(causes: Iterable[Cause]) -> Iterator[tuple[object, ...]]:
     """Yield each recorded cause's number, text, remedy, owner and state."""
     for cause in causes:
         remedy = (cause.remedy, cause.owner, remedy_state(cause)) if cause.remedy else ("none", "-", "recorded")
-        yield cause.number, f"{short_names(cause.workload)}: {cause.why}" if cause.workload else cause.why, *remedy
+        yield cause.number, cause_text(cause), *remedy
+
+
+def cause_text(cause: Cause) -> str:
+    """Return a recorded cause, after its workload's name unless it is the whole run's."""
+    return f"{short_names(cause.workload)}: {cause.why}" if cause.workload else cause.why
 
 
 def open_remedy_rows(causes: Iterable[Cause]) -> Iterator[tuple[str, ...]]:

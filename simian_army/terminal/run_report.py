@@ -1,0 +1,60 @@
+"""Print the report of a run or a game day for a person at a terminal."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from simian_army.core.times import TimeForm, format_time, zone_name
+from simian_army.report import words
+from simian_army.report.model import Cause, Report, Section
+from simian_army.results.explanation import Explanation
+from simian_army.results.failures import WorkloadFailure
+from simian_army.terminal import output
+from simian_army.terminal.result import LABEL_WIDTH, print_explanation
+
+
+def print_report(report: Report, failures: Sequence[WorkloadFailure]) -> None:
+    """Print the result and the timeline. If the run has several ``failures``, each gets its own explanation."""
+    if len(failures) > 1:
+        for failure in failures:
+            _print_result("failed", failure.explanation)
+    else:
+        _print_result(report.label, report.explanation)
+    for run in report.runs:
+        if len(report.runs) > 1:
+            output.say(run.name, "bold")
+            _print_result(run.label, run.explanation)
+        _print_tables(run)
+
+    output.say(f"{words.about_text(report)}; by {report.by}")
+    for fact, names in words.people_facts(report).items():
+        if names:
+            output.say(f"{fact} {names}")
+    output.say(words.period_text(report.started, report.ended, report.stage))
+    output.say("For every detail, add `--format markdown` or `-o report.html`.")
+
+
+def _print_result(label: str, explanation: Explanation) -> None:
+    word, bracket, qualifier = label.partition("(")
+    output.say(f"{word.upper()}{bracket}{qualifier}  {explanation.headline}", "bold", hang=LABEL_WIDTH)
+    print_explanation(explanation, verbose=True)
+    output.say("")
+
+
+def _print_tables(run: Section) -> None:
+    timeline = [(format_time(at, TimeForm.SECOND, in_table=True), what) for at, what in words.time_line(run)]
+    tables: dict[tuple[str, ...], Sequence[Sequence[object]]] = {
+        (zone_name(), "what happened"): timeline,
+        ("steady state", "result"): [(probe.name, words.result_text(probe)) for probe in run.probes],
+        ("number", "recorded cause"): [(cause.number, _describe(cause)) for cause in run.causes],
+        ("denied", "reason"): [(row.target, f"{row.guard}: {row.reason}") for row in words.unsaid_denials(run)],
+    }
+    for heads, rows in tables.items():
+        if rows:
+            output.table(heads, rows)
+            output.say("")
+
+
+def _describe(cause: Cause) -> str:
+    remedy = f"; remedy: {words.remedy_text(cause)}: {words.remedy_state(cause)}" if cause.remedy else ""
+    return words.cause_text(cause) + remedy
