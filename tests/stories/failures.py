@@ -6,6 +6,7 @@ import re
 import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import timedelta
 from pathlib import Path
 
 from simian_army.app.build import App
@@ -19,17 +20,22 @@ from simian_army.core.payloads.results import OutcomeData
 from simian_army.engine.revert import STUCK_AFTER
 from tests.stories.shop import (
     NOON,
+    OPT_IN,
     Shop,
+    events,
     finish,
     monkey,
     phases,
     result,
     run_monkey,
     skip_time,
+    workload,
 )
+from tools.cluster.waiting import BUSY, until
 from tools.command import Done, run_simian
 
 NO_IMAGE = "The image does not exist."
+NO_COOLDOWN = "cooldown: 0s, max_percent: 50"
 DELETE_WEB = monkey("pods", "pod-delete", select="{labels: app=web}")
 
 
@@ -97,3 +103,32 @@ def run_printed_retest(folder: Path, run: str) -> Done:
     analysed = run_simian("analyse", run, "--cause", "bad image tag", cwd=folder, COLUMNS="500")
     (retest,) = re.findall(r"simian (inject --retest .*)", analysed.stdout.replace("\\\n", ""))
     return run_simian(*shlex.split(retest), cwd=folder, COLUMNS="500")
+
+
+def run_that_fails_two(shop: Shop) -> str:
+    """Fail shop/one and shop/two in one run, and return its ID. Neither recovers until ``repair`` is called."""
+    shop.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "own", "labels": {"pool": "own"}}})
+    for name, owner in (("one", "ann"), ("two", "bob")):
+        deployment = workload("Deployment", name, {OPT_IN: "enabled"}, replicas=2)
+        deployment["metadata"]["labels"] = {"simian-army/owner": owner}
+        deployment["spec"]["template"]["metadata"]["labels"]["pair"] = "yes"
+        deployment["spec"]["template"]["spec"]["nodeSelector"] = {"pool": "own"}
+        shop.create(deployment)
+    shop.configure(monkey("pods", "pod-evict, mode: {fixed: 2}", select="{labels: pair=yes}"), budget=NO_COOLDOWN)
+    shop.change("Node", "own", {"spec": {"unschedulable": True}})
+    shop.clock.off = -timedelta(minutes=10)
+    with shop.app() as app:
+        run = run_monkey(app, "pods").run.id
+        assert shop.server.settle(BUSY)
+        app.fault_holder.tick()
+        skip_time(shop, app, 301)
+        until("both outcomes", lambda: app.fault_holder.tick() or len(events(app, Phase.JUDGED)) == 2, BUSY)
+    shop.clock.off = -timedelta(seconds=shop.clock.passed)
+    return run
+
+
+def repair(shop: Shop) -> None:
+    """Let the workloads of ``run_that_fails_two`` recover."""
+    shop.change("Node", "own", {"spec": {"unschedulable": False}})
+    for name in ("one", "two"):
+        until(name, lambda name=name: shop.get("Deployment", name)["status"].get("readyReplicas") == 2, BUSY)

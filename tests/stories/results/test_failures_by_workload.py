@@ -1,0 +1,170 @@
+"""One run fails two teams' workloads. Each is listed, analysed, retested and reported separately."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+
+import pytest
+
+from simian_army.app.context import open_context, read_config
+from simian_army.core.events import Phase
+from simian_army.core.payloads.faults import EndData
+from simian_army.core.payloads.results import AnalysisData
+from simian_army.monitoring.open_faults import OpenFaultCounts
+from simian_army.results.failures import WorkloadFailure, read_failures
+from tests.stories.failures import repair, run_that_fails_two, simian
+from tests.stories.shop import Json, Shop, events, finish
+from tools.command import run_in_terminal, run_simian
+
+pytestmark = pytest.mark.slow
+
+ONE = "shop/Deployment/one"
+TWO = "shop/Deployment/two"
+
+
+@pytest.fixture
+def run(shop: Shop) -> str:
+    return run_that_fails_two(shop)
+
+
+def failures(shop: Shop) -> dict[str, WorkloadFailure]:
+    with open_context(read_config(shop.config)) as context:
+        found = read_failures(context.ledger, context.clock.now(), "", embedded=False)
+    return {failure.name: failure for failure in found}
+
+
+def period(shop: Shop) -> Json:
+    return json.loads(simian(shop, "report", "--since", "1d", "--format", "json").stdout)
+
+
+def problems(shop: Shop) -> dict[str, Json]:
+    return {workload["name"]: workload["problems"][0] for workload in period(shop)["workloads"]}
+
+
+def newest_row(shop: Shop) -> int:
+    with open_context(read_config(shop.config)) as context:
+        return context.ledger.last_seq()
+
+
+def test_each_failure_has_only_its_own_explanation_and_commands(shop: Shop, run: str) -> None:
+    one = failures(shop)["shop/one"]
+
+    assert one.cause == "no room"
+    assert "shop/two" not in str(one.explanation)
+    assert f"analyse {run} --target shop/one " in one.analyse_command
+    assert f"--retest {run} --target shop/one " in one.retest_command
+    assert "--target shop/two " in simian(shop, "report", run).stdout
+    assert "--target shop/two " in simian(shop, "ready", "shop/two").stdout
+    assert "--target shop/one" not in simian(shop, "ready", "shop/two").stdout
+
+
+def test_analysis_unblocks_only_its_target(shop: Shop, run: str) -> None:
+    repair(shop)
+
+    simian(shop, "analyse", run, "--target", "shop/one", "--cause", "quota")
+
+    assert simian(shop, "ready", "shop/one").returncode == 0
+    assert simian(shop, "ready", "shop/two").returncode == 3
+    assert "simian analyse" not in simian(shop, "why", "shop/one").stdout
+    assert "--target shop/two" in simian(shop, "why", "shop/two").stdout
+    assert {name: each.is_analysed for name, each in failures(shop).items()} == {"shop/one": True, "shop/two": False}
+    assert failures(shop)["shop/one"].is_open
+    assert [cause["why"] for cause in problems(shop)[ONE]["causes"]] == ["quota"]
+    assert problems(shop)[TWO]["causes"] == []
+
+
+def test_only_the_last_analysis_covers_the_run(shop: Shop, run: str) -> None:
+    counts = OpenFaultCounts()
+    phases = []
+    blocked = []
+    for name in ("shop/one", "shop/one", "deployment/two"):
+        analysed = simian(shop, "analyse", run, "--target", name, "--cause", name, "--json")
+        phases.append(json.loads(analysed.stdout)["phase"])
+        with open_context(read_config(shop.config)) as context:
+            counts.correct(context.ledger.attempts(context.clock.now()))
+        blocked.append(counts.stopped_groups())
+
+    assert phases == ["found", "found", "analysed"]
+    assert blocked == [1, 1, 0]
+    assert [cause["why"] for cause in problems(shop)[TWO]["causes"]] == ["deployment/two"]
+    with shop.app() as app:
+        assert AnalysisData.of(events(app, Phase.ANALYSED)[0]).owners == ("bob",)
+
+
+def test_analysis_without_a_target_covers_and_names_all(shop: Shop, run: str) -> None:
+    analysed = simian(shop, "analyse", run, "--cause", "no room")
+
+    assert "shop/one is no longer blocked" in analysed.stdout
+    assert "shop/two is no longer blocked" in analysed.stdout
+    assert all(failure.is_analysed for failure in failures(shop).values())
+
+
+def test_wrong_target_records_nothing(shop: Shop, run: str) -> None:
+    before = newest_row(shop)
+
+    for name in ("shop/web", "", " ", "shop"):
+        refused = simian(shop, "analyse", run, "--target", name, "--cause", "quota")
+        assert refused.returncode == 2
+        assert "shop/one, shop/two" in " ".join(refused.stderr.split())
+    assert simian(shop, "inject", "--retest", run, "--target", "shop/web").returncode == 2
+    assert simian(shop, "inject", "--retest", run, "--target", "").returncode == 2
+    assert simian(shop, "inject", "pod-evict", "--target", "shop/one").returncode == 2
+    assert newest_row(shop) == before
+
+
+def test_printed_retest_closes_only_its_own_failure(shop: Shop, run: str) -> None:
+    repair(shop)
+    simian(shop, "analyse", run, "--target", "shop/two", "--cause", "no room")
+    analysed = run_simian("analyse", run, "--target", "shop/one", "--cause", "no room", cwd=shop.folder, COLUMNS="500")
+    (retest,) = re.findall(r"simian (inject --retest .*)", analysed.stdout)
+
+    retested = run_simian(*shlex.split(retest), cwd=shop.folder)
+
+    assert retested.returncode == 0, retested
+    assert list(failures(shop)) == ["shop/two"]
+    report = period(shop)
+    assert report["fixed"] == [ONE]
+    assert report["failing"] == [TWO]
+    assert [step["text"] for step in report["advice"] if "--retest" in step["command"]] == [
+        "Retest shop/two (no room) after the fix"
+    ]
+
+
+def test_period_report_counts_every_failure_that_one_retest_closed(shop: Shop, run: str) -> None:
+    repair(shop)
+    simian(shop, "analyse", run, "--cause", "no room")
+
+    simian(shop, "inject", "--retest", run)
+
+    assert period(shop)["fixed"] == [ONE, TWO]
+    assert all("passed" in problem["retest"] for problem in problems(shop).values())
+
+
+def test_report_in_a_terminal_is_plain_text(shop: Shop, run: str) -> None:
+    shown = run_in_terminal("report", run, cwd=shop.folder).stdout
+
+    assert shown.count("FAILED") == 2
+    assert "**" not in shown
+    assert " -c " not in shown
+    assert max(map(len, shown.splitlines())) <= 100
+    assert " -c " not in run_simian("report", run, cwd=shop.folder).stdout
+
+
+@pytest.mark.parametrize("closer", ["analyse", "leader"])
+def test_end_that_nobody_watched_has_no_duration(shop: Shop, run: str, closer: str) -> None:
+    repair(shop)
+
+    if closer == "analyse":
+        simian(shop, "analyse", run, "--cause", "no room")
+    with shop.app() as app:
+        if closer == "leader":
+            app.recovery.recover()
+            finish(app)
+        ends = [EndData.of(event) for event in events(app, Phase.CLOSED) if event.target]
+
+    assert [end.recovered for end in ends] == [None, None]
+    report = simian(shop, "report", run).stdout
+    assert "was healthy when checked at" in report
+    assert "recovered at" not in report
