@@ -26,6 +26,7 @@ from simian_army.results.faults import fault_result
 from simian_army.results.game_days import BROKEN, DONE, ended_step_result
 from simian_army.results.model import Result, as_untested, result, sentence
 from simian_army.results.outcomes import outcome_kind
+from simian_army.results.pending_runs import how_to_reject
 from simian_army.results.record import FaultRecord, RunRecord, read_record
 from simian_army.results.running import GameDayStep, Wait, is_incomplete, next_wait
 from simian_army.results.runs import run_result
@@ -85,7 +86,8 @@ class RunView(Value, dict=True):
         if self.result:
             return self.result
         approvals = tuple(Advice(f"Approve the fault on {name}", how) for name, how in self.record.pending.values())
-        explanation = Explanation(f"There is no result yet ({self.activity}).", next=approvals)
+        rejection = (how_to_reject(self.record.run),) if approvals else ()
+        explanation = Explanation(f"There is no result yet ({self.activity}).", next=(*approvals, *rejection))
         if self.wait and self.wait.obstacle:
             explanation = explanation.with_notes(self.wait.obstacle)
         return Result(self.verdict.kind, explanation, self.verdict.exit_code, stage=self.stage.value)

@@ -18,7 +18,7 @@ from simian_army.core.older_names import with_older_fields
 from simian_army.core.payloads.base import AnyData, EventData
 from simian_army.core.payloads.faults import EndData, PendingData
 from simian_army.core.payloads.findings import ChangeData, FindingData
-from simian_army.core.payloads.fleet import ComparisonData
+from simian_army.core.payloads.fleet import ComparisonData, author_of
 from simian_army.core.payloads.results import AnalysisData, CaseRow, OutcomeData
 from simian_army.core.payloads.runs import AnnouncedWorkloadRow, AnnouncementData
 from simian_army.core.printed_commands import config_option, with_plugin
@@ -187,7 +187,8 @@ def _headline(event: AuditEvent) -> str:
         case Phase.STUCK:
             return f"{fault} on {target} could not be reverted"
         case Phase.HALTED | Phase.RESUMED:
-            return f"{data.scope or 'the fleet'} was {event.phase} by {_author(event)}"
+            author = author_of(event)
+            return f"{data.scope or 'the fleet'} was {event.phase}{f' by {author}' if author else ''}"
         case Phase.ANALYSED | Phase.APPROVED:
             workload = AnalysisData.of(event).workload
             subject = f"the failure of {workload} in run" if workload else "run"
