@@ -10,6 +10,7 @@ from typing import Literal, TypeAlias
 from simian_army.core.cloud_problems import CloudProblems
 from simian_army.core.delay_times import DelayTimes
 from simian_army.core.kubernetes.pod_problems import WorkloadProblems
+from simian_army.core.kubernetes.pods import ContainerExit
 from simian_army.core.packets import PacketEvidence
 from simian_army.core.pass_criteria import UNDECLARED, PassCriteria, Sign
 from simian_army.core.probe_limits import ProbeLimits
@@ -133,6 +134,7 @@ class WorkloadEvidence(Value, omit_defaults=True):
     - ``has_shrunk``: a pod that the fault removed got no ready replacement, because the workload needed none.
     - ``unexplained_restart``: describes the restarts, and the gaps in the watch, that may have been or hidden a crash.
     - ``was_restarting``: pods were unready at the end, but only because of containers that restarted before the fault.
+    - ``excused_exits``: the exits that did not count as crashes, but that the fault may have caused.
     - ``dependency_releases``: the releases of its direct dependencies, which are sought only if requests failed.
     """
 
@@ -159,6 +161,7 @@ class WorkloadEvidence(Value, omit_defaults=True):
     lowest_ready: int | None = None
     dependency_releases: tuple[DependencyRelease, ...] = ()
     was_restarting: bool = False
+    excused_exits: tuple[ContainerExit, ...] = ()
 
 
 class ProbeEvidence(Value, omit_defaults=True):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Literal, TypeAlias
 
+from simian_army.core.kubernetes.pods import ContainerExit
 from simian_army.core.pass_criteria import Sign
 from simian_army.core.probe_limits import RequiredLimits
 from simian_army.core.values import Value
@@ -23,6 +24,7 @@ class EarlierFailure(Value, omit_defaults=True):
     - ``had_unnamed_probe``: the steady state was violated, but the ledger does not name the probe.
     - ``triggers``: the pod events without which the workload might not have met the fault.
     - ``members``: the StatefulSet pods whose loss must still pass.
+    - ``crashes``: the exits that failed the workload.
     """
 
     fault: str
@@ -41,6 +43,7 @@ class EarlierFailure(Value, omit_defaults=True):
     limits: tuple[RequiredLimits, ...] = ()
     timeout: float | None = None
     tolerance: float | None = None
+    crashes: tuple[ContainerExit, ...] = ()
 
 
 class RetestEvidence(Value, omit_defaults=True):

@@ -15,7 +15,7 @@ from simian_army.core.errors import UsageError
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.fault_evidence import WorkloadResult
 from simian_army.core.grouping import group_by
-from simian_army.core.kubernetes.pods import PodReport
+from simian_army.core.kubernetes.pods import ContainerExit, PodReport, exits_of
 from simian_army.core.pass_criteria import Sign
 from simian_army.core.payloads.findings import WriteOffData
 from simian_army.core.payloads.game_days import DayStartData
@@ -110,14 +110,19 @@ class OpenFailure(Value):
         return not data.results and self.workload in data.group_seconds and self.workload not in data.unrecovered
 
     @property
+    def crashes(self) -> tuple[ContainerExit, ...]:
+        """The exits of containers that failed the workload."""
+        events = (OutcomeData.of(self.judged).pods or PodReport()).events
+        return exits_of(event for event in events if event.fails and event.group == self.workload)
+
+    @property
     def had_pod_failure(self) -> bool:
         """True if the workload's pods crashed, or did not survive a restart while no requests were measured."""
         data = OutcomeData.of(self.judged)
-        has_crashed = any(event.fails and event.group == self.workload for event in (data.pods or PodReport()).events)
         workloads = data.evidence.workloads if data.evidence else ()
-        has_crashed = has_crashed or any(each.crashed and each.name == self.workload for each in workloads)  # tasks
+        has_crashed = any(each.crashed and each.name == self.workload for each in workloads)  # also an ECS task
         is_unmeasured = any(exposure.name == self.workload and not exposure.measured for exposure in data.exposures)
-        return has_crashed or (data.coded_detail.code is Code.RESTART_HARM and is_unmeasured)
+        return has_crashed or bool(self.crashes) or (data.coded_detail.code is Code.RESTART_HARM and is_unmeasured)
 
 
 class FailureLog(Struct):
@@ -335,6 +340,7 @@ def _read_requirements(ledger: Ledger, failure: OpenFailure) -> EarlierFailure:
         failure.judged.run,
         failure.workload,
         had_pod_failure=failure.had_pod_failure,
+        crashes=failure.crashes,
         members=tuple(sorted(failure.members)),
     )
     data = OutcomeData.of(failure.judged)

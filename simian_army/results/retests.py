@@ -72,7 +72,7 @@ def describe_shortfall(retest: FaultExperiment, failed: FaultExperiment) -> str:
     return ", and ".join(shortfalls)
 
 
-def judge_retest(  # noqa: PLR0911 - an ordered list of cases
+def judge_retest(  # noqa: C901, PLR0911 - an ordered list of cases
     failure: EarlierFailure, evidence: FaultEvidence, workload: WorkloadEvidence, felt_by: Container[str]
 ) -> Retest:
     """Return whether a fault closes a workload's failure, provided that the workload passes.
@@ -90,6 +90,8 @@ def judge_retest(  # noqa: PLR0911 - an ordered list of cases
         )
     if counter := _find_lossy_counter(failure, evidence):
         return Retest(*about, "not passed", f"the {counter} still showed unusual errors")
+    if container := _find_repeated_crash(failure, workload):
+        return Retest(*about, "not passed", f"container {container} crashed then, and exited again")
     if gap := _describe_gap(failure, evidence, workload):
         return Retest(*about, "not measured", gap)
     if workload.name not in felt_by and (miss := _describe_miss(failure, evidence, workload, felt_by)):
@@ -157,6 +159,15 @@ def _find_lossy_counter(failure: EarlierFailure, evidence: FaultEvidence) -> str
     """Return a counter that failed then, and now has unusual errors beyond an allowance or a tolerance."""
     lossy = [counter_name(each) for each in lossy_services(evidence) if each not in covered_services(evidence)]
     return next((name for name in lossy if name in failure.counters and name in failure.strict_counters), "")
+
+
+def _find_repeated_crash(failure: EarlierFailure, workload: WorkloadEvidence) -> str:
+    """Return a container that crashed then, and has an excused exit now. Exit code 0 repeats only exit code 0."""
+    for crash in failure.crashes:
+        exits = [each for each in workload.excused_exits if each.container == crash.container]
+        if any(crash.is_clean or not each.is_clean for each in exits):
+            return crash.container
+    return ""
 
 
 def _describe_gap(failure: EarlierFailure, evidence: FaultEvidence, workload: WorkloadEvidence) -> str:

@@ -46,6 +46,7 @@ def pod(container=None, *, sidecar=None, ready=True, since=-3600, created=-3600,
     transition = {"lastTransitionTime": time(since).isoformat()}
     status = {
         "phase": fields.get("phase", "Running"),
+        "reason": fields.get("reason"),
         "conditions": [
             {"type": "Ready", "status": str(ready), "reason": fields.get("why"), **transition},
             *fields.get("conditions", ()),
@@ -64,7 +65,14 @@ def pod(container=None, *, sidecar=None, ready=True, since=-3600, created=-3600,
     name = fields.get("name", "web-1")
     target = Target("kubernetes", "pod", name, name, "shop", WEB, time(created), {})
     metadata = {"deletionTimestamp": fields.get("deleted"), "generation": fields.get("generation")}
+    metadata["deletionGracePeriodSeconds"] = 30
     return pod_state(target, STATE_FIELDS.decode(json.dumps({"metadata": metadata, "spec": spec, "status": status})))
+
+
+def running_since(started, count, ran, name="web-1", **end):
+    """Return a pod whose container has exited ``count`` times, most recently after a run of ``ran`` seconds."""
+    state = {"state": {"running": {"startedAt": time(started).isoformat()}}}
+    return pod(restarted(count, started=started - ran, finished=started, **end) | state, name=name)
 
 
 def size(memory, policy="RestartContainer"):
@@ -109,6 +117,9 @@ CRASHES = {
     "native sidecar": (pod(), pod(sidecar=restarted())),
     "unready first": (pod(), pod(ready=False), pod(restarted())),
     "old restart": (pod(restarted(started=-9000, finished=-3600)), pod(restarted(2))),
+    "start-up crashes last week": (running_since(-600_000, 3, ran=2), pod(restarted(4, started=-600_000))),
+    "much sooner than usual": (running_since(-700, 9, ran=3000), pod(restarted(10, started=-700))),
+    "once a day": (running_since(-86_400, 9, ran=86_400), pod(restarted(10, started=-86_400))),
     "clearly after the injection": (pod(restarted(finished=5), ready=False, since=5),),
     "unstable neighbour": (pod(sidecar=restarted(finished=-60)), pod(restarted(), sidecar=restarted(finished=-60))),
     "resize without a restart": (
@@ -125,11 +136,15 @@ CRASHES = {
 }
 
 EXCUSED = {
-    "recent restart": (Excuse.UNSTABLE, pod(restarted(finished=-60)), pod(restarted(2))),
-    "crash loop": (Excuse.UNSTABLE, pod(restarted(5, started=-20), ready=False, since=0)),
+    "recent restart": (Excuse.UNCLEAR, pod(restarted(finished=-60)), pod(restarted(2))),
+    "every 20 minutes": (Excuse.UNSTABLE, running_since(-1190, 150, ran=1200), pod(restarted(151, started=-1190))),
+    "crash loop": (Excuse.UNSTABLE, running_since(-40, 5, ran=2), pod(restarted(6, started=-40))),
+    "cannot start": (Excuse.UNSTABLE, running_since(-40, 5, ran=2), pod(restarted(6, started=-INJECTED.timestamp()))),
+    "pattern hidden by a new exit": (Excuse.UNCLEAR, pod(restarted(5, started=-20), ready=False, since=0)),
+    "down after an exit": (Excuse.UNCLEAR, pod(restarted(finished=-20), ready=False, since=-20), pod(restarted(2))),
     "unready": (Excuse.UNSTABLE, pod(ready=False, since=-30), pod(restarted())),
     "starting": (Excuse.UNSTABLE, pod(ready=False, since=0, created=-5), pod(restarted())),
-    "replacement that stays ready": (Excuse.UNSTABLE, None, pod(), pod(restarted())),
+    "replacement that has not served": (Excuse.UNSTABLE, None, pod(ready=False), pod(restarted(), ready=False)),
     "job": (Excuse.BATCH, pod(policy="OnFailure"), pod(restarted(), policy="OnFailure")),
     "clean exit": (Excuse.NO_ERROR, pod(), pod(restarted(**CLEAN))),
     "reboot": (Excuse.NO_ERROR, pod(), pod(restarted(exit_code=255, reason="Unknown"))),
@@ -208,10 +223,69 @@ def test_exit_that_a_merged_update_hides_is_unclear():
     assert excuses(pod(), pod(restarted(2, **ERROR), image="web:2")) == [Excuse.UNCLEAR, Excuse.NO_ERROR]
 
 
-def test_replacement_that_does_not_stay_ready_is_unclear():
-    crashes_again = pod({"restartCount": 1, "state": ended()}, ready=False)
+def test_replacement_that_crashes_twice_after_it_has_served_fails():
+    assert excuses(None, pod(), pod(restarted()), pod(restarted(2))) == [None, None]
 
-    assert excuses(None, pod(), pod(restarted()), crashes_again) == [Excuse.UNSTABLE, Excuse.UNCLEAR]
+
+@pytest.mark.parametrize(("seconds", "is_doubtful"), [(16, True), (17, False)])
+def test_replacement_must_outlive_its_crashed_run(seconds, is_doubtful):
+    workload = watch([], pod(), pod(restarted(started=-7)))
+
+    assert bool(judge(workload, now=CLOCK.now() + timedelta(seconds=seconds)).doubts) is is_doubtful
+
+
+def test_deleted_replacement_need_not_stay_up():
+    assert not judge(watch([], pod(), pod(restarted()), pod(restarted(), deleted="now"))).doubts
+
+
+def test_second_crash_after_a_recent_restart_fails():
+    assert excuses(pod(restarted(finished=-60)), pod(restarted(2)), pod(restarted(3, started=-2))) == [None, None]
+
+
+@pytest.mark.parametrize(("age", "excuse"), [(3600, None), (900, Excuse.UNCLEAR)])
+def test_second_clean_exit_fails_only_a_long_running_container(age, excuse):
+    exits = [pod(restarted(started=-age, **CLEAN)), pod(restarted(2, started=-2, **CLEAN))]
+
+    assert excuses(pod(), *exits) == [excuse, excuse]
+
+
+@pytest.mark.parametrize(
+    ("siblings_age", "end", "excuse"),
+    [(10, CLEAN, Excuse.UNSTABLE), (10, ERROR, None), (600_000, CLEAN, Excuse.UNCLEAR)],
+    ids=["worker", "errors", "start-up crashes last week"],
+)
+def test_new_pod_inherits_a_pattern_only_for_clean_exits(siblings_age, end, excuse):
+    sibling = running_since(-siblings_age, 40, ran=30, name="web-2", **CLEAN)
+    exits = [pod(restarted(count, started=-30, **end)) for count in (1, 2)]
+
+    assert [event.excuse for event in judge(watch([sibling], pod(), *exits)).restarts] == [excuse]
+
+
+def test_survivor_that_its_kubelet_evicts_is_named():
+    evicted = pod({"state": ended(reason="Error")}, phase="Failed", reason="Evicted")
+
+    (doubt,) = judge(watch([pod()], evicted)).doubts
+
+    assert "shop/web-1" in doubt
+
+
+@pytest.mark.parametrize(
+    "fields", [{"phase": "Failed", "reason": "Evicted"}, {"deleted": time(10).isoformat()}], ids=["failed", "deleted"]
+)
+def test_pod_that_had_left_is_ignored(fields):
+    dead = pod(restarted(finished=-3), ready=False, name="web-2", **fields)
+
+    verdict = judge(watch([pod(), dead], pod(restarted())), affected=())
+
+    assert [(event.pod, event.fails) for event in verdict.restarts] == [("shop/web-1", True)]
+    assert not verdict.doubts
+
+
+@pytest.mark.parametrize(
+    ("created", "listed", "is_new"), [(-2, {WEB}, True), (-2, (), False), (0, (), True), (-3600, {WEB}, False)]
+)
+def test_guards_list_outranks_the_api_servers_clock(created, listed, is_new):
+    assert Injection(INJECTED, listed=listed).precedes(history(pod(created=created))) is is_new
 
 
 @pytest.mark.parametrize(
@@ -244,8 +318,8 @@ def test_pod_that_vanishes_during_a_gap_is_doubtful_unless_the_fault_removed_it(
 def test_pod_that_turns_ready_after_its_deletion_is_no_replacement():
     starting = pod(ready=False)
 
-    assert watch([], starting, pod()).pods["web-1"].arrival(INJECTED)
-    assert not watch([], starting, pod(ready=False, deleted="now"), pod(deleted="now")).pods["web-1"].arrival(INJECTED)
+    assert watch([], starting, pod()).pods["web-1"].arrival()
+    assert not watch([], starting, pod(ready=False, deleted="now"), pod(deleted="now")).pods["web-1"].arrival()
 
 
 def test_back_off_counts_once():

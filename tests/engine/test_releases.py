@@ -10,6 +10,7 @@ from simian_army.core.kubernetes.pods import PodState
 from simian_army.core.model import Target
 from simian_army.core.values import replace
 from simian_army.engine.evidence.other_changes import IN_FLIGHT, find_release
+from simian_army.engine.evidence.pod_exits import Injection
 from simian_army.engine.evidence.pod_history import WorkloadHistory
 
 INJECTED = datetime(2026, 11, 23, 12, tzinfo=UTC)
@@ -41,7 +42,7 @@ def release_start(changes, *, now=100, ours=(), is_changed_by_us=False, template
         if second <= now:
             history.update(state)
     second = now
-    release = find_release(history, INJECTED, (), ours, is_changed_by_us=is_changed_by_us)
+    release = find_release(history, Injection(INJECTED), (), ours, is_changed_by_us=is_changed_by_us)
     return release and release.started_at - INJECTED.timestamp() + IN_FLIGHT.seconds
 
 

@@ -6,6 +6,7 @@ import pytest
 
 from simian_army.core.fault_evidence import ProbeEvidence
 from simian_army.core.fault_options import FaultOptions
+from simian_army.core.kubernetes.pods import ContainerExit
 from simian_army.core.model import Fault, Target
 from simian_army.core.pass_criteria import PassCriteria
 from simian_army.core.retests import EarlierFailure, RetestEvidence
@@ -149,3 +150,19 @@ def test_owners_current_limits_apply_and_a_raise_is_named(then, now, raised):
     (note,) = retest_notes(results, with_reasons=False)
     assert [retest.state for retest in results[WEB].retests] == ["closed"]
     assert (f"{raised} was raised" in note) is bool(raised)
+
+
+@pytest.mark.parametrize(
+    ("then", "now", "state"),
+    [
+        (ContainerExit("app"), ContainerExit("app"), "not passed"),
+        (ContainerExit("app", is_clean=True), ContainerExit("app", is_clean=True), "not passed"),
+        (ContainerExit("app"), ContainerExit("app", is_clean=True), "closed"),
+        (ContainerExit("app"), ContainerExit("proxy"), "closed"),
+    ],
+)
+def test_excused_crash_of_the_same_container_keeps_the_failure_open(then, now, state):
+    workloads = workload(), workload(CART, "caller", excused_exits=(now,))
+    failure = {"had_pod_failure": True, "crashes": (then,)}
+
+    assert retest(CART, *workloads, failure=failure, watched=(CART,), probes=())[1] == state

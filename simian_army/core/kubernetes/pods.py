@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from concurrent.futures import Future
 from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Protocol
@@ -52,11 +53,12 @@ class PodState(Value):
 
     - ``ready_changed``: when it last became ready or unready.
     - ``is_leaving``: it is being deleted, or its node has stopped it. ``has_ended``: none of its containers will run
-      again.
+      again. ``left`` is when it began to leave, by the cluster's clocks.
     - ``is_batch``: its containers are expected to exit, as in a Job.
     - ``is_edited``: its spec has changed since its creation. Kubernetes reports this from version 1.33 on.
     - ``containers``: the state of each container by name, including native sidecars and failing init containers.
-    - ``is_evicted``: it was evicted or preempted, rather than deleted by its controller.
+    - ``is_evicted``: it was evicted or preempted, rather than deleted by its controller. ``is_evicted_by_kubelet``: its
+      node was short of a resource, or the pod exceeded a storage limit.
     - ``unschedulable``: the scheduler's reason, if it finds no node. ``is_pinned``: see ``UnschedulablePod``.
     - ``unready``: the containers that are not ready, including init containers.
     - ``unmet_gates``: its readiness gates that are not true.
@@ -80,6 +82,8 @@ class PodState(Value):
     finalizers: tuple[str, ...] = ()
     images: tuple[str, ...] = ()
     liveness_probed: tuple[str, ...] = ()
+    left: datetime | None = None
+    is_evicted_by_kubelet: bool = False
 
     @property
     def has_stopped_container(self) -> bool:
@@ -143,6 +147,13 @@ class PodEvent(Value, omit_defaults=True):
     def fails(self) -> bool:
         """True if this event fails the run."""
         return self.change is PodChange.CRASHED and self.excuse is None
+
+
+class ContainerExit(Value):
+    """A kind of exit that a retest looks for again. ``is_clean`` is True if the exit code was 0."""
+
+    container: str
+    is_clean: bool = False
 
 
 class PodReport(Value, omit_defaults=True):
@@ -215,6 +226,12 @@ class PodSource(Protocol):
         ``among`` lists all workloads that the caller is about to follow, so that they can share requests.
         """
 
+    def start_lists(self, groups: Collection[str]) -> Mapping[str, Future[None]]:
+        """Start listing these followed workloads' pods again, and return immediately with a future for each.
+
+        The listeners receive whatever their watch has missed. A workload whose updates have stopped gets no future.
+        """
+
     def callers(self, targets: Sequence[Target]) -> Callers:
         """Return the workloads that refer to a target Service, or to a Service in front of a target pod."""
 
@@ -248,6 +265,11 @@ class PodSource(Protocol):
 def pod_group(pod: Target) -> str:
     """Return the name of a pod's workload, such as ``shop/Deployment/web``, or ``shop/Pod/NAME`` for a bare pod."""
     return pod.group or f"{pod.scope}/Pod/{pod.name}"
+
+
+def exits_of(events: Iterable[PodEvent]) -> tuple[ContainerExit, ...]:
+    """Return the kinds of exit among these crashes, without duplicates."""
+    return tuple(dict.fromkeys(ContainerExit(event.container, event.exit_code == 0) for event in events))
 
 
 def template_of(labels: Mapping[str, str]) -> str:

@@ -77,7 +77,9 @@ class Collectors:
         )
 
     def _are_groups_judged(self, run: str) -> bool:
-        return not self.group_recovery.unjudged(run)
+        # A replacement may also crash while only the measurements are awaited.
+        is_settling = any(self.pods.is_settling(key) for key in self.measurements.kept() if key[0] == run)
+        return not (is_settling or self.group_recovery.unjudged(run))
 
     def _note_failure(self, key: tuple[str, str], workload: str) -> None:
         run_id, _ = key

@@ -95,7 +95,7 @@ def find_problems(
         if pod.is_terminating
     ]
     newest = max((pod.latest.target.created or pod.created for pod in pods), default=None)
-    has_no_new_pod = bool(history.ready) and not history.gaps and not any(map(injection.precedes, pods))
+    has_no_new_pod = bool(history.ready) and not history.gaps and not injection.new_pods(history)
     return WorkloadProblems((*problems[:MAX_PODS], *terminating[:1]), newest_pod=newest, has_no_new_pod=has_no_new_pod)
 
 

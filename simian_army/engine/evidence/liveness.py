@@ -44,5 +44,5 @@ def read_liveness_kills(
                 pod.restarts[index] = replace(
                     restart, is_explained=True, is_liveness_kill=restart.is_liveness_kill or is_kill
                 )
-                if is_kill and not restart.is_liveness_kill:
+                if pod.restarts[index] != restart:
                     history.restarts += 1  # so that the faults are checked for crashes again

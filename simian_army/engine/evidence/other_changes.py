@@ -27,13 +27,13 @@ SEARCH_SECONDS = 10.0
 
 def find_release(
     history: WorkloadHistory,
-    since: datetime,
+    injection: Injection,
     checked: Iterable[Target],
     removed_by_us: Container[str],
     *,
     is_changed_by_us: bool,
 ) -> Release | None:
-    """Return the rollout of a pod template that no pod had before ``since``, if there was one.
+    """Return the rollout of a pod template that no pod had before the injection, if there was one.
 
     A release begins when it first starts a new pod or removes an old one. StatefulSets, DaemonSets and the ``Recreate``
     strategy remove pods first, and create the new ones only once those are gone.
@@ -42,14 +42,15 @@ def find_release(
     ``removed_by_us`` has pods' UIDs. If we restarted the workload, or changed its ConfigMap or Secret, new templates
     are expected, and only a new image is a release.
     """
-    pods = history.pods.values()
-    earlier = [pod for pod in pods if pod.created < since]
+    by_uid = injection.pods_of(history)
+    pods = by_uid.values()
+    earlier = [pod for pod in pods if not injection.precedes(pod)]
     templates = {_template(pod) for pod in (*checked, *(pod.first.target for pod in earlier))}
     if not any(templates):
         return None
 
     released = [pod for pod in pods if _template(pod.first.target) not in (*templates, "")]
-    removed = [pod for uid, pod in history.pods.items() if uid not in removed_by_us and _was_deleted(pod, since)]
+    removed = [pod for uid, pod in by_uid.items() if uid not in removed_by_us and _was_deleted(pod)]
     if is_changed_by_us:
         images = {image for pod in earlier for image in pod.first.images}
         with_new_image = [pod for pod in released if images and not images.issuperset(pod.first.images)]
@@ -105,7 +106,7 @@ def lacks_replacement(history: WorkloadHistory, removed: Sequence[PodHistory], i
     """Return True if fewer new pods have served than a fault removed."""
     arrived = 0
     for uid, pod in history.pods.items():
-        # If the cluster's clock is behind, a replacement in the first listing seems older than the fault.
+        # Without the guards' list, a replacement seems older than the fault if the cluster's clock is behind.
         has_just_started = pod.is_serving and not pod.first.is_ready and uid not in injection.checked
         arrived += has_just_started or (injection.precedes(pod) and pod.has_served)
     return arrived < len(removed)
@@ -117,9 +118,9 @@ def is_complete(history: WorkloadHistory, health: Health | None) -> bool:
     return health is not None and health.whole is not None and serving >= health.ready
 
 
-def _was_deleted(pod: PodHistory, since: datetime) -> bool:
-    """Return True if a pod that had been serving was deleted since then. Rollouts do not evict."""
-    has_left = pod.leaving is not None and pod.leaving >= since and not pod.first.is_leaving
+def _was_deleted(pod: PodHistory) -> bool:
+    """Return True if a pod that had been serving was seen to be deleted. Rollouts do not evict."""
+    has_left = pod.leaving is not None and not pod.first.is_leaving
     return has_left and not pod.latest.is_evicted and any(is_ready for _, is_ready in pod.readiness)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 
 from msgspec import Struct, field
@@ -40,6 +40,7 @@ class Restart(Value):
     - ``is_updated``: its image or size had changed since it started, in a way that requires a restart.
     - ``is_still_outdated``: it was already running again, apparently with the old image or size.
     - ``is_explained``: the pod's Events were read afterwards.
+    - ``had_served``: the pod had been seen ready.
     """
 
     at: datetime
@@ -51,6 +52,7 @@ class Restart(Value):
     is_still_outdated: bool = False
     is_liveness_kill: bool = False
     is_explained: bool = False
+    had_served: bool = False
 
     @property
     def is_killed(self) -> bool:
@@ -140,12 +142,9 @@ class PodHistory(Struct):
         seconds = round((end.at - self.leaving).total_seconds(), 1)
         return [self.event(PodChange.EVICTED, self.leaving), replace(end, seconds=seconds)]
 
-    def arrival(self, since: datetime) -> list[PodEvent]:
-        """Return a ``REPLACEMENT_READY`` event for the moment when a new pod first became ready.
-
-        The list is empty if the pod was created before ``since``, or has never served.
-        """
-        if self.created < since or not self.has_served:
+    def arrival(self) -> list[PodEvent]:
+        """Return a ``REPLACEMENT_READY`` event for the moment when a new pod first became ready, if it has served."""
+        if not self.has_served:
             return []
         for at, is_ready in self.readiness:
             if is_ready:
@@ -196,6 +195,11 @@ class WorkloadHistory(Struct):
     is_interrupted: bool = False
     _serving: set[str] = field(default_factory=set)
     _ready_since: list[datetime] = field(default_factory=list)  # when each pod in the first listing became ready
+
+    @property
+    def is_forbidden(self) -> bool:
+        """True if the pods were never listed, and no wait can help, as when the permission is missing."""
+        return bool(self.gaps) and not (self.ready or self.is_interrupted)
 
     def replace(self, pods: Sequence[PodState]) -> None:
         """Update the history from a complete list of the workload's pods, treating unlisted pods as deleted."""
@@ -249,14 +253,10 @@ class WorkloadHistory(Struct):
             counts[0] -= became_ready_unseen
         return min(counts, default=None)
 
-    def was_replaced_unseen(self, since: datetime) -> bool:
-        """Return True if a pod seems to have been replaced after ``since``, but before the watch began.
-
-        A replacement is assumed if the first listing showed only ready pods, and at least one of them was created at or
-        after ``since``. Terminating pods are ignored.
-        """
+    def was_replaced_unseen(self, is_new: Callable[[PodHistory], bool]) -> bool:
+        """Return True if the first listing showed a replacement, and only ready pods apart from terminating ones."""
         listed = [pod for pod in self.pods.values() if pod.seen <= self.ready[0][0] and not pod.first.is_leaving]
-        return all(pod.first.is_ready for pod in listed) and any(pod.created >= since for pod in listed)
+        return all(pod.first.is_ready for pod in listed) and any(map(is_new, listed))
 
     def _count(self) -> None:
         if not self.ready or self.ready[-1][1] != len(self._serving):
@@ -310,7 +310,9 @@ def _new_restarts(history: PodHistory, pod: PodState, now: datetime) -> list[Res
         is_updated = container.revision != history.revisions.get(name, container.revision)
         for number, ended in _exits(pod, container, known.ends):
             restart = Restart(now, name, ended, number, is_updated=is_updated and ended is not None)
-            restarts.append(replace(restart, is_still_outdated=_runs_outdated(container)))
+            restarts.append(
+                replace(restart, is_still_outdated=_runs_outdated(container), had_served=history.has_served)
+            )
     return restarts
 
 

@@ -1,25 +1,33 @@
 """Decide which of a workload's restarts count as crashes. Runs and game days have no other rules for pods.
 
-The first rule in ``RULES`` that matches an exit decides, and an exit that matches none is a crash. A caller's crashes
-must also get past ``_caller_excuse``. Nothing here reads a clock or the cluster.
+The first rule in ``RULES`` that matches an exit decides, and an exit that matches none is a crash. Some rules tolerate
+only one exit of a container. A caller's crashes must also get past ``_caller_excuse``. Nothing here reads a clock or
+the cluster.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Container, Sequence
+from collections import Counter
+from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 
 from simian_army.core.fault_evidence import Recovery, WorkloadEvidence
 from simian_army.core.kubernetes.pods import Excuse, PodChange, PodEvent
 from simian_army.core.model import Health, Target
 from simian_army.core.values import Value, replace
-from simian_army.engine.evidence.pod_exits import Exit, Injection, find_exits, left_unseen
+from simian_army.engine.evidence.pod_exits import Exit, Injection, find_exits, left_unseen, run_length
 from simian_army.engine.evidence.pod_history import PodHistory, WorkloadHistory
 from simian_army.engine.evidence.pod_signs import Period, crash_after_start
 from simian_army.results.pods import describe_crash
 
 JUST_RECOVERED = timedelta(seconds=30)
 """A pod that turned ready this recently may be why a recovery was late. Health checks are up to 10 s apart."""
+
+LONG_RUN = timedelta(hours=1)
+"""A container that has run for this long is a server, and not a worker that exits with 0 by design."""
+
+OUTLIVE_BY = timedelta(seconds=10)
+"""How much longer than its crashed run a new pod's container must stay up."""
 
 
 class Stop(Value):
@@ -45,6 +53,7 @@ class Circumstances(Value):
     - ``affected``: the fault's own workloads. Any other workload is a caller.
     - ``hit_by_own_run``: the workloads that the run's other faults have affected.
     - ``sensitive_at_start``: the workloads whose containers meet the fault when they start during its ``period``.
+    - ``unlisted``: the workloads whose pods could not be listed once more before the verdict.
     """
 
     injection: Injection
@@ -56,13 +65,20 @@ class Circumstances(Value):
     hit_by_own_run: Container[str] = ()
     sensitive_at_start: Container[str] = ()
     has_opted_in: Callable[[Target], bool] = lambda _pod: True
+    unlisted: Container[str] = ()
 
 
 class Ruling(Value):
-    """A rule's result. ``doubt`` explains an exit that is neither a crash nor harmless."""
+    """A rule's result. ``doubt`` explains an exit that is neither a crash nor harmless.
+
+    If two of a container's exits have an ``if_repeated`` ruling, it applies to both instead. An exit that
+    ``is_unrelated`` cannot be the crash that failed an earlier run, so it does not keep that failure open.
+    """
 
     excuse: Excuse | None
     doubt: str = ""
+    if_repeated: Ruling | None = None
+    is_unrelated: bool = False
 
 
 class PodVerdict(Value):
@@ -71,11 +87,13 @@ class PodVerdict(Value):
     - ``restarts``: an event for each container that has exited, and for each of its excuses.
     - ``doubts``: describes what may have been a crash.
     - ``was_restarting``: only containers that were restarting before the fault keep pods unready, or just did.
+    - ``excused``: the ``restarts`` that fail nothing, although the fault may have caused them.
     """
 
     restarts: Sequence[PodEvent] = ()
     doubts: Sequence[str] = ()
     was_restarting: bool = False
+    excused: Sequence[PodEvent] = ()
 
 
 CRASH = Ruling(None)
@@ -83,17 +101,20 @@ CRASH = Ruling(None)
 
 def judge_pods(group: str, history: WorkloadHistory, fault: Circumstances) -> PodVerdict:
     """Return the verdict on the pods of a workload that a fault affects, or that calls one."""
-    if history.is_interrupted and not history.ready:
+    if _is_interrupted(group, history, fault) and not history.ready:
         return PodVerdict(doubts=[_describe_interruption(group)])
 
-    rulings = {uid: _judge_exits(pod, fault) for uid, pod in history.restarted.items()}
+    pods = fault.injection.pods_of(history)
+    rulings = {uid: _judge_exits(pod, fault, pods.values()) for uid, pod in history.restarted.items() if uid in pods}
     crashed = {uid for uid, own in rulings.items() if any(ruling is CRASH for _, ruling in own)}
-    unseen = _find_unseen(group, history, fault)
+    is_interrupted = _is_interrupted(group, history, fault)
+    unseen = {uid: doubt for uid, pod in pods.items() if (doubt := _doubt(pod, fault, is_interrupted=is_interrupted))}
     doubtful = {*unseen, *(uid for uid, own in rulings.items() if any(ruling.doubt for _, ruling in own))}
 
-    crash_excuse = _caller_excuse(group, history, crashed, fault)
-    doubt_excuse = _caller_excuse(group, history, crashed | doubtful, fault)
+    crash_excuse = _caller_excuse(group, pods, crashed, fault)
+    doubt_excuse = _caller_excuse(group, pods, crashed | doubtful, fault)
     restarts = list[PodEvent]()
+    excused = list[PodEvent]()
     doubts = [] if doubt_excuse else list(unseen.values())
     for uid, own in rulings.items():
         events = list[PodEvent]()
@@ -102,14 +123,31 @@ def judge_pods(group: str, history: WorkloadHistory, fault: Circumstances) -> Po
             events.append(replace(event, is_caller=group not in fault.affected, excuse=caller_excuse or ruling.excuse))
             if ruling.doubt and not caller_excuse:
                 doubts.append(f"{describe_crash(events[-1])} {ruling.doubt}")
-        restarts += _with_start(history.pods[uid], events, fault)
-    return PodVerdict(restarts, list(dict.fromkeys(doubts)), _was_restarting(history, fault))
+            if events[-1].excuse and not ruling.is_unrelated:
+                excused.append(events[-1])
+        restarts += _with_start(pods[uid], events, fault)
+    doubts += [f"{pod.name} is new, and did not stay up after it exited" for pod in find_unsettled(history, fault)]
+    return PodVerdict(restarts, list(dict.fromkeys(doubts)), _was_restarting(history, fault), excused)
+
+
+def find_unsettled(history: WorkloadHistory, fault: Circumstances) -> Iterator[PodHistory]:
+    """Yield the replacements that have served and have exited, and have yet to show that they stay up."""
+    for pod in history.restarted.values():
+        if pod.leaving or not (pod.has_served and pod.group in fault.affected and fault.injection.precedes(pod)):
+            continue
+        rulings = _judge_exits(pod, fault, history.pods.values())
+        tolerated = [ended for ended, ruling in rulings if ruling.if_repeated or ruling is _AT_START_UP]
+        last = {ended.restart.container: ended for ended in tolerated}
+        is_decided = any(ruling is CRASH or ruling.doubt for _, ruling in rulings)
+        if not (is_decided or all(_has_outlived(ended, fault.now) for ended in last.values())):
+            yield pod
 
 
 def discount_restarting(health: Health, history: WorkloadHistory, fault: Circumstances) -> Health:
     """Count a workload as recovered if it serves, and lacks only pods that were restarting before the fault."""
     unready = [pod for uid, pod in history.restarted.items() if not (uid in health.up or pod.leaving)]
-    restarting = sum(not pod.latest.is_ready and _keeps_restarting(pod, fault) for pod in unready)
+    unready = [pod for pod in unready if not (pod.latest.is_ready or any(stop.covers(pod) for stop in fault.stops))]
+    restarting = sum(_keeps_restarting(pod, history, fault) for pod in unready)
     if health.whole is False and 0 < health.ready < health.wanted <= health.ready + restarting:
         return replace(health, whole=True, detail=f"{health.detail}, and the rest were restarting before the fault")
     return health
@@ -120,15 +158,18 @@ def with_recovery(workload: WorkloadEvidence, recovery: Recovery) -> WorkloadEvi
     if recovery != "late" or not workload.was_restarting:
         return replace(workload, recovery=recovery)
     doubt = f"{workload.name} did not recover in time, but its unready containers were restarting before the fault"
-    return replace(workload, recovery="not checked", unexplained_restart=doubt)
+    doubts = "; ".join(filter(None, (workload.unexplained_restart, doubt)))
+    return replace(workload, recovery="not checked", unexplained_restart=doubts)
 
 
 def needs_events(pod: PodHistory, fault: Circumstances) -> bool:
     """Return True if a liveness kill in the pod's Events would turn one of its restarts into a crash."""
-    return any(ruling in (_NO_ERROR, _UNREAD_EVENTS) for _, ruling in _judge_exits(pod, fault))
+    rulings = (_apply_rules(ended, fault) for ended in find_exits(pod, fault.injection))
+    return any(ruling.excuse is Excuse.NO_ERROR or ruling is _UNREAD_EVENTS for ruling in rulings)
 
 
-_NO_ERROR = Ruling(Excuse.NO_ERROR)
+_NO_ERROR = Ruling(Excuse.NO_ERROR, is_unrelated=True)
+_AT_START_UP = Ruling(Excuse.UNSTABLE, is_unrelated=True)
 _UNREAD_EVENTS = Ruling(Excuse.UNCLEAR, "may have failed its liveness probe, but its Events could not be read")
 
 
@@ -138,7 +179,7 @@ def intended_stop(ended: Exit, fault: Circumstances) -> Ruling | None:
         if stop.covers(ended.pod) and stop.container in ("", ended.restart.container) and ended.at >= stop.since:
             counted_from = stop.since if stop.container else stop.until
             if counted_from is None or all(at < counted_from for at in ended.earlier):
-                return Ruling(Excuse.INTENDED)
+                return Ruling(Excuse.INTENDED, is_unrelated=True)
     return None
 
 
@@ -147,20 +188,23 @@ def batch_job(ended: Exit, _fault: Circumstances) -> Ruling | None:
     return Ruling(Excuse.BATCH) if ended.pod.latest.is_batch else None
 
 
+def regular_restart(ended: Exit, _fault: Circumstances) -> Ruling | None:
+    """A container that kept exiting before the fault is excused for runs of about the same length."""
+    return Ruling(Excuse.UNSTABLE) if ended.is_regular else None
+
+
 def new_pod(ended: Exit, fault: Circumstances) -> Ruling | None:
-    """A new pod may crash while it starts. If it keeps crashing after it was ready, it may be no replacement."""
-    pod = ended.pod
+    """A replacement may crash until it has served, and a caller's new pod at any time."""
     if ended.past != "new":
         return None
-    has_relapsed = pod.has_served and not (pod.latest.is_ready or pod.leaving)
-    if has_relapsed and ended.earlier and ended.restart.is_error and pod.group in fault.affected:
-        return Ruling(Excuse.UNCLEAR, "is new, and did not stay ready")
-    return Ruling(Excuse.UNSTABLE)
+    if ended.pod.group not in fault.affected:
+        return Ruling(Excuse.UNSTABLE)
+    return None if ended.restart.had_served else _AT_START_UP
 
 
-def earlier_instability(ended: Exit, _fault: Circumstances) -> Ruling | None:
-    """A container that was restarting or unready before the fault is excused for all its exits."""
-    return Ruling(Excuse.UNSTABLE) if ended.past in ("restarting", "unready") else None
+def unready_before(ended: Exit, _fault: Circumstances) -> Ruling | None:
+    """A container that was unready before the fault, but not because of an exit, is excused for all its exits."""
+    return Ruling(Excuse.UNSTABLE) if ended.past == "unready" else None
 
 
 def unread_events(ended: Exit, _fault: Circumstances) -> Ruling | None:
@@ -183,8 +227,11 @@ def unknown_reason(ended: Exit, _fault: Circumstances) -> Ruling | None:
 
 
 def no_error(ended: Exit, _fault: Circumstances) -> Ruling | None:
-    """The container exited with 0, or its node rebooted."""
-    return None if ended.restart.is_error else _NO_ERROR
+    """The container's node rebooted, or it exited with 0 once. An entry script may swallow a crash's exit code."""
+    if not ended.restart.is_clean:
+        return None if ended.restart.is_error else _NO_ERROR
+    may_be_worker = Ruling(Excuse.UNCLEAR, "keeps exiting, which may be by design")
+    return Ruling(Excuse.NO_ERROR, if_repeated=CRASH if ended.longest_run >= LONG_RUN else may_be_worker)
 
 
 def undated_exit(ended: Exit, _fault: Circumstances) -> Ruling | None:
@@ -193,8 +240,9 @@ def undated_exit(ended: Exit, _fault: Circumstances) -> Ruling | None:
 
 
 def undated_past(ended: Exit, _fault: Circumstances) -> Ruling | None:
-    """The container had exited several times when it was first seen, and nothing shows when that began."""
-    return Ruling(Excuse.UNCLEAR, "may have been restarting before the fault") if ended.past == "unknown" else None
+    """The container was down after an exit, or had exited several times, but no pattern is known to explain this."""
+    is_unclear = ended.past in ("down", "unknown")
+    return Ruling(Excuse.UNCLEAR, "may have been restarting before the fault") if is_unclear else None
 
 
 def unseen_update(ended: Exit, _fault: Circumstances) -> Ruling | None:
@@ -204,11 +252,19 @@ def unseen_update(ended: Exit, _fault: Circumstances) -> Ruling | None:
     return None
 
 
+def first_crash(ended: Exit, _fault: Circumstances) -> Ruling | None:
+    """It takes two crashes to fail a replacement, or a container that had exited shortly before the fault."""
+    if ended.past == "restarted":
+        return Ruling(Excuse.UNCLEAR, "had also exited shortly before the fault", if_repeated=CRASH)
+    return Ruling(Excuse.UNSTABLE, if_repeated=CRASH) if ended.past == "new" else None
+
+
 RULES: Sequence[Callable[[Exit, Circumstances], Ruling | None]] = (
     intended_stop,
     batch_job,
+    regular_restart,
     new_pod,
-    earlier_instability,
+    unready_before,
     unread_events,
     update,
     unknown_reason,
@@ -216,15 +272,32 @@ RULES: Sequence[Callable[[Exit, Circumstances], Ruling | None]] = (
     undated_exit,
     undated_past,
     unseen_update,
+    first_crash,
 )
 
 
-def _judge_exits(pod: PodHistory, fault: Circumstances) -> list[tuple[Exit, Ruling]]:
-    rulings = list[tuple[Exit, Ruling]]()
-    for ended in find_exits(pod, fault.injection):
-        matches = (ruling for rule in RULES if (ruling := rule(ended, fault)))
-        rulings.append((ended, next(matches, CRASH)))
+def _apply_rules(ended: Exit, fault: Circumstances) -> Ruling:
+    return next((ruling for rule in RULES if (ruling := rule(ended, fault))), CRASH)
+
+
+def _judge_exits(pod: PodHistory, fault: Circumstances, siblings: Collection[PodHistory]) -> list[tuple[Exit, Ruling]]:
+    rulings = [(ended, _apply_rules(ended, fault)) for ended in find_exits(pod, fault.injection, siblings)]
+    counts = Counter((ended.restart.container, ruling) for ended, ruling in rulings)
+    for index, (ended, ruling) in enumerate(rulings):
+        if ruling.if_repeated and counts[ended.restart.container, ruling] > 1:
+            rulings[index] = ended, ruling.if_repeated
     return rulings
+
+
+def _has_outlived(ended: Exit, now: datetime) -> bool:
+    """Return True if a container that exited is running again, and has been for longer than it did then."""
+    container = ended.pod.latest.containers.get(ended.restart.container)
+    if container is None:  # an init container that has since completed
+        return True
+    crashed_after = run_length(ended.restart.termination) or timedelta(0)
+    # The watch dates starts by our clock, unless the node's is behind. No start precedes the exit.
+    started = max([ended.at, *ended.pod.starts])
+    return not container.is_stopped and now - started >= crashed_after + OUTLIVE_BY
 
 
 def _summarise(rulings: Sequence[tuple[Exit, Ruling]]) -> list[tuple[Ruling, PodEvent]]:
@@ -241,17 +314,20 @@ def _summarise(rulings: Sequence[tuple[Exit, Ruling]]) -> list[tuple[Ruling, Pod
     return events
 
 
-def _find_unseen(group: str, history: WorkloadHistory, fault: Circumstances) -> dict[str, str]:
-    """Describe, by UID, the pods in which a gap in the watch may have hidden a crash."""
-    unseen = dict[str, str]()
-    for uid, pod in history.pods.items():
-        if pod.latest.is_batch or fault.injection.precedes(pod):
-            continue
-        if uid not in fault.removed and left_unseen(pod, fault.injection):
-            unseen[uid] = f"{pod.name} vanished during a gap in the watch"
-        elif history.is_interrupted and not pod.leaving:
-            unseen[uid] = _describe_interruption(group)
-    return unseen
+def _is_interrupted(group: str, history: WorkloadHistory, fault: Circumstances) -> bool:
+    return history.is_interrupted or group in fault.unlisted
+
+
+def _doubt(pod: PodHistory, fault: Circumstances, *, is_interrupted: bool) -> str:
+    """Describe how a pod may have been harmed without a restart that the watch reported."""
+    if pod.latest.is_batch:
+        return ""
+    if not (fault.injection.precedes(pod) or pod.latest.target.id in fault.removed):
+        if pod.latest.is_evicted_by_kubelet and not any(stop.covers(pod) for stop in fault.stops):
+            return f"{pod.name} was evicted by its kubelet"
+        if left_unseen(pod, fault.injection):
+            return f"{pod.name} vanished during a gap in the watch"
+    return _describe_interruption(pod.group) if is_interrupted and not pod.leaving else ""
 
 
 def _describe_interruption(group: str) -> str:
@@ -259,23 +335,25 @@ def _describe_interruption(group: str) -> str:
 
 
 def _caller_excuse(
-    group: str, history: WorkloadHistory, crashed: Collection[str], fault: Circumstances
+    group: str, pods: Mapping[str, PodHistory], crashed: Collection[str], fault: Circumstances
 ) -> Excuse | None:
     """Return why the crashes of these pods, by UID, do not count against a caller."""
     if group in fault.affected or not crashed:
         return None
-    if not all(fault.has_opted_in(history.pods[uid].latest.target) for uid in crashed):
+    if not all(fault.has_opted_in(pods[uid].latest.target) for uid in crashed):
         return Excuse.NOT_OPTED_IN
     if group in fault.hit_by_own_run:
         return Excuse.OTHER_FAULT
     # One crash among several pods may be a coincidence, so it takes two, or the caller's only pod.
-    size = sum(fault.injection.met(pod) for pod in history.pods.values())
+    size = sum(not (pod.first.is_leaving or fault.injection.precedes(pod)) for pod in pods.values())
     return None if len(crashed) >= min(2, size) else Excuse.SINGLE_POD
 
 
 def _with_start(pod: PodHistory, events: Sequence[PodEvent], fault: Circumstances) -> Sequence[PodEvent]:
     """Mark the crash of a container that met the fault at its start, unless the pod had already failed the run."""
-    restart = crash_after_start(pod, fault.period) if events and pod.group in fault.sensitive_at_start else None
+    if not events or pod.group not in fault.sensitive_at_start:
+        return events
+    restart = crash_after_start(pod, fault.period, is_new=fault.injection.precedes(pod))
     if restart is None or any(event.fails and event.at < fault.injection.date(pod, restart) for event in events):
         return events
     event = pod.event(PodChange.CRASHED, fault.injection.date(pod, restart), restart.container, restart.termination)
@@ -287,12 +365,14 @@ def _was_restarting(history: WorkloadHistory, fault: Circumstances) -> bool:
     recently = fault.now - JUST_RECOVERED
     staying = [pod for pod in history.pods.values() if not pod.leaving]
     unready = [pod for pod in staying if not (pod.latest.is_ready and pod.was_ready(recently))]
-    return bool(unready) and all(_keeps_restarting(pod, fault) for pod in unready)
+    return bool(unready) and all(_keeps_restarting(pod, history, fault) for pod in unready)
 
 
-def _keeps_restarting(pod: PodHistory, fault: Circumstances) -> bool:
+def _keeps_restarting(pod: PodHistory, history: WorkloadHistory, fault: Circumstances) -> bool:
     """Return True if only containers that were restarting before the fault can be why a pod is unready."""
-    exits = [ended for ended in find_exits(pod, fault.injection) if ended.past in ("restarting", "unknown")]
-    restarting = {ended.restart.container for ended in exits}
+    restarting = set[str]()
+    for ended in find_exits(pod, fault.injection, history.pods.values()):
+        if ended.is_regular or ended.pattern is not None or ended.past == "unknown":
+            restarting.add(ended.restart.container)
     down = {container.name for container in pod.latest.unready}
-    return bool(restarting) and down <= restarting and not any(stop.covers(pod) for stop in fault.stops)
+    return bool(restarting) and down <= restarting

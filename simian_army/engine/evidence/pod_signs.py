@@ -43,21 +43,20 @@ def has_started(pod: PodHistory, period: Period) -> bool:
     return any(at in period for at in pod.starts)
 
 
-def crash_after_start(pod: PodHistory, period: Period) -> Restart | None:
+def crash_after_start(pod: PodHistory, period: Period, *, is_new: bool) -> Restart | None:
     """Return the first crash of a container that had started during the period."""
     for restart in pod.restarts:
         started = restart.termination.started if restart.termination else None
-        is_new = started in period or (pod.starts and pod.starts[0] in period and pod.created >= period.start)
-        if restart.is_error and is_new and not restart.is_updated:
+        met_fault = started in period or (is_new and pod.starts and pod.starts[0] in period)
+        if restart.is_error and met_fault and not restart.is_updated:
             return restart
     return None
 
 
 def unschedulable_at_end(pod: PodHistory, period: Period) -> UnschedulablePod | None:
-    """Return the details of a pod that was created during the period, and had no node at its end."""
+    """Return the details of a new pod that had no node at the end of the period."""
     state = pod.unschedulable
-    is_new = pod.created >= period.start.replace(microsecond=0)  # creation times are in whole seconds
-    if not (is_new and state and pod.pending and pod.pending <= period.end):
+    if not (state and pod.pending and pod.pending <= period.end):
         return None
     if pod.scheduled and pod.scheduled < period.end:
         return None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Collection, Mapping, Sequence
+from concurrent.futures import wait
 from datetime import datetime, timedelta
 from functools import partial
 from itertools import islice
@@ -39,6 +40,7 @@ from simian_army.engine.evidence.pod_rules import (
     Circumstances,
     PodVerdict,
     discount_restarting,
+    find_unsettled,
     judge_pods,
     needs_events,
 )
@@ -51,6 +53,9 @@ from simian_army.results.verdict import waited_too_long
 
 MAX_WAIT = timedelta(seconds=60)
 """How long an evicted pod may take to terminate before the outcome is recorded: twice the default grace period."""
+
+LAST_LIST_SECONDS = 5.0
+"""How long the last list of pods may take. A watch can fall silent without an error, so no fault passes without it."""
 
 AFTER_FAILOVER = timedelta(seconds=30)
 """How long a database's callers are watched after its failover. By default, a liveness probe kills within this time."""
@@ -142,6 +147,7 @@ class PodWatch(Struct):
                 reached=frozenset(pod.id for pod in (fault.target, *fault.others)),
                 killed_container=options.killed_container(fault) if options.killed_container else "",
                 checked=checked,
+                listed=frozenset(pod.group for pod in (fault.target, *fault.others) if pod.id in checked),
                 bystanders=_bystanders(fault, options, criteria),
                 rolled_out=_rolled_out(fault, options),
             )
@@ -239,13 +245,18 @@ class PodWatch(Struct):
         return Reason(Code.PREEMPTED, watched.preemption) if watched.preemption else NO_REASON
 
     def must_wait(self, key: Key) -> bool:
-        """Return True until a fault's pods are listed and the evicted ones have terminated, up to ``MAX_WAIT``."""
+        """Return True until a fault's pods are listed and the evicted ones have terminated, up to ``MAX_WAIT``.
+
+        Also return True while ``is_settling``.
+        """
         watched = self._faults.get(key)
         now = self.context.clock.now()
         if watched is None:
             return False
         with self._lock:
             watched.judged = watched.judged or now
+            if self.is_settling(key):
+                return True
             if now - watched.judged >= MAX_WAIT:
                 return False
             is_read = watched.callers is not None and _is_read(watched, watched.histories)
@@ -255,6 +266,34 @@ class PodWatch(Struct):
             if endpoints_of(watched.held.fault.target) and watched.histories:
                 is_waiting = is_waiting or now - watched.judged < AFTER_FAILOVER
             return is_waiting and not self.has_crashes(key)
+
+    def is_settling(self, key: Key) -> bool:
+        """Return True while a replacement that crashed has yet to show that it stays up, up to the recovery limit."""
+        with self._lock:
+            watched = self._faults.get(key)
+            if watched is None or not watched.restarts:
+                return False
+            fault = self._circumstances(watched)
+            waited = fault.now - (watched.reverted or watched.injected)
+            if waited.total_seconds() >= seconds_to_recover(self.context, watched.held.fault):
+                return False
+            is_unsettled = any(any(find_unsettled(history, fault)) for history in watched.involved.values())
+            return is_unsettled and not self.has_crashes(key)
+
+    def start_last_lists(self, key: Key) -> None:
+        """Start listing a fault's pods once more, in the background. ``await_last_lists`` waits for them."""
+        watched = self._faults.get(key)
+        if watched is None:
+            return
+        with self._lock:
+            groups = [group for group, history in watched.involved.items() if not history.is_forbidden]
+        if groups:
+            watched.last_lists = dict.fromkeys(groups) | dict(self._source(watched).start_lists(groups))
+
+    def await_last_lists(self, key: Key) -> None:
+        """Wait up to ``LAST_LIST_SECONDS`` for a fault's last lists. Any that are unfinished make it inconclusive."""
+        if watched := self._faults.get(key):
+            wait(filter(None, watched.last_lists.values()), LAST_LIST_SECONDS)
 
     def has_crashes(self, key: Key) -> bool:
         """Return True if a crash already fails the fault with this key."""
@@ -523,6 +562,7 @@ class PodWatch(Struct):
             hit_by_own_run=self._hit_by_own_run(watched),
             sensitive_at_start=set(filter(watched.counts_starts, watched.histories)),
             has_opted_in=partial(self.has_opted_in, watched.held),
+            unlisted=watched.unlisted,
         )
 
     def _hit_by_own_run(self, watched: WatchedFault) -> set[str]:
@@ -544,7 +584,7 @@ class PodWatch(Struct):
         overlapping = self._overlapping(watched)
         is_ours = any(group in other.rolled_out for other in overlapping)
         removed = {pod.id for other in overlapping for pod in self._removed_by(other, group)}
-        return find_release(watched.histories[group], watched.since, checked, removed, is_changed_by_us=is_ours)
+        return find_release(watched.histories[group], watched.injection, checked, removed, is_changed_by_us=is_ours)
 
     def _with_callers(self, watched: WatchedFault, workload: WorkloadEvidence, affected: set[str]) -> WorkloadEvidence:
         """Add which of the other ``affected`` workloads call this one, if it was released."""
@@ -611,9 +651,8 @@ class PodWatch(Struct):
         events = sorted(crashes, key=lambda crash: not crash.fails)  # those that fail the run come first
         for pod in watched.removed_pods():
             events += pod.departure(watched.since, now)
-        for history in affected.values():
-            for pod in history.pods.values():
-                events += pod.arrival(watched.since)
+        for group in affected:
+            events += watched.arrivals(group)
         # Keep the important events if there are too many. The sort is stable, so failing crashes stay first.
         kept = sorted(events, key=lambda event: event.change not in _IMPORTANT)[:MAX_EVENTS]
 

@@ -245,6 +245,9 @@ class PendingVerdicts(Struct):
         hooks = self._hooks.pop(ended.key, None)
         work = self.real_work.take_evidence(ended.key) if self.real_work else RealWork()
         suspects = {name: self.pods.suspects(ended.key, name, at_any_time=True) for name in work.workloads}
+        if ended.evidence.ending == "as planned":  # even if one workload recovered late, the others may pass
+            self.pods.start_last_lists(ended.key)
+            self.pods.await_last_lists(ended.key)
         if ended.went_as_planned:
             self.pods.find_scale_ins(ended.key, self.groups_health)
         pods = self.pods.take_evidence(ended.key, ended.fault.target.platform)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Container, Iterator, Mapping, Sequence
+from concurrent.futures import Future
 from datetime import datetime, timedelta
 
 from msgspec import Struct, field
@@ -12,7 +13,16 @@ from simian_army.core.events import HeldFault
 from simian_army.core.fault_evidence import Replacement, RoleChange, UnschedulablePod, WorkloadEvidence
 from simian_army.core.kubernetes.capacity import PREEMPTS
 from simian_army.core.kubernetes.pod_problems import WorkloadProblems
-from simian_army.core.kubernetes.pods import Callers, Excuse, PodEvent, PodState, members_of, pod_group, role_labels
+from simian_army.core.kubernetes.pods import (
+    Callers,
+    Excuse,
+    PodEvent,
+    PodState,
+    exits_of,
+    members_of,
+    pod_group,
+    role_labels,
+)
 from simian_army.core.model import Target
 from simian_army.core.pass_criteria import UNDECLARED, PassCriteria, Sign
 from simian_army.core.targets import owners_of
@@ -64,6 +74,8 @@ class WatchedFault(Struct):
     - ``diagnoses``: the problems of each workload that crashed or did not recover.
     - ``rolled_out``: the workloads that may get a new pod template because of the fault.
     - ``shrunk``: the workloads that recovered only because they were scaled in.
+    - ``listed``: the workloads of the ``checked`` pods.
+    - ``last_lists``: for each workload, the list of its pods just before the verdict; None if it could not be started.
     - ``reverted``: when the fault's revert began.
     - ``judged``: when the fault's outcome became known.
     - ``finished``: when the outcome was recorded.
@@ -96,6 +108,8 @@ class WatchedFault(Struct):
     rolled_out: frozenset[str] = frozenset()
     shrunk: frozenset[str] = frozenset()
     obstacles: ObstacleReports = field(default_factory=ObstacleReports)
+    listed: frozenset[str] = frozenset()
+    last_lists: Mapping[str, Future[None] | None] = {}
     reverted: datetime | None = None
     judged: datetime | None = None
     finished: datetime | None = None
@@ -108,7 +122,7 @@ class WatchedFault(Struct):
     @property
     def injection(self) -> Injection:
         """The evidence that orders restarts before or after the injection."""
-        return Injection(self.injected, self.checked, self.is_taken_over)
+        return Injection(self.injected, self.checked, self.is_taken_over, self.listed)
 
     @property
     def stop(self) -> Stop:
@@ -127,6 +141,12 @@ class WatchedFault(Struct):
         return {
             group: pods for group, pods in self.histories.items() if group not in self.bystanders or group in callers
         }
+
+    @property
+    def unlisted(self) -> set[str]:
+        """The workloads whose last list has failed, or has not finished."""
+        lists = self.last_lists.items()
+        return {group for group, listing in lists if not (listing and listing.done()) or listing.exception()}
 
     @property
     def preempting_groups(self) -> set[str]:
@@ -193,7 +213,7 @@ class WatchedFault(Struct):
         listed_at, first_count = history.ready[0]
         removed = self.removed_pods(group)
         left_before_listing = any(pod.leaving and self.injected <= pod.leaving <= listed_at for pod in removed)
-        if left_before_listing and history.was_replaced_unseen(self.since):
+        if left_before_listing and history.was_replaced_unseen(self.injection.precedes):
             return min(lowest, first_count - 1)
         return lowest
 
@@ -228,6 +248,10 @@ class WatchedFault(Struct):
                 history = replace(history, leaving=self.injected, ended=listed_at)
             yield history
 
+    def arrivals(self, group: str) -> list[PodEvent]:
+        """Return an event for each of a workload's new pods that has served."""
+        return [event for pod in self.injection.new_pods(self.histories[group]) for event in pod.arrival()]
+
     def problems(self, group: str, crashes: Sequence[PodEvent]) -> WorkloadProblems:
         """Return what is wrong with a watched workload's pods now."""
         history = self.histories[group]
@@ -248,7 +272,8 @@ class WatchedFault(Struct):
             signs.add("pod removed")
         unschedulable = list[UnschedulablePod]()
         if self.criteria.removes_nodes and signs & {"pod removed", "pod evicted"}:
-            unschedulable += filter(None, (unschedulable_at_end(pod, period) for pod in pods.values()))
+            new_pods = self.injection.new_pods(self.histories[group])
+            unschedulable += filter(None, (unschedulable_at_end(pod, period) for pod in new_pods))
         restarted = {crash.pod for crash in own_crashes}
         stopped = removed or [pod for uid, pod in pods.items() if uid in self.stopped and pod.name in restarted]
         unready_at = sorted(round(at.timestamp(), 1) for pod in pods.values() for at in times_unready(pod, period))
@@ -272,17 +297,17 @@ class WatchedFault(Struct):
             lowest_ready=self.lowest_ready(group) if stopped else None,
             unexplained_restart=join_first(verdict.doubts, NAMED, "; "),
             was_restarting=verdict.was_restarting,
+            excused_exits=exits_of(verdict.excused),
         )
 
     def _may_have_new_pods(self, group: str) -> bool:
         history = self.histories.get(group)
         if history is None or history.gaps or not history.ready:
             return True
-        return any(self.removed_pods(group)) or any(pod.created >= self.since for pod in history.pods.values())
+        return any(self.removed_pods(group)) or bool(self.injection.new_pods(history))
 
     def _replacements(self, group: str) -> tuple[Replacement, ...]:
-        arrivals = [event for pod in self.histories[group].pods.values() for event in pod.arrival(self.since)]
-        first = sorted(arrivals, key=lambda event: event.at)[:MAX_CHANGES]
+        first = sorted(self.arrivals(group), key=lambda event: event.at)[:MAX_CHANGES]
         return tuple(Replacement(event.pod, round(event.at.timestamp(), 1)) for event in first)
 
     def _role_changes(self, group: str) -> tuple[RoleChange, ...]:
@@ -293,7 +318,7 @@ class WatchedFault(Struct):
 
         changes = list[RoleChange]()
         for uid, pod in self.histories[group].pods.items():
-            is_survivor = uid not in hit_uids and pod.created < self.since
+            is_survivor = uid not in hit_uids and not self.injection.precedes(pod)
             for change in pod.role_changes:
                 if change.at >= self.since.timestamp():
                     is_takeover = is_survivor and (change.label, change.value) in lost_roles

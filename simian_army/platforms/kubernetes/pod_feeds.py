@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import threading
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
+from concurrent.futures import Future
 from contextlib import closing, suppress
 from datetime import datetime, timedelta
 from functools import partial
@@ -23,13 +24,13 @@ from simian_army.core.kubernetes.pods import Callers, PodListener, PodState, pod
 from simian_army.core.model import Target
 from simian_army.core.patterns import Scopes
 from simian_army.core.text import whole_number
-from simian_army.core.threads import start_thread
+from simian_army.core.threads import in_background, start_thread
 from simian_army.core.values import replace
 from simian_army.platforms.kubernetes.callers import CallerSearch
 from simian_army.platforms.kubernetes.facts import WANTED, at
 from simian_army.platforms.kubernetes.finder import Finder, make_target
 from simian_army.platforms.kubernetes.kinds import KINDS, POD
-from simian_army.platforms.kubernetes.metadata import Entry
+from simian_army.platforms.kubernetes.metadata import Entry, Meta
 from simian_army.platforms.kubernetes.owners import Owners
 from simian_army.platforms.kubernetes.pod_states import STATE_FIELDS, pod_state
 from simian_army.platforms.kubernetes.preemptions import find_preemptions
@@ -75,6 +76,16 @@ class PodFeeds(Struct):
                 )
                 start_thread(partial(self._run, self._feeds[call]))
             return self._feeds[call].add(group, listener)
+
+    def start_lists(self, groups: Collection[str]) -> Mapping[str, Future[None]]:
+        """Start one list request for each feed that has any of these workloads."""
+        with self._lock:
+            feeds = list(self._feeds.values())
+        lists = dict[str, Future[None]]()
+        for feed in feeds:
+            if followed := [group for group in groups if group in feed.listeners]:
+                lists |= dict.fromkeys(followed, in_background(feed.list_pods))
+        return lists
 
     def callers(self, targets: Sequence[Target]) -> Callers:
         """Find the workloads that call these targets, which may be Services or pods.
@@ -162,10 +173,12 @@ class Feed(Struct):
     since: int | None = None
     listeners: dict[str, list[PodListener]] = field(default_factory=dict)
     _pods: defaultdict[str, dict[str, PodState]] | None = None  # by workload and uid; None until they are listed
-    _listed: dict[str, int] = field(default_factory=dict)  # the version of each pod in the list
+    _reported: dict[str, int] = field(default_factory=dict)  # each pod's latest version, which may be its deletion
     _version: int | None = None  # where the next watch starts; None if the pods must be listed
-    _listed_after: int = 0  # a version from just before the list
+    _listed_after: int = 0  # a version from just before the latest list
     _owners: Owners | None = None
+    _learning: threading.Lock = field(default_factory=threading.Lock)  # guards `_owners`
+    _listing: threading.Lock = field(default_factory=threading.Lock)  # so that no list overtakes a later one
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def add(self, group: str, listener: PodListener) -> Callable[[], None]:
@@ -182,7 +195,9 @@ class Feed(Struct):
         started = clock.monotonic()
         try:
             if self._version is None:
-                self._list()
+                self.list_pods()
+                self._version = min(self.since or self._listed_after, self._listed_after)
+                self.since = None
             self._watch()
         except PlatformError as error:
             if self._version is None:
@@ -193,6 +208,21 @@ class Feed(Struct):
                 self.interrupt()
             self._version = None
         clock.wait(threading.Event(), max(0.0, started + RETRY_EVERY - clock.monotonic()))
+
+    def list_pods(self) -> None:
+        """List the pods, and report them. The watch may run meanwhile: each pod's later version wins.
+
+        Raises:
+            Forbidden, PlatformError: the pods cannot be listed.
+        """
+        with self._listing:
+            version = current_version(self.finder.lists, self.call)
+            found = self.finder.lists.collect(
+                self.call, lambda entry: (entry.metadata, _version(entry), _state(entry)), STATE_FIELDS
+            )
+            targets = self._targets([meta for meta, _, _ in found])
+            listed = [replace(state, target=target) for target, (_, _, state) in zip(targets, found, strict=True)]
+            self._replace(listed, {meta.uid: own_version for meta, own_version, _ in found}, version)
 
     def miss(self, gap: str) -> None:
         """Report a read failure to all listeners."""
@@ -212,49 +242,49 @@ class Feed(Struct):
             if not self.listeners[group]:
                 del self.listeners[group]
 
-    def _list(self) -> None:
-        version = current_version(self.finder.lists, self.call)
-        pods = defaultdict[str, dict[str, PodState]](dict)
-        found = self.finder.lists.collect(
-            self.call, lambda entry: (entry.metadata, _version(entry), _state(entry)), STATE_FIELDS
-        )
-        owners = self._owners = self._owners or self.finder.owners(wide=not self.call.scope)
-        owners.learn(meta for meta, _, _ in found)
-        for meta, _, state in found:
-            target = make_target("pod", meta, owners.family(meta))
-            pods[pod_group(target)][target.id] = replace(state, target=target)
+    def _replace(self, listed: Sequence[PodState], versions: dict[str, int], listed_after: int) -> None:
         with self._lock:
-            self._pods = pods
-            self._listed_after = version
-            self._version = min(self.since or version, version)
-            self.since = None
-            self._listed = {meta.uid: listed for meta, listed, _ in found}
+            newer = {uid: known for uid, known in self._reported.items() if known > versions.get(uid, listed_after)}
+            pods = [pod for pod in listed if pod.target.id not in newer]
+            pods += [pod for cached in (self._pods or {}).values() for uid, pod in cached.items() if uid in newer]
+            self._pods = defaultdict(dict)
+            for pod in pods:
+                self._pods[pod_group(pod.target)][pod.target.id] = pod
+            self._reported = versions | newer
+            self._listed_after = listed_after
             for group, listeners in self.listeners.items():
                 for listener in listeners:
-                    listener.replace(list(pods[group].values()))
+                    listener.replace(list(self._pods[group].values()))
 
     def _watch(self) -> None:
         changes = stream_changes(self.finder.lists, self.call, self._version or 0, WATCH_SECONDS, STATE_FIELDS)
         with closing(changes):
             for change in changes:
                 self._version = change.version
-                # the watch starts before the list, so its first changes may be older than the listed pods
-                unlisted = 0 if change.is_deleted else self._listed_after
-                if change.entry and change.version > self._listed.get(change.entry.metadata.uid, unlisted):
-                    self._update(change.entry, is_gone=change.is_deleted)
+                if change.entry:
+                    self._update(change.entry, change.version, is_gone=change.is_deleted)
 
-    def _update(self, entry: Entry, *, is_gone: bool) -> None:
-        assert self._owners and self._pods is not None  # noqa: S101, PT018 - the list has set them
-        self._owners.learn([entry.metadata])
-        target = make_target("pod", entry.metadata, self._owners.family(entry.metadata))
+    def _update(self, entry: Entry, version: int, *, is_gone: bool) -> None:
+        assert self._pods is not None  # noqa: S101 - the list has set it
+        (target,) = self._targets([entry.metadata])
         pod = replace(_state(entry), target=target)
         group = pod_group(target)
         with self._lock:
+            # The watch starts before the first list, and may lag behind a later one.
+            if version <= self._reported.get(target.id, 0 if is_gone else self._listed_after):
+                return
+            self._reported[target.id] = version
             self._pods[group][target.id] = pod
             if is_gone:
                 del self._pods[group][target.id]
             for listener in self.listeners.get(group, ()):
                 listener.update(pod, is_gone=is_gone)
+
+    def _targets(self, pods: Sequence[Meta]) -> list[Target]:
+        with self._learning:
+            self._owners = self._owners or self.finder.owners(wide=not self.call.scope)
+            self._owners.learn(pods)
+            return [make_target("pod", pod, self._owners.family(pod)) for pod in pods]
 
 
 _UNKNOWN_OWNER = Target("", "", "", "", "", "", None, {})

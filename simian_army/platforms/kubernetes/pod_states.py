@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from itertools import islice
 from typing import Any, TypedDict
 
@@ -33,7 +33,9 @@ _ANTI_AFFINITY = "spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredD
 class _Metadata(TypedDict, total=False):
     uid: Any
     resourceVersion: Any
+    creationTimestamp: Any
     deletionTimestamp: Any
+    deletionGracePeriodSeconds: Any
     finalizers: Any
     generation: Any
 
@@ -110,10 +112,8 @@ def pod_state(target: Target, pod: Json) -> PodState:
     """Extract the readiness and container states from a Pod object."""
     conditions = {condition.get("type"): condition for condition in items_at(pod, "status.conditions")}
     sidecars = {each.get("name") for each in native_sidecars(pod)}
-    is_batch = at(pod, "spec.restartPolicy") in ("Never", "OnFailure")
-    has_ended = at(pod, "status.phase") in FINISHED
-    # The kubelet may report the containers that it stopped before the final phase. Only this reason reveals that.
-    is_ending = at(conditions.get("Ready", {}), "reason") in ("PodFailed", "PodCompleted")
+    ready_changed = parse_time(at(conditions.get("Ready", {}), "lastTransitionTime"))
+    is_evicted_by_kubelet = at(pod, "status.reason") == "Evicted"
     scheduled = conditions.get("PodScheduled", {})
     unschedulable = ""
     if scheduled.get("status") == "False" and scheduled.get("reason") == "Unschedulable":
@@ -124,17 +124,16 @@ def pod_state(target: Target, pod: Json) -> PodState:
     return PodState(
         target,
         is_ready=ready(pod),
-        ready_changed=parse_time(at(conditions.get("Ready", {}), "lastTransitionTime")),
-        # a pod that restarts its containers ends only if its node stops it: under pressure, or when it shuts down
-        is_leaving=bool(at(pod, "metadata.deletionTimestamp"))
-        or ((has_ended or is_ending) and not is_batch)
-        or at(pod, "status.phase") == "Succeeded",
-        has_ended=has_ended,
-        is_batch=is_batch,
+        ready_changed=ready_changed,
+        is_leaving=is_leaving(pod),
+        left=_left(pod, ready_changed) if is_leaving(pod) else None,
+        has_ended=at(pod, "status.phase") in FINISHED,
+        is_batch=_is_batch(pod),
         is_edited=_is_edited(pod),
         containers=container_states(pod),
         node=str(at(pod, "spec.nodeName") or ""),
-        is_evicted=is_disrupted or at(pod, "status.reason") == "Evicted",
+        is_evicted=is_disrupted or is_evicted_by_kubelet,
+        is_evicted_by_kubelet=is_evicted_by_kubelet,
         unschedulable=unschedulable and one_line(unschedulable, 300),
         is_pinned=bool(unschedulable) and _is_pinned(pod, unschedulable),
         unready=tuple(_unready_containers(pod, sidecars)),
@@ -143,6 +142,18 @@ def pod_state(target: Target, pod: Json) -> PodState:
         images=tuple(str(container.get("image")) for container in containers),
         liveness_probed=tuple(str(container.get("name")) for container in containers if container.get("livenessProbe")),
     )
+
+
+def is_leaving(pod: Json) -> bool:
+    """Return True if a pod is being deleted, has completed, or was stopped by its node."""
+    phase = at(pod, "status.phase")
+    if at(pod, "metadata.deletionTimestamp") or phase == "Succeeded":
+        return True
+    reasons = [each.get("reason") for each in items_at(pod, "status.conditions") if each.get("type") == "Ready"]
+    # The kubelet may report the containers that it stopped before the final phase. Only this reason reveals that.
+    is_ending = "PodFailed" in reasons or "PodCompleted" in reasons
+    # A pod that restarts its containers ends only if its node stops it: under pressure, or when it shuts down.
+    return (phase in FINISHED or is_ending) and not _is_batch(pod)
 
 
 def container_states(pod: Json) -> dict[str, ContainerState]:
@@ -182,6 +193,20 @@ def short_message(text: str) -> str:
 
 def _names(names: Iterable[object]) -> tuple[str, ...]:
     return tuple(one_line(str(name), MAX_NAME) for name in islice(names, MAX_NAMES))
+
+
+def _is_batch(pod: Json) -> bool:
+    return at(pod, "spec.restartPolicy") in ("Never", "OnFailure")
+
+
+def _left(pod: Json, ready_changed: datetime | None) -> datetime | None:
+    """Return when a pod began to leave. A deletionTimestamp is the end of the grace period."""
+    if deadline := parse_time(at(pod, "metadata.deletionTimestamp")):
+        with suppress(TypeError, OverflowError):
+            return deadline - timedelta(seconds=at(pod, "metadata.deletionGracePeriodSeconds"))
+        return deadline
+    # A pod that its node refused to admit has no conditions.
+    return ready_changed or parse_time(at(pod, "metadata.creationTimestamp"))
 
 
 def _is_edited(pod: Json) -> bool:

@@ -20,10 +20,10 @@ from simian_army.core.kubernetes.pods import CLOCK_SKEW, PodState
 from simian_army.core.model import Json, Target
 from simian_army.core.values import replace
 from simian_army.platforms.kubernetes.client import KubernetesClient, Started
-from simian_army.platforms.kubernetes.facts import at, ready
+from simian_army.platforms.kubernetes.facts import ready
 from simian_army.platforms.kubernetes.kinds import KINDS, NAMESPACE, POD
 from simian_army.platforms.kubernetes.listing import AT_ONCE
-from simian_army.platforms.kubernetes.pod_states import PodFields, container_states
+from simian_army.platforms.kubernetes.pod_states import PodFields, container_states, is_leaving
 from simian_army.platforms.kubernetes.request import Call
 
 MAX_VERSION_AGE = 30.0
@@ -119,8 +119,7 @@ class TargetReads(KubernetesClient):
 
 def _checked_state(pod: Json) -> PodState:
     """Return only the state that orders a pod's exits, because an injection is waiting."""
-    is_leaving = bool(at(pod, "metadata.deletionTimestamp"))
-    return PodState(_ANY_POD, ready(pod), is_leaving=is_leaving, containers=container_states(pod))
+    return PodState(_ANY_POD, ready(pod), is_leaving=is_leaving(pod), containers=container_states(pod))
 
 
 def _calls_for(target: Target, uid_namespace: str) -> Iterator[Call]:

@@ -29,8 +29,10 @@ class Version:
 class StoredPod:
     """All versions of one pod."""
 
-    def __init__(self, pod: Pod) -> None:
+    def __init__(self, pod: Pod, api_skew: float = 0.0) -> None:
         self.pod = pod
+        self.api_skew = api_skew
+        self.created = timestamp(pod.created + api_skew)
         self.versions = _versions(pod)
         self._times = [version.at for version in self.versions]
 
@@ -52,12 +54,18 @@ class StoredPod:
         """Return the Pod object."""
         pod = self.pod
         edits = sum(change.at <= version.at for container in pod.containers for change in container.changes)
-        metadata = {"name": pod.name, "creationTimestamp": timestamp(pod.created), "generation": 1 + edits}
-        if version.at >= pod.deleted:
-            metadata["deletionTimestamp"] = timestamp(pod.deleted + 30)
+        metadata = {"name": pod.name, "creationTimestamp": self.created, "generation": 1 + edits}
+        status = _status(pod, version.synced)
+        if version.at >= pod.deleted and pod.is_evicted:
+            ready = {"type": "Ready", "status": "False", "reason": "PodFailed"}
+            ready["lastTransitionTime"] = timestamp(pod.deleted + pod.skew)
+            status |= {"reason": "Evicted", "conditions": [ready]}
+        elif version.at >= pod.deleted:
+            metadata["deletionTimestamp"] = timestamp(pod.deleted + 30 + self.api_skew)
+            metadata["deletionGracePeriodSeconds"] = 30
             metadata["generation"] += 1
         containers = [_spec(container, version.at) for container in pod.containers]
-        return {"metadata": metadata, "spec": {"containers": containers}, "status": _status(pod, version.synced)}
+        return {"metadata": metadata, "spec": {"containers": containers}, "status": status}
 
 
 def timestamp(at: float) -> str:
@@ -91,6 +99,8 @@ def _versions(pod: Pod) -> list[Version]:
     if pod.deleted < inf and _stopped(pod) < HORIZON:
         gone = min(gone, _stopped(pod) + pod.lag + 0.3)
         syncs = sorted([*syncs, gone - 0.3])
+    if pod.is_evicted:
+        gone = inf
 
     edits = [change.at for container in pod.containers for change in container.changes]
     versions = []
@@ -169,6 +179,6 @@ def _container_status(container: Container, at: float, skew: float) -> dict:
 
 
 def _terminated(run: Run, skew: float) -> dict:
-    reason = "OOMKilled" if run.exit.cause == "OOM kill" else "Error" if run.exit.code else "Completed"
+    reason = "OOMKilled" if run.exit.cause in ("OOM kill", "leak") else "Error" if run.exit.code else "Completed"
     times = {"startedAt": timestamp(run.started + skew), "finishedAt": timestamp(run.ended + skew)}
     return {"terminated": {"reason": reason, "exitCode": run.exit.code, **times}}

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import chain
 from math import inf
 
+from simian_army.core.retests import EarlierFailure
 from tests.histories.criteria import Criterion, Score
 from tests.histories.pods.api_server import StoredPod
 from tests.histories.pods.driver import TICK, Agent, Outcome
-from tests.histories.pods.truth import API, CALLER, DISTURBANCES, Container, History, Run, World, build_world
+from tests.histories.pods.truth import API, CALLER, DISTURBANCES, RETEST, Container, History, Run, World, build_world
 
 HARM_PASSES = "harm gets any pass"
 UNREPLACED_PASSES = "a removed pod gets no serving replacement, and the run passes"
@@ -23,6 +26,13 @@ ENDLESS = "the run never ends"
 ENDS_LATE = "harm does not end an undisturbed fault as soon as it is shown"
 SLOW = "a healthy, undisturbed run waits for more than its recovery and the evicted pod"
 UNNAMED = "the result omits a restart, without a disturbance"
+WRONGLY_CLOSED = "a retest that showed the same crash again closes the failure"
+STAYS_OPEN = "a real fix stays open, without another disturbance"
+EVICTION_HIDDEN = "the kubelet evicts a survivor, and the run passes or does not name it"
+NEEDLESS_DOUBT = "a harmless run does not pass, with only dead pods, old start-up crashes or a skewed API server"
+
+TAKES_TWO = ("clean crash loop", "dying replacement")
+"""The harms that only a container's second exit proves."""
 
 ABOUT_HARM = (HARM_PASSES, HARM_NOT_FAILED, MISDATED, ENDS_LATE)
 
@@ -41,20 +51,33 @@ class ShownExit:
     def disguise(self) -> str:
         """Name the harmless event that looks exactly like this exit, if there is one."""
         updates = [change.at for change in self.container.changes if change.what != "cpu"]
-        if self.run.exit.code == 1 and any(self.run.started < at <= self._merges_until for at in updates):
-            return "update under way"  # the container exits with 1 when the kubelet stops it for the update
+        is_killed = self.run.exit.cause in ("OOM kill", "liveness kill")
+        if not is_killed and any(self.run.started < at <= self._merges_until for at in updates):
+            return "update under way"  # the container exits in the same way when the kubelet stops it for the update
         if self.at >= self.stored.pod.deleted and self.run is self.container.runs[-1]:
             return "deletion under way"  # the container exits in the same way during its shutdown
         if self.stored.versions[-1].is_gone and self.stored.versions[-1].at <= self.world.taken_over:
             return "gone before a takeover"  # the pod was deleted without having crashed
-        return ""
+        return "in step with its restarts" if self._is_in_step else ""
+
+    @property
+    def _is_in_step(self) -> bool:
+        """True if the container kept exiting before the fault, after runs like this one and the one under way then."""
+        earlier = [run for run in self.container.runs if run.ended < 0]
+        if not earlier or self.container.forgotten + len(earlier) < 2:
+            return False
+        usual = earlier[-1].ended - earlier[-1].started
+        length = self.run.ended - self.run.started
+        age = -self.container.runs[len(earlier)].started
+        is_alike = max(usual, length) <= max(60, 2 * min(usual, length)) + 2  # timestamps are rounded
+        return usual < 4500 and is_alike and age <= max(60, 2 * usual) + 7  # the node's clock may be off
 
     @property
     def _merges_until(self) -> float:
         """The latest time of an update that reaches the agent together with this exit, and causes no exit itself."""
-        broken, repaired = self.world.outage
-        first_list = max(self.world.listed[self.stored.pod.workload], self.world.taken_over)
-        seen = max(first_list, repaired if broken <= max(self.at, first_list) < repaired else self.at)
+        seen = max(self.at, self.world.listed[self.stored.pod.workload], self.world.taken_over)
+        for broken, repaired in sorted((self.world.outage, self.world.silence)):
+            seen = repaired if broken <= seen < repaired else seen
         restarted = min((run.started for run in self.container.runs if run.started > self.run.ended), default=inf)
         return max(self.at, min(seen, restarted))
 
@@ -62,11 +85,11 @@ class ShownExit:
 class Trial:
     """A history, with the product's outcome and what the API server had shown by then."""
 
-    def __init__(self, history: History) -> None:
+    def __init__(self, history: History, retested: EarlierFailure | None = None) -> None:
         self.history = history
         self.world = build_world(history)
-        self.pods = [StoredPod(pod) for pod in self.world.pods]
-        self.outcome: Outcome = Agent(self.world, self.pods).run()
+        self.pods = [StoredPod(pod, self.world.api_skew) for pod in self.world.pods]
+        self.outcome: Outcome = Agent(self.world, self.pods, retested).run()
         self.result = self.outcome.result
 
     def __str__(self) -> str:
@@ -86,19 +109,36 @@ class Trial:
 
     @property
     def has_harm(self) -> bool:
+        if self.history.harm == "dying replacement":  # the run must wait for its second crash, unless it is deleted
+            return any(shown.stored.pod.deleted > self.outcome.at for shown in self.crashes) or self.harm_shown() < inf
         return self.harm_shown() < inf or (self.history.harm == "never ready" and self.is_unreplaced)
+
+    @property
+    def crashes(self) -> list[ShownExit]:
+        return [shown for shown in self.exits if shown.run.exit.is_harm]
+
+    @property
+    def evicted(self) -> list[str]:
+        """The survivors whose eviction by the kubelet had been shown."""
+        return [pod.name for pod in self.world.pods if pod.is_evicted and 0 < pod.deleted <= self.outcome.at]
 
     def harm_shown(self, *, undisguised: bool = False) -> float:
         """Return when the crashes that count as harm had been shown. A caller with several pods must lose two."""
         first = dict[str, float]()
-        for shown in self.exits:
-            if shown.run.exit.is_harm and not (undisguised and shown.disguise):
-                first.setdefault(shown.stored.pod.name, shown.at)
+        counts = Counter[str]()
+        for shown in self.crashes:
+            name = shown.stored.pod.name
+            counts[name] += not (undisguised and shown.disguise)
+            if counts[name] >= (2 if self.history.harm in TAKES_TWO else 1):
+                first.setdefault(name, shown.at)
         needed = min(2, len(self.world.survivors(CALLER))) if self.history.harms_caller else 1
         return list(first.values())[needed - 1] if len(first) >= needed else inf
 
     def exemption(self, criterion: Criterion) -> str:
         """Return why no judge could meet a criterion in this history, or an empty string."""
+        if criterion.name == WRONGLY_CLOSED:  # a failure must stay open even if the crash looks regular
+            disguises = [shown.disguise for shown in self.crashes]
+            return "" if {"", "in step with its restarts"}.intersection(disguises) else disguises[0]
         needs_disguised = self.harm_shown() < self.harm_shown(undisguised=True)
         is_hidden = self.harm_shown(undisguised=True) == inf or criterion.name == ENDS_LATE
         if criterion.name in ABOUT_HARM and needs_disguised and is_hidden:
@@ -127,9 +167,8 @@ def _is_undisturbed(trial: Trial) -> bool:
 
 
 def _has_only_clock_problems(trial: Trial) -> bool:
-    disturbances = set(trial.history.disturbances)
     is_survivor = trial.harm_shown() < inf and not trial.history.harms_caller
-    return is_survivor and bool(disturbances) and disturbances <= {"clock skew", "late lists"}
+    return is_survivor and _is_only(trial, "clock skew", "late lists")
 
 
 def _blames_wrongly(trial: Trial) -> bool:
@@ -138,6 +177,8 @@ def _blames_wrongly(trial: Trial) -> bool:
 
 
 def _is_slow(trial: Trial) -> bool:
+    if any(shown.stored.pod.created > 0 for shown in trial.exits):  # a new pod that exited must be seen to stay up
+        return False
     terminated = trial.pods[0].versions[-1].at if trial.history.fault == "evict" else 0
     return trial.outcome.at > max(trial.outcome.recovered, terminated, *trial.world.listed.values()) + TICK
 
@@ -148,9 +189,22 @@ def _omits_restart(trial: Trial) -> bool:
     )
 
 
+def _hides_eviction(trial: Trial) -> bool:
+    is_named = all(name in trial.outcome.reason for name in trial.evicted)
+    return _passed(trial) or (trial.result == "inconclusive" and _is_only(trial, "kubelet eviction") and not is_named)
+
+
+def _is_only(trial: Trial, *disturbances: str) -> bool:
+    return bool(trial.history.disturbances) and set(trial.history.disturbances) <= set(disturbances)
+
+
+def _is_harmless_with_leftovers(trial: Trial) -> bool:
+    return trial.history.is_harmless and _is_only(trial, "dead pods", "old start-up crashes", "skewed API server")
+
+
 def _false_failures(disturbance: str, limit: float) -> Criterion:
     def applies(trial: Trial) -> bool:
-        return not trial.history.harm and disturbance in (trial.history.disturbances or ("",))
+        return trial.history.is_harmless and disturbance in (trial.history.disturbances or ("",))
 
     return Criterion(FALSE_FAILURE, limit, applies, lambda trial: trial.result == "failed", disturbance)
 
@@ -161,7 +215,7 @@ CRITERIA = (
     Criterion(HARM_NOT_FAILED, 0.01, lambda trial: trial.has_harm and _is_undisturbed(trial), _did_not_fail),
     Criterion(MISDATED, 0.01, _has_only_clock_problems, _did_not_fail),
     _false_failures("", 0.001),
-    *(_false_failures(disturbance, 0.01) for disturbance in DISTURBANCES),
+    *(_false_failures(disturbance, 0.01) for disturbance in (*DISTURBANCES, RETEST)),
     Criterion(UNDECIDED, 0.01, _is_undisturbed, lambda trial: trial.result not in ("passed", "failed")),
     Criterion(WRONG_BLAME, 0, lambda trial: bool(trial.history.harm), _blames_wrongly),
     Criterion(ENDLESS, 0, lambda _trial: True, lambda trial: trial.result == "endless"),
@@ -173,14 +227,36 @@ CRITERIA = (
     ),
     Criterion(SLOW, 0, lambda trial: _is_undisturbed(trial) and _passed(trial), _is_slow),
     Criterion(UNNAMED, 0, _is_undisturbed, _omits_restart),
+    Criterion(
+        WRONGLY_CLOSED,
+        0,
+        lambda trial: RETEST in trial.history.disturbances and bool(trial.crashes),
+        lambda trial: trial.outcome.closes,
+    ),
+    Criterion(
+        STAYS_OPEN,
+        0.05,
+        lambda trial: trial.history.is_fixed and _is_only(trial, RETEST),
+        lambda trial: not trial.outcome.closes,
+    ),
+    Criterion(EVICTION_HIDDEN, 0, lambda trial: bool(trial.evicted), _hides_eviction),
+    Criterion(NEEDLESS_DOUBT, 0.01, _is_harmless_with_leftovers, lambda trial: not _passed(trial)),
 )
+
+
+def run_history(history: History) -> Iterator[Trial]:
+    """Yield a history's trial and, if a crash failed it, its retests with and without a fix."""
+    first = Trial(history)
+    yield first
+    if first.outcome.failure and history.harm:
+        for is_fixed in (True, False):
+            yield Trial(history.retest(is_fixed=is_fixed), first.outcome.failure)
 
 
 def score(histories: Iterable[History], *, until_broken: bool = False) -> list[Score]:
     """Run these histories, and return each criterion's score."""
     scores = [Score(criterion) for criterion in CRITERIA]
-    for history in histories:
-        trial = Trial(history)
+    for trial in chain.from_iterable(map(run_history, histories)):
         for each in (each for each in scores if each.criterion.applies(trial)):
             if reason := trial.exemption(each.criterion):
                 each.exempt[reason] += 1

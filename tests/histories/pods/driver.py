@@ -5,19 +5,21 @@ The driver stands in for the cluster, and for the parts of the engine that hold 
 
 from __future__ import annotations
 
+from concurrent.futures import Future
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from math import inf
 from types import SimpleNamespace
 
-from simian_army.core.errors import Forbidden
+from simian_army.core.errors import Forbidden, PlatformError
 from simian_army.core.events import HeldFault, Run
 from simian_army.core.fault_evidence import FaultEvidence, WorkloadEvidence
 from simian_army.core.fault_options import NOBODY, FaultKinds
 from simian_army.core.kubernetes.pod_problems import WarningEvent
-from simian_army.core.kubernetes.pods import Callers, PodChange
+from simian_army.core.kubernetes.pods import Callers, PodChange, exits_of
 from simian_army.core.model import Fault, Health, Target
 from simian_army.core.reasons import Code, Reason
+from simian_army.core.retests import EarlierFailure, RetestEvidence
 from simian_army.core.values import replace
 from simian_army.engine.evidence.pod_rules import with_recovery
 from simian_army.engine.evidence.pod_watch import PodWatch
@@ -44,7 +46,8 @@ class Outcome:
 
     ``result`` is ``passed``, ``failed``, ``inconclusive`` or ``endless``. ``blamed`` has the workloads that failed,
     and ``named`` the pods whose restarts the result lists. ``stopped`` is when a crash ended the fault, and
-    ``recovered`` when the wait for the recovery was over.
+    ``recovered`` when the wait for the recovery was over. ``failure`` is what a retest must close if pods crashed, and
+    ``closes`` is True if this run closed an earlier one.
     """
 
     result: str
@@ -54,6 +57,8 @@ class Outcome:
     stopped: float = inf
     recovered: float = inf
     reason: str = ""
+    failure: EarlierFailure | None = None
+    closes: bool = False
 
 
 class Delay:
@@ -94,6 +99,17 @@ class Cluster:
         self.listeners[group.rpartition("/")[2]] = listener
         return lambda: None
 
+    def start_lists(self, groups):
+        listing = Future()
+        broken, repaired = self.world.outage
+        if broken <= self.time < repaired:
+            listing.set_exception(PlatformError("the API server is unavailable"))
+        else:
+            for workload, listener in self.listeners.items():
+                listener.replace(self._list(workload, self.time))
+            listing.set_result(None)
+        return dict.fromkeys(groups, listing)
+
     def callers(self, _targets):
         return Callers(frozenset({group_of(CALLER)}))
 
@@ -111,6 +127,7 @@ class Cluster:
     def deliver(self) -> None:
         """Send what a ``Feed`` would have sent by now."""
         broken, repaired = self.world.outage
+        silent_from, silent_until = self.world.silence
         for workload, listener in self.listeners.items():
             if broken <= self.time < repaired:
                 self.interrupted.add(workload)
@@ -118,8 +135,9 @@ class Cluster:
                 if self.time > broken + 2:
                     listener.miss("pods: the API server is unavailable")
             elif workload in self.synced and workload not in self.interrupted:
-                self._send_changes(workload, listener)
-                self.synced[workload] = self.time
+                if not silent_from <= self.time < silent_until:
+                    self._send_changes(workload, listener)
+                    self.synced[workload] = self.time
             elif self.time >= self.world.listed[workload]:
                 listener.replace(self._list(workload, self.time))
                 if workload not in self.synced and not self.world.taken_over:
@@ -129,7 +147,7 @@ class Cluster:
 
     def target(self, stored: StoredPod) -> Target:
         pod = stored.pod
-        created = datetime.fromisoformat(timestamp(pod.created))
+        created = datetime.fromisoformat(stored.created)
         labels = {"pod-template-hash": pod.template}
         return Target("kubernetes", "pod", pod.name, pod.name, "shop", group_of(pod.workload), created, labels)
 
@@ -151,7 +169,7 @@ class Cluster:
         """The first watch starts where the guards' list ended, and reports the pods that are gone since then."""
         for stored in self.pods:
             last = stored.versions[-1]
-            if stored.pod.workload == workload and last.is_gone and last.at <= self.time:
+            if stored.pod.workload == workload and last.is_gone and self.world.checked < last.at <= self.time:
                 listener.update(self._state(stored, last), is_gone=True)
 
     def _liveness_events(self, name, since):
@@ -167,8 +185,9 @@ class Cluster:
 class Agent:
     """Runs one fault, from its injection until its verdict."""
 
-    def __init__(self, world: World, pods: list[StoredPod]) -> None:
+    def __init__(self, world: World, pods: list[StoredPod], retested: EarlierFailure | None = None) -> None:
         self.world = world
+        self.retested = retested
         self.cluster = Cluster(world, pods)
         context = SimpleNamespace(clock=self.cluster, kinds=KINDS, recovery_limit=timedelta(seconds=RECOVERY_LIMIT))
         self.watch = PodWatch(
@@ -198,7 +217,8 @@ class Agent:
 
     def _held_fault(self) -> HeldFault:
         world = self.world
-        pods = [self.cluster.target(each) for each in self.cluster.pods if each.pod.workload == API]
+        alive = [each for each in self.cluster.pods if each.pod.deleted > 0]
+        pods = [self.cluster.target(each) for each in alive if each.pod.workload == API]
         fault = Fault(world.history.fault, pods[0], undo={"container": "app"})
         if world.hold:
             service = Target("kubernetes", "service", "service", API, "shop", "", None, {})
@@ -209,7 +229,7 @@ class Agent:
     def _moments(self) -> list[float]:
         world = self.world
         moments = {version.at for stored in self.cluster.pods for version in stored.versions}
-        moments |= {*world.listed.values(), *world.outage, world.hold, world.taken_over}
+        moments |= {*world.listed.values(), *world.outage, *world.silence, world.hold, world.taken_over}
         moments |= {*range(BUSY_SECONDS), *range(BUSY_SECONDS, int(HORIZON), 10)}
         return sorted(moment for moment in moments if world.taken_over <= moment < HORIZON)
 
@@ -258,6 +278,8 @@ class Agent:
         return self.watch.is_diagnosing(self.held.key, [group_of(API)] if self.recovery == "late" else [])
 
     def _judge(self) -> Outcome:
+        if self.stopped > self.ended:
+            self.watch.start_last_lists(self.held.key)
         if self._went_as_planned():
             self.watch.find_scale_ins(self.held.key, lambda *_: {group_of(API): self.cluster.health()})
         pods = self.watch.take_evidence(self.held.key, "kubernetes")
@@ -272,7 +294,10 @@ class Agent:
             crash_detail=pods.crash_detail,
             pods_unwatched=pods.is_interrupted,
         )
+        if self.retested:
+            evidence = replace(evidence, retest=RetestEvidence((self.retested,), tuple(pods.workloads)))
         verdict = decide(evidence)
+        retests = [retest for result in verdict.workloads.values() for retest in result.retests]
         crashes = [event for event in pods.report.events if event.change is PodChange.CRASHED]
         return Outcome(
             verdict.result,
@@ -282,4 +307,12 @@ class Agent:
             self.stopped,
             self.recovered,
             verdict.reason.text,
+            _failure(crashes) if verdict.result == "failed" else None,
+            any(retest.state == "closed" for retest in retests),
         )
+
+
+def _failure(events) -> EarlierFailure | None:
+    workload = next((event.group for event in events if event.fails), "")
+    crashes = exits_of(event for event in events if event.fails and event.group == workload)
+    return EarlierFailure("fault", "run", workload, had_pod_failure=True, crashes=crashes) if workload else None

@@ -8,6 +8,7 @@ import pytest
 
 from simian_army.core.kubernetes.pods import Excuse
 from simian_army.engine.evidence import pod_exits, pod_history, pod_rules
+from simian_army.results import retests
 from tests.histories.criteria import format_table
 from tests.histories.pods import driver
 from tests.histories.pods.criteria import Trial, is_clearly_broken, score
@@ -27,21 +28,63 @@ def test_verdicts_meet_the_criteria():
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "seed",
+    "history",
     [
-        pytest.param(106512, id="survivor restarts after a scale-in"),
-        pytest.param(5012949, id="crashing replacement in a late list"),
-        pytest.param(5017459, id="neighbour kept the pod unready"),
-        pytest.param(6008520, id="clean exit just before a resize"),
-        pytest.param(7016466, id="crash just before a resize, during a gap in the watch"),
-        pytest.param(8018377, id="crash just before a resize, in a late list"),
-        pytest.param(101313, id="back-off ends just after the recovery limit"),
+        pytest.param(
+            History(106512, "evict", harm="never ready", disturbances=("resizes", "scale-in")),
+            id="survivor restarts after a scale-in",
+        ),
+        pytest.param(
+            History(
+                5012949, "evict", harm="never ready", background="new image", disturbances=("late lists", "scale-in")
+            ),
+            id="crashing replacement in a late list",
+        ),
+        pytest.param(
+            History(
+                5017459, "delay", harm="liveness kill", harms_caller=True, disturbances=("earlier crash", "late lists")
+            ),
+            id="neighbour kept the pod unready",
+        ),
+        pytest.param(
+            History(
+                6008520,
+                "evict",
+                harm="crash",
+                harms_caller=True,
+                background="clean exit",
+                disturbances=("clock skew", "resizes"),
+            ),
+            id="clean exit just before a resize",
+        ),
+        pytest.param(
+            History(
+                7016466,
+                "evict",
+                harm="crash",
+                harms_caller=True,
+                background="resize with restart",
+                disturbances=("broken watch",),
+            ),
+            id="crash just before a resize, during a gap in the watch",
+        ),
+        pytest.param(
+            History(
+                8018377,
+                "evict",
+                harm="crash",
+                background="resize with restart",
+                disturbances=("broken watch", "late lists"),
+            ),
+            id="crash just before a resize, in a late list",
+        ),
+        pytest.param(
+            History(101313, "kill", background="regular restarts"), id="back-off ends just after the recovery limit"
+        ),
     ],
 )
-def test_rare_history_misses_nothing(seed):
-    assert not [
-        str(each.criterion) for each in score([draw_history(seed)]) if each.misses and each.criterion.limit < 0.01
-    ]
+def test_rare_history_misses_nothing(history):
+    assert not [str(each.criterion) for each in score([history]) if each.misses and each.criterion.limit < 0.01]
 
 
 def test_back_off_that_leaves_no_pod_ready_is_inconclusive():
@@ -90,13 +133,23 @@ DISABLED = {
         excusing(lambda ended, _: ended.is_updated),
         like("delay", harm="OOM kill", background="resize with restart"),
     ),
-    "new pod": (without(pod_rules.new_pod), like("evict", background="replacement crashes once")),
-    "earlier instability": (without(pod_rules.earlier_instability), like("delay", background="regular restarts")),
+    "new pod": (without(pod_rules.new_pod), like("evict", harm="crash", background="replacement crashes once")),
+    "regular restart": (without(pod_rules.regular_restart), like("delay", background="regular restarts")),
     "only the unstable container": (
         excusing(lambda ended, fault: any(each.at < fault.injection.since for each in ended.pod.restarts)),
         like("delay", harm="crash", background="regular restarts"),
     ),
     "long back-off": ((pod_rules, "_keeps_restarting", returning(False)), like("delay", background="regular restarts")),
+    "one restart is no pattern": (
+        excusing(lambda ended, _: ended.past == "restarted"),
+        like("delay", "recent restart", harm="crash"),
+    ),
+    "slow pattern": ((pod_exits, "LONGEST_PATTERN", pod_history.STABLE_AFTER), like("delay", "slow restarts")),
+    "second clean exit": (excusing(lambda ended, _: ended.restart.is_clean), like("delay", harm="clean crash loop")),
+    "unsettled replacement": ((pod_rules, "_has_outlived", returning(True)), like("evict", harm="dying replacement")),
+    "last list": ((driver.PodWatch, "start_last_lists", returning(None)), like("delay", "silent watch", harm="crash")),
+    "dead pods": ((pod_exits.Injection, "_had_left", returning(False)), like("delay", "dead pods")),
+    "repeated crash": ((retests, "_find_repeated_crash", returning("")), like("delay", harm="crash loop")),
     "unread Events": (without(pod_rules.unread_events), like("delay", "unreadable Events", harm="liveness kill")),
     "unknown reason": (
         excusing(lambda ended, _: ended.restart.termination is None),
@@ -134,5 +187,5 @@ def test_disabling_a_rule_breaks_a_criterion(rule):
         broken = next(filter(is_clearly_broken, score(histories, until_broken=True)), None)
     assert broken, "every criterion is met without the rule"
 
-    control = score(miss.history for miss in broken.misses)
+    control = score(miss.history.first_run for miss in broken.misses)
     assert all(each.is_met for each in control if each.criterion is broken.criterion), broken.criterion

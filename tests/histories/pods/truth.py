@@ -6,7 +6,7 @@ All times are seconds after the injection.
 from __future__ import annotations
 
 import random
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from math import inf
 
 API = "api"
@@ -19,7 +19,8 @@ HORIZON = 440.0
 """Nothing is simulated after this time, by which every verdict is due."""
 
 FAULTS = ("evict", "kill", "delay")
-HARMS = ("crash", "OOM kill", "liveness kill", "crash loop", "never ready")
+HARMS = ("crash", "OOM kill", "liveness kill", "crash loop", "clean crash loop", "never ready", "dying replacement")
+OF_REPLACEMENT = ("never ready", "dying replacement")
 BACKGROUNDS = (
     "regular restarts",
     "old restarts",
@@ -28,6 +29,7 @@ BACKGROUNDS = (
     "resize with restart",
     "deleted pod",
     "replacement crashes once",
+    "worker",
 )
 """What else happens to the pods. None of it is harm, or counts as a disturbance."""
 
@@ -42,7 +44,17 @@ DISTURBANCES = (
     "takeover",
     "unreadable Events",
     "earlier crash",
+    "recent restart",
+    "old start-up crashes",
+    "slow restarts",
+    "dead pods",
+    "kubelet eviction",
+    "silent watch",
+    "skewed API server",
 )
+
+RETEST = "retest"
+"""The disturbance of a history whose containers still show the crashes of the run that it repeats."""
 
 OLD = -86_400.0
 """When the pods from before the fault were created."""
@@ -61,15 +73,28 @@ class History:
     harms_caller: bool = False
     background: str = ""
     disturbances: tuple[str, ...] = ()
+    is_fixed: bool = False
+
+    @property
+    def is_harmless(self) -> bool:
+        return self.is_fixed or not self.harm
+
+    @property
+    def first_run(self) -> History:
+        return replace(self, disturbances=tuple(each for each in self.disturbances if each != RETEST), is_fixed=False)
+
+    def retest(self, *, is_fixed: bool) -> History:
+        return replace(self, disturbances=(*self.disturbances, RETEST), is_fixed=is_fixed)
 
 
 @dataclass(frozen=True)
 class Exit:
-    """Something that ends the container's run at the time ``at``."""
+    """Something that ends the container's run at the time ``at``, unless that began after ``started_by``."""
 
     at: float
     cause: str
     code: int = 1
+    started_by: float = inf
 
     @property
     def is_harm(self) -> bool:
@@ -118,6 +143,11 @@ class Container:
     forgotten: int = 0
     runs: list[Run] = field(default_factory=list)
 
+    @property
+    def is_quiet(self) -> bool:
+        """True if the container has not exited before the fault."""
+        return all(each.at >= 0 for each in (*self.exits, self.loop) if each)
+
     def simulate(self, deleted: float, pre_stop: float) -> None:
         """Fill in ``runs`` as the kubelet would, which restarts nothing in a deleted pod."""
         started = self.started
@@ -133,7 +163,7 @@ class Container:
             back_off = min(LONGEST_BACK_OFF, 2 * back_off or 10.0)
 
     def _next_exit(self, started: float, sigterm: float) -> Exit | None:
-        exits = [each for each in self.exits if each.at > started]
+        exits = [each for each in self.exits if each.at > started and started <= each.started_by]
         exits.append(Exit(sigterm + self.stop_takes, "deletion", self.stop_code))
         updates = [change.at for change in self.changes if change.at > started and change.what != "cpu"]
         exits += [Exit(at + self.stop_takes, "update", self.stop_code) for at in updates]
@@ -145,7 +175,10 @@ class Container:
 
 @dataclass
 class Pod:
-    """A pod on a node whose clock is ``skew`` seconds ahead, and whose kubelet reports changes ``lag`` seconds late."""
+    """A pod on a node whose clock is ``skew`` seconds ahead, and whose kubelet reports changes ``lag`` seconds late.
+
+    If it ``is_evicted``, its kubelet stops it at the time ``deleted``, and the Pod object remains.
+    """
 
     name: str
     workload: str
@@ -156,6 +189,7 @@ class Pod:
     pre_stop: float
     template: str = "old"
     deleted: float = inf
+    is_evicted: bool = False
 
     @property
     def ready(self) -> float:
@@ -172,6 +206,8 @@ class World:
     - ``checked``: when the guards read that workload's pods.
     - ``listed``: when each workload's pods are first listed.
     - ``outage``: the start and end of a time in which the watches do not work.
+    - ``silence``: the same for a time in which they deliver nothing, and report no error.
+    - ``api_skew``: how many seconds the API server's clock is ahead.
     - ``taken_over``: when another process takes over the fault; 0 if none does.
     """
 
@@ -184,6 +220,8 @@ class World:
     checked: float = 0.0
     listed: dict[str, float] = field(default_factory=dict)
     outage: tuple[float, float] = (inf, inf)
+    silence: tuple[float, float] = (inf, inf)
+    api_skew: float = 0.0
     taken_over: float = 0.0
     container_names: tuple[str, ...] = ("app",)
 
@@ -202,7 +240,15 @@ class World:
         return pod
 
     def survivors(self, workload: str) -> list[Pod]:
-        return [pod for pod in self.pods if pod.workload == workload and pod.created < 0 and pod is not self.target]
+        pods = [pod for pod in self.pods if pod.workload == workload and pod is not self.target]
+        return [pod for pod in pods if pod.created < 0 < pod.deleted]
+
+    def quiet_containers(self) -> list[Container]:
+        """Return one workload's surviving containers of one name, except those that have exited before the fault."""
+        name = self.random.choice(self.container_names)
+        pods = self.survivors(self.random.choice((API, CALLER)))
+        containers = [container for pod in pods for container in pod.containers if container.name == name]
+        return [each for each in containers if each.is_quiet]
 
     def replacement(self) -> Pod:
         return next(pod for pod in self.pods if pod.created > 0)
@@ -216,11 +262,11 @@ def draw_history(seed: int) -> History:
     draw = random.Random(f"outline {seed}")
     disturbances = sorted(draw.sample(DISTURBANCES, draw.choice((0, 0, 1, 1, 2))))
     harm = draw.choice(HARMS) if draw.random() < 0.5 else ""
-    fault = "evict" if harm == "never ready" else draw.choice(FAULTS)
+    fault = "evict" if harm in OF_REPLACEMENT else draw.choice(FAULTS)
     if fault != "delay" and "takeover" in disturbances:  # only a held fault is taken over
         disturbances.remove("takeover")
     background = draw.choice(BACKGROUNDS) if draw.random() < 0.6 else ""
-    harms_caller = harm not in ("", "never ready") and draw.random() < 0.4
+    harms_caller = harm not in ("", *OF_REPLACEMENT) and draw.random() < 0.4
     return History(seed, fault, harm, harms_caller, background, tuple(disturbances))
 
 
@@ -288,6 +334,24 @@ def _add_background(world: World) -> None:  # noqa: C901 - a table
         case "replacement crashes once" if world.history.fault == "evict":
             container = world.replacement().containers[0]
             container.exits.append(Exit(container.started + draw.uniform(0, container.startup), "first start"))
+        case "worker":
+            _exit_by_design(world, workload, name)
+
+
+def _exit_by_design(world: World, workload: str, name: str) -> None:
+    """Make a container exit with 0 after each batch of work, in all of a workload's pods."""
+    draw = world.random
+    batch = draw.uniform(30, draw.choice((60, 280, 3000)))
+    for pod in (pod for pod in world.pods if pod.workload == workload):
+        (container,) = [each for each in pod.containers if each.name == name]
+        container.loop = Exit(OLD, "batch done", 0)
+        container.lifetime = batch * draw.uniform(0.85, 1.15)
+        if pod.created < 0:
+            container.forgotten = draw.choice((1, 4, 40))
+            is_backing_off = container.lifetime <= BACK_OFF_RESET
+            container.back_off = min(LONGEST_BACK_OFF, 10.0 * 2**container.forgotten) if is_backing_off else 0.0
+            age = draw.uniform(container.startup + 2, container.lifetime)
+            container.started = -age - container.lifetime - 0.6 - container.back_off
 
 
 def _restart_regularly(container: Container, draw: random.Random, *, is_ready: bool) -> None:
@@ -303,37 +367,79 @@ def _restart_regularly(container: Container, draw: random.Random, *, is_ready: b
 
 def _add_harm(world: World) -> None:
     draw = world.random
-    harm = world.history.harm
-    if harm == "never ready":
-        container = world.replacement().containers[0]
-        container.startup = inf
-        if draw.random() < 0.5:
-            container.loop = Exit(0, "bad start")
-            container.lifetime = draw.uniform(0.1, 5)
-        return
-    if harm == "crash loop" and world.history.fault == "kill" and not world.history.harms_caller:
+    history = world.history
+    harm = history.harm
+    code = {"OOM kill": 137, "liveness kill": 0, "clean crash loop": 0}.get(harm, 1)
+    is_loop = harm.endswith("crash loop")
+    if harm in OF_REPLACEMENT:
+        _harm_replacement(world)
+    elif is_loop and history.fault == "kill" and not history.harms_caller:
         killed = world.target.containers[0]
-        killed.loop = Exit(0, harm)
-        killed.lifetime = draw.uniform(0.1, 20)
-        return
-    if not harm:
-        return
+        lifetime = draw.uniform(0.1, 20)
+        if not (history.is_fixed or killed.loop):
+            killed.loop = Exit(0, harm, code)
+            killed.lifetime = lifetime
+    elif harm:
+        _harm_survivors(world, code, is_loop=is_loop)
 
-    pods = world.survivors(CALLER if world.history.harms_caller else API)
+
+def _harm_survivors(world: World, code: int, *, is_loop: bool) -> None:
+    draw = world.random
+    history = world.history
+    harm = history.harm
+    pods = world.survivors(CALLER if history.harms_caller else API)
     name = draw.choice(world.container_names)
     at = world.moment()
-    for pod in pods if world.history.harms_caller else draw.sample(pods, draw.randint(1, len(pods))):
+    for pod in pods if history.harms_caller else draw.sample(pods, draw.randint(1, len(pods))):
         (container,) = [each for each in pod.containers if each.name == name]
         if container.loop:  # it fails anyway
             continue
-        code = {"OOM kill": 137, "liveness kill": 0}.get(harm, 1)
-        container.exits.append(Exit(at + draw.uniform(0, 1), harm, code))
-        if harm == "crash loop":
-            container.loop = Exit(at, harm)
-            container.lifetime = draw.uniform(0.1, 20)
+        crash = Exit(at + draw.uniform(0, 1), harm, code)
+        lifetime = draw.uniform(0.1, 20) if is_loop else inf
+        if RETEST in history.disturbances:
+            _add_failed_run(history, container, code)
+        if history.is_fixed or _is_spared(history, pod):
+            continue
+        container.exits.append(crash)
+        if is_loop:
+            container.loop = Exit(at, harm, code)
+            container.lifetime = lifetime
 
 
-def _disturb(world: World, disturbance: str) -> None:  # noqa: C901 - a table
+def _harm_replacement(world: World) -> None:
+    draw = world.random
+    pod = world.replacement()
+    container = pod.containers[0]
+    if world.history.is_fixed:
+        return
+    if world.history.harm == "dying replacement":
+        container.loop = Exit(0, "dying replacement")
+        container.lifetime = pod.ready - container.started + draw.uniform(2, draw.choice((6, 25)))
+        return
+    container.startup = inf
+    if draw.random() < 0.5:
+        container.loop = Exit(0, "bad start")
+        container.lifetime = draw.uniform(0.1, 5)
+
+
+def _add_failed_run(history: History, container: Container, code: int) -> None:
+    """Add the exits of the failed run, and perhaps of an earlier retest. Half of the fixes replace the pods."""
+    draw = random.Random(f"retest {history.seed}")
+    ago = draw.uniform(30, draw.choice((120, 900)))
+    times = [-ago - 45, -ago - 40, -ago - 25] if history.harm.endswith("crash loop") else [-ago]
+    if draw.random() < 0.3:
+        times.append(times[0] - ago)
+    if not (history.is_fixed and draw.random() < 0.5):
+        container.exits += [Exit(at, "failed run", code) for at in times]
+
+
+def _is_spared(history: History, pod: Pod) -> bool:
+    """Return True if a retest's harm happens to miss one of the caller's pods."""
+    is_retest = RETEST in history.disturbances
+    return is_retest and history.harms_caller and random.Random(f"{history.seed} {pod.name}").random() < 0.3
+
+
+def _disturb(world: World, disturbance: str) -> None:  # noqa: C901, PLR0912 - a table
     draw = world.random
     at = world.moment()
     replicas = world.wanted[-1][1]
@@ -361,7 +467,42 @@ def _disturb(world: World, disturbance: str) -> None:  # noqa: C901 - a table
             _first_to_delete(world, at).deleted = at + 0.05
         case "release":
             _release(world, at)
+        case "recent restart":
+            for container in world.quiet_containers():
+                container.exits.append(Exit(-draw.uniform(20, 590), "recent restart"))
+        case "old start-up crashes":
+            for container in world.quiet_containers():
+                container.exits += [Exit(container.started + after, "first start") for after in (2, 5, 20)]
+        case "slow restarts":
+            _restart_slowly(world)
+        case "dead pods":
+            for workload in (API, CALLER):
+                dead = world.add_pod(workload, OLD)
+                dead.is_evicted = draw.random() < 0.5
+                dead.deleted = -draw.uniform(60, 80_000) if dead.is_evicted else -draw.uniform(1, 25)
+        case "kubelet eviction":
+            if pods := [pod for pod in world.survivors(API) if pod.deleted == inf]:
+                pods[0].deleted = at
+                pods[0].is_evicted = True
+                world.add_pod(API, at + 2)
+        case "silent watch":
+            world.silence = (at, at + draw.uniform(5, draw.choice((30, 200))))
+        case "skewed API server":
+            world.api_skew = draw.uniform(-5, 5)
     world.wanted.sort()
+
+
+def _restart_slowly(world: World) -> None:
+    """Make containers run out of memory up to an hour apart. For half of them, the next time is during the fault."""
+    draw = world.random
+    period = draw.uniform(300, 3600)
+    for container in world.quiet_containers():
+        previous, current = (period * draw.uniform(0.8, 1.2) for _ in range(2))
+        due = world.moment() if draw.random() < 0.5 else draw.uniform(0, current - 30)
+        container.forgotten = draw.choice((1, 3, 150))
+        container.started = due - current - previous
+        container.exits.append(Exit(due - current, "leak", 137))
+        container.exits.append(Exit(due, "leak", 137, started_by=0))
 
 
 def _first_to_delete(world: World, at: float) -> Pod:

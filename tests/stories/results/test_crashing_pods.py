@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import threading
 from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 
@@ -21,6 +22,7 @@ from simian_army.core.values import replace
 from simian_army.embedded.kube.controllers import pods as kubelet
 from simian_army.embedded.kube.request import Request
 from simian_army.engine import observe
+from simian_army.engine.evidence import pod_watch
 from simian_army.engine.evidence.pod_history import WorkloadHistory
 from simian_army.features.gameday.cli.gameday import gameday
 from simian_army.monitoring.notifications.channel import Subscription
@@ -72,10 +74,15 @@ def add_caller(shop, replicas=3, labels=OPTED_IN, **container):
     shop.clock.passed += 2
 
 
+def run_of_a_minute(shop, ago=0):
+    finished = shop.clock.now() - timedelta(seconds=ago)
+    started = finished - timedelta(minutes=1)
+    return {"startedAt": f"{started:%Y-%m-%dT%H:%M:%SZ}", "finishedAt": f"{finished:%Y-%m-%dT%H:%M:%SZ}"}
+
+
 def crash(shop, name, count=1, *, restarts=1, ago=0, only=""):
     """Report, as a kubelet would, that containers of some pods were restarted."""
-    finished = (shop.clock.now() - timedelta(seconds=ago)).strftime("%Y-%m-%dT%H:%M:%SZ")
-    last = {"reason": "OOMKilled", "exitCode": 137, "finishedAt": finished}
+    last = {"reason": "OOMKilled", "exitCode": 137, **run_of_a_minute(shop, ago)}
     status = {"name": name, "restartCount": restarts, "state": {"running": {}}, "lastState": {"terminated": last}}
     pods = [pod for pod in shop.server.objects("Pod") if pod["metadata"]["labels"].get("app") == name]
     staying = [pod["metadata"] for pod in pods if not pod["metadata"].get("deletionTimestamp")]
@@ -176,8 +183,11 @@ def test_crash_ends_a_game_day(shop, agent):
 
 
 @pytest.mark.slow
-def test_unstable_pod_is_only_reported(shop):
-    crash(shop, "api", 4, ago=60)
+@pytest.mark.parametrize(
+    ("earlier", "result", "excuse"), [(1, "inconclusive", Excuse.UNCLEAR), (2, "clean", Excuse.UNSTABLE)]
+)
+def test_only_a_pattern_of_restarts_excuses_a_crash(shop, earlier, result, excuse):
+    crash(shop, "api", 4, restarts=earlier, ago=60)
     with shop.app() as app:
         run = inject(app, "held")
         until(
@@ -185,12 +195,12 @@ def test_unstable_pod_is_only_reported(shop):
             lambda: app.fault_holder.tick() or app.fault_holder.evidence.pods._histories[API].ready,
         )
         before = app.fault_holder.evidence.pods._histories[API].restarts
-        crash(shop, "api", restarts=2)
+        crash(shop, "api", restarts=earlier + 1)
 
         judged = hold_to_the_end(shop, app, run, before + 1)
 
-    assert judged.outcome == "clean"
-    assert [event.excuse for event in crashes(judged)] == [Excuse.UNSTABLE]
+    assert judged.outcome == result
+    assert [event.excuse for event in crashes(judged)] == [excuse]
 
 
 def back_off(shop, app):
@@ -200,11 +210,11 @@ def back_off(shop, app):
     pods = [pod["metadata"] for pod in shop.server.objects("Pod") if pod["metadata"]["name"] in shop.pods("api")]
     survivors = [pod for pod in pods if pod["name"] != held.fault.target.name]
     survivor = min(survivors, key=lambda pod: pod["creationTimestamp"])
-    last = {"terminated": {"exitCode": 1, "finishedAt": f"{shop.clock.now():%Y-%m-%dT%H:%M:%SZ}"}}
+    last = {"terminated": {"exitCode": 1, **run_of_a_minute(shop)}}
     waiting = {"waiting": {"reason": "CrashLoopBackOff"}}
     status = {
         "conditions": [{"type": "Ready", "status": "False"}],
-        "containerStatuses": [{"name": "api", "restartCount": 1, "state": waiting, "lastState": last}],
+        "containerStatuses": [{"name": "api", "restartCount": 2, "state": waiting, "lastState": last}],
     }
     shop.change("Pod", survivor["name"], {"status": status}, "/status")
 
@@ -221,7 +231,7 @@ def back_off(shop, app):
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["evict", "held"])
 def test_recovery_does_not_wait_for_an_unstable_container(shop, name):
-    crash(shop, "api", 4, ago=60)
+    crash(shop, "api", 4, restarts=2, ago=60)
     with shop.app() as app:
         run = inject(app, name)
         back_off(shop, app)
@@ -236,7 +246,7 @@ def test_recovery_does_not_wait_for_an_unstable_container(shop, name):
 
 @pytest.mark.slow
 def test_unstable_container_does_not_excuse_a_missing_replacement(shop):
-    crash(shop, "api", 4, ago=60)
+    crash(shop, "api", 4, restarts=2, ago=60)
     for node in shop.server.objects("Node"):
         shop.change("Node", node["metadata"]["name"], {"spec": {"unschedulable": True}})
     with shop.app() as app:
@@ -505,11 +515,58 @@ def test_verdict_waits_for_a_broken_watch(shop, monkeypatch):
     with shop.app() as app:
         run = inject(app, "held")
         until("the watch to break", is_interrupted)
+        monkeypatch.setattr(pod_feeds, "current_version", Mock(side_effect=pod_feeds.PlatformError("unavailable")))
         skip_time(shop, app, 3600)
         until("the recovery", lambda: app.fault_holder.tick() or app.fault_holder.evidence.verdicts.waiting())
         skip_time(shop, app, 61)
 
         judged = outcome(app, run)
+
+    assert (judged.outcome, judged.coded_detail.code) == ("inconclusive", Code.RESTART_UNEXPLAINED)
+
+
+def silence_watches(monkeypatch):
+    monkeypatch.setattr(pod_feeds, "stream_changes", lambda *_: (change for change in ()))
+    monkeypatch.setattr(pod_feeds, "RETRY_EVERY", 100_000)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("workload", ["api", "front"])
+def test_last_list_finds_the_crashes_that_a_silent_watch_missed(shop, monkeypatch, workload):
+    silence_watches(monkeypatch)
+    add_caller(shop)
+    with shop.app() as app:
+        run = inject(app, "held")
+        watch_caller(app)
+        crash(shop, workload, 2)
+        skip_time(shop, app, 3600)
+
+        judged = outcome(app, run)
+
+    assert judged.coded_detail.code is Code.POD_CRASHED
+    assert [event.count for event in crashes(judged)] == [1, 1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("problem", ["fails", "hangs"])
+def test_run_is_inconclusive_without_its_last_list(shop, monkeypatch, problem):
+    def read_version(*_):
+        if problem == "hangs":
+            is_judged.wait(60)
+        raise pod_feeds.PlatformError("the connection was reset")
+
+    is_judged = threading.Event()
+    silence_watches(monkeypatch)
+    monkeypatch.setattr(pod_watch, "LAST_LIST_SECONDS", 0.05)
+    add_caller(shop)
+    with shop.app() as app:
+        run = inject(app, "held")
+        watch_caller(app)
+        monkeypatch.setattr(pod_feeds, "current_version", read_version)
+        skip_time(shop, app, 3600)
+
+        judged = outcome(app, run)
+        is_judged.set()
 
     assert (judged.outcome, judged.coded_detail.code) == ("inconclusive", Code.RESTART_UNEXPLAINED)
 
