@@ -44,6 +44,9 @@ class FakeLedger:
         later = [event for event in self.events if not after or event.seq > after]
         return [event for event in later if event.phase == phase and run in ("", event.run)]
 
+    def with_key(self, beginning: str) -> list[AuditEvent]:
+        return [event for event in self.events if event.key.startswith(beginning)]
+
     def attempts(self, _since: object) -> list[Attempt]:
         return []
 
