@@ -23,7 +23,7 @@ ALLOWED: Mapping[str, tuple[str, ...]] = {
     "halt": ("reason", "as_json"),
     "inject": ("fault", "target", "retest", "namespace", "params", "hold", "no_measure", "restart_callers", *_RUN),
     "once": ("monkey", "target", "namespace", "fault", "hold", "wait", *_RUN),
-    "plan": ("days", "ical", "as_json"),
+    "plan": ("days", "ical", "verbose", "as_json"),
     "plugins": ("name", "as_json"),
     "ready": ("workloads", "namespace", "wait", "allow_new", "as_json"),
     "report": ("run", "since", "form", "file"),

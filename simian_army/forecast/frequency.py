@@ -7,7 +7,8 @@ weekly average, which does not.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
+from collections.abc import Set as AbstractSet
 from datetime import timedelta
 from math import ceil, inf
 
@@ -15,8 +16,7 @@ from msgspec import Struct, field
 
 from simian_army.core.targets import group_label
 from simian_army.core.values import Value
-from simian_army.engine.decisions.guards import denials
-from simian_army.engine.model import Candidates, CheckedFault
+from simian_army.engine.model import Candidates
 from simian_army.forecast.one_run import Forecast
 
 WEEK = timedelta(days=7)
@@ -42,24 +42,20 @@ class FrequencyEstimate(Struct):
     - If the monkey selects one target per group, every group gets an equal share.
     - If the monkey sets a rate for each group, the shares are proportional to those rates.
 
-    A group is left out if it has no planned faults and a guard has permanently denied a fault on that group. No
-    group's share exceeds what its cooldown allows; ``cooldowns`` has that length by monkey.
+    A group is left out if it is lastingly ``denied`` and has no planned faults. No group's share exceeds what its
+    cooldown allows; ``cooldowns`` has that length by monkey.
     """
 
-    temporary: frozenset[str] = frozenset()
+    denied: AbstractSet[str] = frozenset()
     cooldowns: Mapping[str, timedelta] = field(default_factory=dict)
     _shares: dict[tuple[str, int, bool], float] = field(default_factory=dict)
     _candidates: dict[int, Candidates] = field(default_factory=dict)
     _planned: Counter[str] = field(default_factory=Counter)
-    _refused: set[str] = field(default_factory=set)
-    _tried: set[str] = field(default_factory=set)
     _paced: list[tuple[str, float, Mapping[str, float]]] = field(default_factory=list)
 
     def add(self, run: Forecast) -> None:
         """Add one run's forecast to the estimate."""
         self._planned.update(group_label(checked_fault.fault.target) for checked_fault in run.faults)
-        for checked_fault in run.refused:
-            self.add_refused(checked_fault)
         if not run.faults:
             return
         if run.rates is not None:
@@ -70,31 +66,12 @@ class FrequencyEstimate(Struct):
         self._candidates[id(run.candidates)] = run.candidates  # keeps the object alive, as its id is the key
         self._shares[key] = self._shares.get(key, 0.0) + len(run.faults)
 
-    def add_refused(self, checked_fault: CheckedFault) -> None:
-        """Record a denied fault, and note whether the denial is permanent.
-
-        ``self.temporary`` lists the guards whose denials clear over time. A denial is permanent if it comes from any
-        other guard, or needs a manual fix such as adding replicas. A group with a permanent denial is left out of the
-        estimate, unless the forecast has another fault planned for it.
-        """
-        group = group_label(checked_fault.fault.target)
-        self._tried.add(group)
-        for decision in denials(checked_fault.decisions):
-            needs_manual_fix = decision.fix and decision.fix.change == "other"
-            if decision.guard not in self.temporary or needs_manual_fix:
-                self._refused.add(group)
-
-    @property
-    def tried(self) -> Collection[str]:
-        """The workloads that the forecast has selected for at least one fault, even if a guard denied that fault."""
-        return self._tried | self._planned.keys()
-
     def over(self, days: timedelta) -> Mapping[str, Frequency]:
         """Return the fault frequency of each group that could be targeted, highest expected frequency first.
 
         ``days`` is the length of the forecast, from which the expected number of faults is scaled to one week.
         """
-        excluded = self._refused - self._planned.keys()  # permanently denied, and without a planned fault
+        excluded = self.denied - self._planned.keys()
         by_monkey = defaultdict[str, Counter[str]](Counter)
         for monkey, fault_count, weights in self._weighted_faults():
             possible = {group: weight for group, weight in weights.items() if group not in excluded}

@@ -6,7 +6,6 @@ import heapq
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from itertools import islice, repeat, takewhile
-from random import Random
 from typing import ClassVar, cast
 
 from msgspec import Struct, field
@@ -19,9 +18,8 @@ from simian_army.core.model import Decision, Fault, Target
 from simian_army.core.protocols import ConfiguredMonkey, FaultKind, Guard, Scene
 from simian_army.core.resilience.names import LAST_TEST
 from simian_army.core.subjects import REVISION
-from simian_army.core.targets import group_label
 from simian_army.core.values import LazyMapping, Value, replace
-from simian_army.engine.check import check_fault, history_start
+from simian_army.engine.check import history_start
 from simian_army.engine.conformity.history import add_history
 from simian_army.engine.context import EngineContext
 from simian_army.engine.decisions.guard_options import GuardOptions, HistoryStart
@@ -219,26 +217,6 @@ class Simulation(Struct):
         targets = [result.fault.target for result in (*forecast.faults, *forecast.refused)]
         were_read = all(self.cached_platforms[target.platform].knows(target) for target in targets)
         return replace(forecast, exact=is_exact and were_read)
-
-    def check_others(self, tried: Collection[str], at: datetime) -> Iterator[CheckedFault]:
-        """Run the guards on the eligible groups that none of the simulated runs selected.
-
-        One target is checked per group. The groups in ``tried`` have already been checked, and are skipped.
-        """
-        seen = set(tried)
-        context = replace(self.context, clock=FrozenClock(at))
-        for name, monkey in self.monkeys.items():
-            screened = self.screenings[name].at(context, self.simulated_ledger.hidden)
-            if not monkey.plugin.needs.faults:
-                continue
-            for target in screened.candidates.eligible:
-                group = group_label(target)
-                if group in seen:
-                    continue
-                seen.add(group)
-                for fault in monkey.plugin.propose([target], Random(0)):  # noqa: S311 - not used for security
-                    if isinstance(fault, Fault):
-                        yield check_fault(context, monkey, fault, screened.neighbours)
 
     def _with_simulated_tests(self, screened: ScreenedCandidates) -> ScreenedCandidates:
         """Update each workload's last test, so that workloads take turns as they do in the agent."""

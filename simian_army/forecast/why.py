@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -238,11 +238,7 @@ class WhyReport:
             findings = [finding for finding in proposals if isinstance(finding, Finding)]
             return [MonkeyAnswer(monkey.name, monkey.use, "", representative, (), monkey.selectors, findings)]
 
-        faults = _faults_of_every_kind(proposals, kinds, representative)
-        if len(kinds) > 1:  # keep a monkey's only fault even if it does not apply, so that there is a result
-            options = self.context.kinds.options
-            faults = [fault for fault in faults if affects(options[fault.kind], representative)]
-        faults.sort(key=lambda fault: kinds.index(fault.kind))
+        faults = faults_of_every_kind(self.context, proposals, kinds, representative)
         return [self._check_fault(monkey, fault) for fault in faults]
 
     def _check_fault(self, monkey: ConfiguredMonkey, fault: Fault) -> MonkeyAnswer:
@@ -459,14 +455,19 @@ def why(context: EngineContext, monkeys: Mapping[str, ConfiguredMonkey], name: s
     return report.about(find_by_name(name, report.all_targets))
 
 
-def _faults_of_every_kind(proposals: Sequence[Fault | Finding], kinds: Sequence[str], target: Target) -> list[Fault]:
+def faults_of_every_kind(
+    context: EngineContext, proposals: Iterable[Fault | Finding], kinds: Sequence[str], target: Target
+) -> list[Fault]:
     """Return the proposed faults and their fallbacks, plus a plain fault for each kind that was not proposed."""
     faults = list[Fault]()
     for proposal in proposals:
         if isinstance(proposal, Fault):
             faults += [proposal, *proposal.instead]
     proposed_kinds = {fault.kind for fault in faults}
-    return faults + [Fault(kind, target) for kind in kinds if kind not in proposed_kinds]
+    faults += [Fault(kind, target) for kind in kinds if kind not in proposed_kinds]
+    if len(kinds) > 1:  # keep a monkey's only fault even if it does not apply, so that there is a result
+        faults = [fault for fault in faults if affects(context.kinds.options[fault.kind], target)]
+    return sorted(faults, key=lambda fault: kinds.index(fault.kind))
 
 
 def _obstacles(results: Sequence[MonkeyAnswer]) -> set[tuple[str, str]]:

@@ -72,6 +72,7 @@ class Denial(Value):
     at: datetime
     reason: str
     is_temporary: bool = False
+    guard: str = ""
 
 
 def read_fault_results(
@@ -169,7 +170,7 @@ def read_denials(
             if new_keys and (denials := [decision for decision in fault.decisions if not decision.allowed]):
                 decision = min(denials, key=lambda denial: denial.guard in temporary)
                 reason = f"{decision.guard}: {decision.reason}"
-                found |= dict.fromkeys(new_keys, Denial(event.at, reason, decision.guard in temporary))
+                found |= dict.fromkeys(new_keys, Denial(event.at, reason, decision.guard in temporary, decision.guard))
 
     for key, refusal in _read_left_running(ledger, since, cluster, embedded=embedded):
         if key not in found or found[key].at < refusal.at:

@@ -227,7 +227,7 @@ def test_no_command_promises_a_time_or_counts_other_workloads(shop: Shop, capsys
     why(["deployment/web"], config=shop.config)
     check(config=shop.config)
     printed = capsys.readouterr().out
-    assert "pods: runs are triggered by rollouts, so they cannot be predicted" in printed
+    assert "after rollouts, so they cannot be predicted" in printed
     assert "next run: after the target's workload is rolled out again" in printed
     assert "can be targeted now" in printed, "1 % of all pods would be none"
     assert "`mode` setting selects 0 of" not in printed

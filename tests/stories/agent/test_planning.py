@@ -88,10 +88,10 @@ def test_only_the_first_run_of_pods_is_exact(shop: Shop) -> None:
 @pytest.mark.slow
 def test_the_plan_is_a_table_json_or_a_calendar(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
     shop.configure(EVICT_PODS, CORDON_NODES, "{name: rules, use: conformity, on: kubernetes, schedule: {every: 12h}}")
-    table = printed(capsys, shop, days=1)
+    table = printed(capsys, shop, days=1, verbose=True)
     assert "pod shop/web-" in table
     assert "limited by safety.budget.per_day" in " ".join(table.split()), "24 runs share 20 faults"
-    assert "shop/Deployment/checkout" not in table.split("per week")[1], "its budget never lets it go"
+    assert "shop/checkout" not in table.split("PER WEEK")[1], "its budget never lets it go"
     report = json.loads(printed(capsys, shop, days=1, as_json=True))
     assert {row["monkey"]: row["fires"] for row in report["monkeys"]} == {"pods": 12, "nodes": 12, "rules": 2}
     for group in report["groups"]:
@@ -131,7 +131,8 @@ def test_shortened_plan_extrapolates_nothing(
     assert not report["whole"]
     assert report["groups"] == [{"group": "shop/Deployment/web", "planned": 1, "expected_per_week": 1}]
     assert report["monkeys"][0]["round"] is None
-    assert "per week" not in printed(capsys, shop, days=30).lower()
+    assert "per week" not in printed(capsys, shop, days=30, verbose=True).lower()
+    assert "shop/web about every" in printed(capsys, shop, days=30), "the summary needs no simulation"
 
 
 @pytest.mark.parametrize(
@@ -160,6 +161,43 @@ def test_round_and_its_limit(
 
     assert (found["groups"], found["limit"]) == (2, limit), "web and api; checkout is always denied"
     assert found["seconds"] == pytest.approx(timedelta(days=days).total_seconds(), rel=0.2)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("schedule", "fault", "budget", "safety"),
+    [
+        ("{every: 3h}", "pod-evict", "", "blackouts: [{weekdays: [sat, sun]}]"),
+        ("{every: 1h, between: '09:00-16:00'}", "pod-evict", ", per_day: 3", ""),
+        ("{every: 6h}", "pod-evict, mode: all", ", concurrent: 2", ""),
+    ],
+    ids=["blackout", "per_day", "concurrent"],
+)
+def test_estimate_agrees_with_the_simulation(
+    shop: Shop, capsys: pytest.CaptureFixture[str], *, schedule: str, fault: str, budget: str, safety: str
+) -> None:
+    shop.create(*(workload("Deployment", f"api-{n}", {OPT_IN: "enabled"}, replicas=2) for n in range(3)))
+    budget = f"cooldown: 0s, max_percent: 100{budget}"
+    shop.configure(monkey("pods", fault, schedule=schedule), budget=budget, safety=safety)
+
+    (pods,) = json.loads(printed(capsys, shop, days=7, as_json=True))["monkeys"]
+
+    estimated = pods["round"]["groups"] * timedelta(days=7) / timedelta(seconds=pods["round"]["seconds"])
+    assert estimated == pytest.approx(pods["faults"], rel=0.15)
+
+
+@pytest.mark.slow
+def test_summary_names_lasting_denials_and_halts(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
+    assert once("pods", config=shop.config) == DONE
+    shop.configure(EVICT_PODS, budget="cooldown: 30d, max_percent: 100")
+    shop.annotate("Namespace", "shop", "simian-army/halt", "a launch")
+    capsys.readouterr()
+
+    denied = [line for line in printed(capsys, shop).splitlines() if line.startswith("  denied")]
+
+    assert any("shop/checkout by quorum" in line for line in denied)
+    assert any("a launch" in line for line in denied)
+    assert not any("shop/web" in line for line in denied), "its cooldown and the halt will pass"
 
 
 def test_no_group_expects_more_faults_than_its_cooldown_allows(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
@@ -233,7 +271,7 @@ def test_runs_with_nothing_due_are_not_called_denied(shop: Shop, capsys: pytest.
     runs = json.loads(printed(capsys, shop, days=2, as_json=True))["fires"]
     without_faults = [run for run in runs if not run["faults"]]
     denied = sum(run["refused"] > 0 for run in without_faults)
-    text = printed(capsys, shop, days=2)
+    text = printed(capsys, shop, days=2, verbose=True)
     assert 0 < denied < len(without_faults)
     assert re.findall(r"(\d+) runs? will inject nothing, denied", text) == [str(denied)]
     assert f"{len(without_faults) - denied} runs will inject nothing, because no group is due" in text

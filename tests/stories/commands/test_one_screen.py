@@ -14,6 +14,8 @@ COLUMNS = 100
 SCREENS = [
     # the command, whether the fleet is paused, and a text that shows that the command has done its job
     ("coverage", False, "8 failing"),
+    ("plan", False, "8 blocked by a failure"),
+    ("plan", True, "paused"),
     ("conform", False, "last-fault"),
     ("conform --owner payments", False, "2 errors"),
 ]

@@ -49,7 +49,7 @@ def test_check_names_the_limits_that_leave_services_out(services, entry, budget,
 @pytest.mark.slow
 def test_plan_names_every_limit_that_leaves_services_out(services):
     services.configure(EACH_RUN, budget="concurrent: 3")
-    printed = run_simian("plan", "--days", "30", cwd=services.folder).stdout
+    printed = run_simian("plan", "--days", "30", "--verbose", cwd=services.folder).stdout
     assert keys_in(printed) == {"safety.budget.concurrent", "safety.budget.max_percent", "safety.budget.at_least_one"}
 
 

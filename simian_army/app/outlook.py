@@ -1,0 +1,126 @@
+"""Estimate when each monkey runs and how often a workload gets its turn, without simulating the runs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
+from itertools import islice, takewhile
+
+from simian_army.app.blackouts import blackout_guard
+from simian_army.app.coverage import cluster_uid
+from simian_army.app.fleet import Fleet
+from simian_army.app.limits import budget_guard
+from simian_army.app.monkeys import blackouts_of
+from simian_army.core.errors import CalendarError
+from simian_army.core.plugins import runs_tests
+from simian_army.core.values import Value
+from simian_army.forecast.frequency import WEEK
+from simian_army.forecast.reach import Reach, find_reach
+from simian_army.forecast.simulation import Simulation
+from simian_army.forecast.turns import Allowance, Demand, Turn, estimate_turns
+from simian_army.results.coverage import MAX_AGE
+from simian_army.results.latest_results import read_denials
+from simian_army.safety.budget import HOUR, Limits
+from simian_army.scheduler.calendars.blackout_windows import BlackoutWindow, any_covers
+
+MOST_PER_HOUR = 60
+"""How many of a monkey's runs in one hour are considered. A faster schedule is limited by the budget anyway."""
+
+MOMENT = timedelta(seconds=1)
+"""How long a fault without a duration, such as an eviction, is assumed to hold a ``concurrent`` slot."""
+
+Limit = tuple[Allowance, timedelta]
+
+
+class Outlook(Value):
+    """A monkey's ``runs`` outside the blackouts. Only a monkey that has runs and faults has a ``reach`` and a ``turn``.
+
+    ``error`` is why a blackout calendar could not be read.
+    """
+
+    runs: Sequence[datetime]
+    reach: Reach | None = None
+    turn: Turn | None = None
+    error: str = ""
+
+
+def read_outlooks(fleet: Fleet, simulation: Simulation, start: datetime, length: timedelta) -> dict[str, Outlook]:
+    """Return each monkey's outlook for a period of this length, but of at least a week. Nothing is simulated."""
+    context = fleet.context
+    engine = fleet.engine_context
+    period = max(length, WEEK)
+    windows = blackout_guard(context.loaded, context.clock).windows
+    runs = dict[str, list[datetime]]()
+    errors = dict[str, str]()
+    for section in context.loaded.settings.monkeys:
+        if section.name in fleet.monkeys_by_name:
+            runs[section.name] = []
+            try:
+                runs[section.name] += _runs(fleet, section.name, blackouts_of(section, windows), start, start + period)
+            except CalendarError as error:
+                errors[section.name] = str(error)
+
+    embedded = engine.event_factory.embedded
+    since = start - MAX_AGE
+    recorded = read_denials(context.ledger, since, cluster_uid(fleet), engine.guards.temporary, embedded=embedded)
+    injecting = [name for name in runs if runs[name] and fleet.monkeys_by_name[name].plugin.needs.faults]
+    reaches = dict[str, Reach]()
+    for name in sorted(injecting, key=lambda name: runs[name][0]):
+        simulation.simulated_ledger.advance(runs[name][0])
+        reaches[name] = find_reach(simulation, name, runs[name], recorded)
+
+    shared = dict[tuple[str, bool], Allowance]()
+    demands = {name: _demand(fleet, name, runs[name], reach, shared) for name, reach in reaches.items()}
+    turns = estimate_turns(demands, period)
+    return {name: Outlook(runs[name], reaches.get(name), turns.get(name), errors.get(name, "")) for name in runs}
+
+
+def _runs(
+    fleet: Fleet, name: str, blackouts: Sequence[BlackoutWindow], start: datetime, until: datetime
+) -> Iterator[datetime]:
+    while (first := next(fleet.monkeys.upcoming(name, start), until)) < until:
+        end = min(first + HOUR, until)
+        in_hour = takewhile(end.__gt__, fleet.monkeys.upcoming(name, start))
+        yield from (at for at in islice(in_hour, MOST_PER_HOUR) if not any_covers(blackouts, at, fleet.monkeys.zone))
+        start = end - timedelta.resolution
+
+
+def _demand(
+    fleet: Fleet, name: str, runs: Sequence[datetime], reach: Reach, shared: dict[tuple[str, bool], Allowance]
+) -> Demand:
+    """Return a monkey's demand. ``shared`` has the fleet's allowances, of which dry runs get their own copies."""
+    monkey = fleet.monkeys_by_name[name]
+    groups = len(reach.possible)
+    if rates := reach.selection.rates:
+        per_run = sum(rate for group, rate in rates.items() if group in reach.possible)
+        key = "monkeys[].each_group.mean"
+    else:
+        per_run = min(reach.selection.want, groups)
+        key = "monkeys[].schedule"
+    if runs_tests(monkey.use):
+        tests = Allowance("resilience.concurrent", fleet.context.loaded.settings.resilience.concurrent)
+        return Demand(runs, per_run, groups, key, [(tests, MOMENT)])
+
+    budget = budget_guard(fleet.context.loaded.settings)
+    is_held = any(fleet.kinds.options[kind].reversible for kind in monkey.plugin.needs.faults)
+    hold = max(monkey.hold, MOMENT) if is_held else MOMENT
+    own = budget.monkeys.get(name, Limits())
+    limits = [*_limits("monkeys[].budget", own, hold), *_cooldowns(budget.fleet, own, groups)]
+    is_dry_run = fleet.engine_context.is_dry_run(monkey)
+    for allowance, length in _limits("safety.budget", budget.fleet, hold):
+        limits.append((shared.setdefault((allowance.key, is_dry_run), allowance), length))
+    return Demand(runs, per_run, groups, key, limits)
+
+
+def _limits(section: str, limits: Limits, hold: timedelta) -> Iterator[Limit]:
+    if limits.concurrent is not None:
+        yield Allowance(f"{section}.concurrent", limits.concurrent), hold
+    for name, rate in limits.rates().items():
+        yield Allowance(f"{section}.{name}", rate.limit), rate.period
+
+
+def _cooldowns(fleet: Limits, own: Limits, groups: int) -> Iterator[Limit]:
+    """Yield the cooldowns, each of which allows one fault per group. Those in whole days belong to ``each_group``."""
+    for section, limits in (("monkeys[].budget", own), ("safety.budget", fleet)):
+        if isinstance(limits.cooldown, timedelta) and limits.cooldown:
+            yield Allowance(f"{section}.cooldown", groups), limits.cooldown

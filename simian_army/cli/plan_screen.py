@@ -1,0 +1,144 @@
+"""Summarise ``simian plan``: when each monkey runs, how often workloads get a fault, and which never do."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta, tzinfo
+
+from simian_army.app.fleet import Fleet
+from simian_army.app.outlook import Outlook
+from simian_army.app.schedule_warnings import schedule_fixes
+from simian_army.cli.common.denied import denial_label, describe_denied, print_pauses, read_pauses
+from simian_army.core.printed_commands import simian
+from simian_army.core.protocols import ConfiguredMonkey
+from simian_army.core.targets import describe_selectors
+from simian_army.core.text import counted, join_first, span, tally
+from simian_army.core.times import TimeForm, format_time
+from simian_army.forecast.frequency import WEEK
+from simian_army.forecast.reach import Reach
+from simian_army.forecast.turns import Turn
+from simian_army.results.phrases import name_list, short_names
+from simian_army.terminal import output
+from simian_army.terminal.stops import halt_text
+
+WARNINGS = 3
+"""How many different warnings are printed for a monkey. A warning may name its workload, so there can be hundreds."""
+
+
+def print_summary(fleet: Fleet, outlooks: Mapping[str, Outlook], length: timedelta, *, verbose: bool) -> None:
+    """Print what stops the fleet, if anything does, and then a few lines for each monkey."""
+    if halt := fleet.engine_context.halts.read_now().halt:
+        output.say(f"no faults will be injected: {halt_text(halt)}", "red")
+    pauses = read_pauses(fleet.context)
+    print_pauses(pauses)
+    if not outlooks:
+        output.say("the configuration has no monkeys, so no runs are planned", "bold")
+
+    reaches = [outlook.reach for outlook in outlooks.values() if outlook.reach]
+    denied = sum(len(reach.denied) for reach in reaches)
+    is_folded = not verbose and denied > output.MAX_ROWS
+    for name, outlook in outlooks.items():
+        monkey = fleet.monkeys_by_name[name]
+        is_paused = bool(outlook.reach) and any(pause.monkey in ("", name) for pause in pauses)
+        output.say(f"{name}: {_describe_monkey(fleet, monkey)}", "bold")
+        _print_row("runs", _describe_runs(fleet, name, outlook, length, is_stopped=bool(halt) or is_paused))
+        if outlook.reach and outlook.turn:
+            _print_turn(monkey, outlook.reach, outlook.turn, is_stopped=bool(halt) or is_paused)
+            _print_denied(outlook.reach, is_folded=is_folded, verbose=verbose)
+            _print_warnings(outlook.reach, verbose=verbose)
+    if denied:
+        output.say(f"To see what would allow a fault: {simian('why TARGET')}")
+    if not verbose and reaches:
+        listed = "denied workloads and predicted faults" if is_folded else "predicted faults"
+        output.say(f"Add --verbose to list the {listed}.")
+
+
+def _describe_monkey(fleet: Fleet, monkey: ConfiguredMonkey) -> str:
+    faults = monkey.plugin.needs.faults
+    if not faults:
+        return "report only"
+    parts = [", ".join(faults)]
+    if fleet.engine_context.is_dry_run(monkey):
+        parts.append("dry run: nothing will be changed")
+    if monkey.approval:
+        parts.append("each fault requires approval")
+    elif monkey.announce:
+        parts.append(f"owners are notified {span(monkey.announce)} in advance")
+    return "; ".join(parts)
+
+
+def _describe_runs(fleet: Fleet, name: str, outlook: Outlook, length: timedelta, *, is_stopped: bool) -> str:
+    if name in fleet.monkeys.after_rollouts:
+        selects = describe_selectors(fleet.monkeys_by_name[name].selectors)
+        return f"after rollouts, so they cannot be predicted; this monkey selects {selects}"
+    if outlook.error:
+        return f"none while a blackout calendar cannot be read: {outlook.error}"
+    if not outlook.runs:
+        fix = schedule_fixes(fleet.context).get(name)
+        return f"none outside safety.blackouts; {fix}" if fix else f"none in the next {span(max(length, WEEK))}"
+    zone = fleet.monkeys.zone
+    first = "" if is_stopped else f"; next on {format_time(outlook.runs[0], TimeForm.WEEKDAY_MINUTE, zone=zone)}"
+    return _describe_times(outlook.runs, zone) + first
+
+
+def _describe_times(runs: Sequence[datetime], zone: tzinfo) -> str:
+    """Return the weekdays and hours of some runs, such as ``Mon-Fri 09:00-14:50 UTC``."""
+    local = [at.astimezone(zone) for at in runs]
+    days = dict(sorted({at.weekday(): f"{at:%a}" for at in local}.items()))
+    names = list(days.values())
+    is_range = len(days) > 2 and max(days) - min(days) == len(days) - 1
+    hours = sorted({f"{at:%H:%M}" for at in local})
+    first_and_last = "-".join(dict.fromkeys((hours[0], hours[-1])))
+    return f"{f'{names[0]}-{names[-1]}' if is_range else ', '.join(names)} {first_and_last} {local[0]:%Z}"
+
+
+def _print_turn(monkey: ConfiguredMonkey, reach: Reach, turn: Turn, *, is_stopped: bool) -> None:
+    if not reach.selection.candidates.found:
+        _print_row("faults", f"none: no targets found; this monkey looks for {describe_selectors(monkey.selectors)}")
+    elif not reach.possible:
+        _print_row("faults", "none: every target is denied")
+    elif not reach.selection.want and not reach.selection.rates:
+        _print_row("faults", "none: the monkey selects none of the eligible targets")
+    elif turn.length is None:
+        _print_row("faults", f"none, limited by {turn.limit}")
+    else:
+        groups = len(reach.possible)
+        each = name_list(sorted(reach.possible)) if groups <= 2 else f"{groups} workloads"
+        weekly = groups * WEEK / turn.length
+        rate = f"about {weekly:.0f} a week" if weekly >= 1 else "less than one a week"
+        share = f"{each}{' each' if groups > 1 else ''} about every {_rounded(turn.length)}"
+        _print_row("faults", f"{'once resumed, ' if is_stopped else ''}{rate}: {share}, limited by {turn.limit}")
+    if reach.selection.exposure.limit is not None:
+        _print_row("stage", str(reach.selection.exposure))
+
+
+def _rounded(length: timedelta) -> str:
+    units = (timedelta(days=1), timedelta(hours=1), timedelta(minutes=1))
+    unit = next((each for each in units if length >= 2 * each), timedelta(seconds=1))
+    return span(round(length / unit) * unit)
+
+
+def _print_denied(reach: Reach, *, is_folded: bool, verbose: bool) -> None:
+    for reason in reach.obstacles.values():
+        _print_row("denied", reason, "red")
+    if is_folded and reach.denied:
+        _print_row("denied", tally(map(denial_label, reach.denied.values())), "cyan")
+    else:
+        is_small = len(reach.possible) + len(reach.denied) <= output.MAX_ROWS
+        for line in describe_denied(reach.denied, with_reasons=verbose or is_small):
+            _print_row("denied", line, "cyan")
+    if reach.unread:
+        _print_row("", f"{counted(reach.unread, 'workload')} not checked in full, so more may be denied")
+
+
+def _print_warnings(reach: Reach, *, verbose: bool) -> None:
+    warnings = list(reach.warnings.items())
+    shown = warnings if verbose else warnings[:WARNINGS]
+    for warning, groups in shown:
+        _print_row("warning", f"{join_first(list(map(short_names, groups)), 1)}: {warning}", "yellow")
+    if len(warnings) > len(shown):
+        _print_row("warning", f"and {len(warnings) - len(shown)} more", "yellow")
+
+
+def _print_row(title: str, text: str, style: str = "") -> None:
+    output.say(f"  {title:<9}{text}", style, hang=11)

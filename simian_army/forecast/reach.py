@@ -1,0 +1,140 @@
+"""Find which of a monkey's groups can get a fault, and which stay denied until their owner or the fleet changes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from random import Random
+from typing import ClassVar
+
+from simian_army.core.grouping import group_by
+from simian_army.core.model import Decision, Fault, Target
+from simian_army.core.protocols import ConfiguredMonkey, Guard, Scene
+from simian_army.core.targets import SortedTargets, group_label
+from simian_army.core.values import Value, replace
+from simian_army.engine.check import check_fault
+from simian_army.engine.conformity.pod_monkeys import denial_by_size
+from simian_army.engine.context import EngineContext
+from simian_army.engine.decisions.guards import Guards, denials
+from simian_army.engine.model import Neighbours
+from simian_army.engine.prepare import prepare_fault
+from simian_army.engine.screen import target_screener
+from simian_army.engine.select import Selection, new_run, select_targets
+from simian_army.forecast.one_run import FrozenClock
+from simian_army.forecast.simulation import Simulation
+from simian_army.forecast.why import faults_of_every_kind
+from simian_army.results.latest_results import Denial
+from simian_army.safety.budget import BudgetGuard
+from simian_army.safety.halt import HaltGuard
+from simian_army.safety.recovery import RecoveryGuard
+
+READS = 250
+"""How many groups are checked in full. Each takes several API requests, so the others are judged as in coverage."""
+
+
+@dataclass(slots=True)
+class Reach:
+    """What one monkey's faults can reach.
+
+    - ``selection``: what the monkey's next run would select.
+    - ``possible``: the groups that get a turn. ``unread`` counts those that were not checked in full.
+    - ``denied``: the other groups, each with a denial that waiting does not lift.
+    - ``obstacles``: why a namespace is halted or could not be read, by guard and namespace.
+    - ``warnings``: the groups that each warning about the fault applies to.
+    """
+
+    selection: Selection
+    possible: set[str] = field(default_factory=set)
+    denied: dict[str, Decision] = field(default_factory=dict)
+    unread: int = 0
+    obstacles: dict[tuple[str, str], str] = field(default_factory=dict)
+    warnings: dict[str, list[str]] = field(default_factory=dict)
+
+
+def find_reach(
+    simulation: Simulation, name: str, runs: Sequence[datetime], recorded: Mapping[tuple[str, str, str], Denial]
+) -> Reach:
+    """Check one member of each of a monkey's groups for these ``runs``. ``recorded`` has the denials of past runs."""
+    monkey = simulation.monkeys[name]
+    platform = simulation.cached_platforms[monkey.platform.name]
+    platform.most = READS
+    guards = [_UnusedBudget(each) if each.name == BudgetGuard.name else each for each in simulation.context.guards]
+    context = replace(simulation.context, clock=FrozenClock(runs[0]), guards=Guards(guards))
+    candidates, neighbours = simulation.screenings[name].at(context, frozenset())
+
+    # A target that is too new now, or spared today, still gets its turn.
+    screen_last = target_screener(replace(context, clock=FrozenClock(runs[-1])), monkey, candidates.found)
+    eligible_now = {target.id for target in candidates.eligible}
+    ineligible = {each.id: screen_last(each) for each in candidates.found if each.id not in eligible_now}
+    eligible = SortedTargets(target for target in candidates.found if not ineligible.get(target.id))
+    run = new_run(context, monkey, runs[0])
+    reach = Reach(select_targets(context, monkey, run, replace(candidates, eligible=eligible)))
+
+    for group, members in group_by(candidates.found, group_label).items():
+        target = next((member for member in members if not ineligible.get(member.id)), members[0])
+        if denial := ineligible.get(target.id):
+            reach.denied[group] = denial
+            continue
+        denied = _check(context, monkey, target, neighbours, reach)
+        if not platform.knows(target):
+            denied += _guess(context, monkey, members, recorded)
+            reach.unread += 1
+        for each in denied:
+            if each.scope or each.guard == "platform":
+                reach.obstacles.setdefault((each.guard, each.scope), each.reason)
+
+        lasting = [each for each in denied if _lasts(each, simulation.context.guards)]
+        if lasting:  # a failure comes first, since it may cause the other denials
+            reach.denied[group] = min(lasting, key=lambda each: each.guard != RecoveryGuard.name)
+        else:
+            reach.possible.add(group)
+    return reach
+
+
+class _UnusedBudget(Value):
+    """The budget as if there had been no fault yet, so that it denies only what it would always deny."""
+
+    name: ClassVar[str] = BudgetGuard.name
+    guard: Guard
+
+    def __call__(self, scene: Scene) -> Decision:
+        return self.guard(replace(scene, recent=()))
+
+
+def _check(
+    context: EngineContext, monkey: ConfiguredMonkey, target: Target, neighbours: Neighbours, reach: Reach
+) -> list[Decision]:
+    """Return the denials of the monkey's least restricted fault on a target, and add its warnings to ``reach``."""
+    proposals = monkey.plugin.propose([target], Random(0))  # noqa: S311 - not used for security
+    faults = faults_of_every_kind(context, proposals, monkey.plugin.needs.faults, target)
+    results = [prepare_fault(context, monkey, check_fault(context, monkey, each, neighbours)) for each in faults]
+    for warning in dict.fromkeys(warning for checked in results for warning in checked.warnings):
+        reach.warnings.setdefault(warning, []).append(group_label(target))
+    return min((list(denials(checked.decisions)) for checked in results), key=len, default=[])
+
+
+def _guess(
+    context: EngineContext,
+    monkey: ConfiguredMonkey,
+    members: Sequence[Target],
+    recorded: Mapping[tuple[str, str, str], Denial],
+) -> list[Decision]:
+    """Return the denial that coverage shows for a group, which needs no API request."""
+    target = members[0]
+    kind = monkey.plugin.needs.faults[0]
+    if target.kind == "pod" and (too_small := denial_by_size(context, Fault(kind, target), len(members))):
+        return [too_small]
+    denial = recorded.get((group_label(target), monkey.name, kind))
+    if denial is None or denial.is_temporary:
+        return []
+    return [Decision(denial.guard, allowed=False, reason=denial.reason.removeprefix(f"{denial.guard}: "))]
+
+
+def _lasts(denial: Decision, guards: Guards) -> bool:
+    """Return whether a denial needs a change to this target. Limits and halts that stop whole runs do not."""
+    if denial.guard in (RecoveryGuard.name, BudgetGuard.name):
+        return not denial.final
+    if denial.guard != HaltGuard.name and denial.fix and denial.fix.change in ("wait", "other"):
+        return denial.fix.change == "other"
+    return denial.guard not in guards.temporary
