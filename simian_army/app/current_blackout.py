@@ -21,12 +21,14 @@ class CurrentBlackout(Value):
     - ``until``: when faults are allowed again; None if that is unknown.
     - ``runs``: the next allowed run of each monkey that the blackout stops, soonest first.
     - ``error``: why a calendar could not be read, which counts as a blackout.
+    - ``monkeys``: the monkeys that the blackout stops; empty if it stops them all.
     """
 
     windows: Sequence[str] = ()
     until: datetime | None = None
     runs: Mapping[str, datetime] = {}
     error: str = ""
+    monkeys: Sequence[str] = ()
 
     @property
     def text(self) -> str:
@@ -64,4 +66,5 @@ def read_blackout(context: Context, windows: Sequence[BlackoutWindow]) -> Curren
         runs = {name: at for name, at in next_runs(context, windows).items() if name in stopped}
     except CalendarError as error:
         return CurrentBlackout(names, error=str(error))
-    return CurrentBlackout(names, until, runs)
+    is_for_all = not all(window.monkeys for window in covering)
+    return CurrentBlackout(names, until, runs, monkeys=() if is_for_all else sorted(stopped))

@@ -27,7 +27,7 @@ def find_tested(platforms: Mapping[str, Platform], groups: Iterable[str]) -> tup
     """Return the targets of those of these groups that exist on AWS, and what could not be read."""
     if "aws" not in platforms:
         return [], []
-    missing = {group for group in groups if _kinds(group)}
+    missing = {group for group in groups if is_searchable(group)}
     targets = list[Target]()
     gaps = list[str]()
     searched = set[Selector]()
@@ -42,6 +42,11 @@ def find_tested(platforms: Mapping[str, Platform], groups: Iterable[str]) -> tup
             except PlatformError as error:
                 gaps.append(str(error))
     return targets, gaps
+
+
+def is_searchable(group: str) -> bool:
+    """Return True if ``find_tested`` can find this group."""
+    return bool(_kinds(group))
 
 
 def _kinds(group: str) -> tuple[str, ...]:

@@ -20,16 +20,17 @@ from simian_army.app.build import App, build_app
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import Context, local_ledger_path, open_context, read_config
 from simian_army.app.halt_sources import open_halts
+from simian_army.app.limits import budget_guard
 from simian_army.cli.common.mode_text import describe_mode
 from simian_army.core.errors import ConfigError, SimianError
 from simian_army.core.model import ASKED, GRANTED, NOTE, Evidence
 from simian_army.core.printed_commands import simian
 from simian_army.core.proxy_faults import RESTART_FAULT
 from simian_army.ledger.sqlite import network_file_system
+from simian_army.results.phrases import describe_halt
 from simian_army.safety.blackout import BlackoutGuard
 from simian_army.terminal import output
 from simian_army.terminal.options import DEFAULT_CONFIG, AsJson, ConfigFile
-from simian_army.terminal.stops import describe_halt
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
@@ -87,6 +88,7 @@ def _checks(config: Path, *, notify: bool, lists_all: bool) -> Iterator[Evidence
         yield from check_shared_ledger(context)
         yield from _check_running_agent(context)
         yield from _check_halts(loaded, context)
+        yield from _check_pauses(context)
         yield from _check_earlier_ledgers(context)
         yield from check_notices(context, send=notify)
         from simian_army.actions.check.measurements import check_measurements
@@ -182,6 +184,13 @@ def _check_halts(loaded: LoadedConfig, context: Context) -> Iterator[Evidence]:
     for answer in answers:
         state = answer.trouble or "; ".join(f"halted {describe_halt(halt)}" for halt in answer.halts) or "none set"
         yield Evidence(holds=not answer.trouble, detail=f"halt in {answer.source.where}: {state}")
+
+
+def _check_pauses(context: Context) -> Iterator[Evidence]:
+    for pause in budget_guard(context.loaded.settings).pauses(context.ledger.attempts(context.clock.now())):
+        subject = f"monkey {pause.monkey}" if pause.monkey else "the fleet"
+        detail = f"{subject} is paused: {pause} of budget.concurrent; `{simian('status')}` lists what to repair"
+        yield Evidence(holds=True, detail=detail, facts={ASKED: True})
 
 
 def _check_earlier_ledgers(context: Context) -> Iterator[Evidence]:

@@ -1,35 +1,41 @@
-"""``simian status``: show the running agent, halts, active faults and upcoming runs."""
+"""``simian status``: show the fleet's summary, its active faults and its upcoming runs."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, suppress
-from datetime import datetime, timedelta, tzinfo
+from datetime import datetime, tzinfo
 from functools import partial
 from pathlib import Path
+from typing import Annotated, Any, Literal
+
+import typer
 
 from simian_army.actions.check.earlier_ledgers import find_forgotten
 from simian_army.actions.cluster_agent import agent_with_other_ledger
-from simian_army.actions.recovered_faults import close_recovered_faults
+from simian_army.actions.fleet_state import WHEN, FleetState, active_faults, read_gaps, read_summary
+from simian_army.actions.recovered_faults import with_health_check
 from simian_army.agent.config_in_force import Leader, find_leader
 from simian_army.app.context import Context, open_context, read_config_for_reading
+from simian_army.app.failing_workloads import FailingWorkloads, read_failing
 from simian_army.app.halt_sources import open_halts
 from simian_army.app.limits import stage_tracker
 from simian_army.app.platforms import connect
 from simian_army.app.watchdog import read_records
-from simian_army.cli.common.coming import print_coming, read_coming
+from simian_army.cli.common.coming import Coming, print_coming, read_coming
+from simian_army.cli.common.summary_output import headline, print_conditions, print_failures, print_last_run
 from simian_army.core.approvals import PendingApproval, pending_approvals
-from simian_army.core.attempts import Attempt
 from simian_army.core.errors import SimianError
 from simian_army.core.events import AuditEvent, Phase, target_name
 from simian_army.core.older_names import with_older_fields
 from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.payloads.runs import RunData
 from simian_army.core.printed_commands import simian
 from simian_army.core.text import one_line
+from simian_army.core.values import Value
 from simian_army.recovery.watchdog.state import BY_RECORD, KnownFault, WatchdogState, known_faults
-from simian_army.results.explanation import Explanation
-from simian_army.results.outcome_explanations import explain_block
+from simian_army.results.fleet_summary import FleetSummary, Hold
+from simian_army.results.model import sentence
+from simian_army.results.phrases import describe_halt, short_names
 from simian_army.results.revert_failures import RevertFailure
 from simian_army.results.stages import Exposure
 from simian_army.safety.halts.file import FileSource
@@ -41,126 +47,147 @@ from simian_army.terminal.fleets import FleetResult, for_each_fleet, is_several
 from simian_army.terminal.options import DEFAULT_CONFIGS, AsJson, ConfigFiles, as_paths
 from simian_army.terminal.output import TITLE_WIDTH, section
 from simian_army.terminal.personal import NoContext
-from simian_army.terminal.result import print_explanation, print_last_run, read_last_rollout, read_last_run
+from simian_army.terminal.result import LastRun, read_last_rollout, read_last_run
 from simian_army.terminal.stops import (
-    describe_block,
-    describe_halt,
-    halt_lines,
     halts_json,
     stopped_groups_json,
 )
 
-REMOTE = "the agent runs in the cluster, and its ledger is not reachable from here"
-IN_POD = "for the full status, run this command with `kubectl simian`"
-
-MOST_OVERDUE = 10
-"""The maximum number of overdue reverts that the text output describes individually."""
+Verbose = Annotated[
+    bool, typer.Option("--verbose", help="Explain every failure and the last run, and show the agent's configuration.")
+]
 
 
-def status(*, config: ConfigFiles = DEFAULT_CONFIGS, as_json: AsJson = False, _context: NoContext = None) -> int:
-    """Show the agent, halts, active faults and upcoming runs.
+def status(
+    *,
+    config: ConfigFiles = DEFAULT_CONFIGS,
+    verbose: Verbose = False,
+    as_json: AsJson = False,
+    _context: NoContext = None,
+) -> int:
+    """Show what holds the fleet back, the active faults, the failing workloads and the next run.
 
     If you specify several fleets, the command prints one line per fleet, and exits with a non-zero code if any fleet is
     unreachable or misconfigured.
     """
     paths = as_paths(config)
     if is_several(paths):
-        return for_each_fleet(paths, partial(_status, as_json=as_json, brief=True), "status unknown", as_json=as_json)
-    _status(paths[0], as_json=as_json, brief=False)
+        one_line_each = partial(_status, as_json=as_json, detail="none")
+        return for_each_fleet(paths, one_line_each, "status unknown", as_json=as_json)
+    _status(paths[0], as_json=as_json, detail="all" if verbose else "screen")
     return 0
 
 
-def _status(file: Path, *, as_json: bool, brief: bool) -> FleetResult:
-    """Print the status of one fleet, and return a one-line summary.
+class _Status(Value):
+    """What both the text and the JSON show."""
 
-    ``brief`` suppresses the text output, but not the JSON output that ``as_json`` enables.
-    """
-    loaded = read_config_for_reading(file)
-    with open_context(loaded) as context:
-        agent, agent_error = _find_agent(context)
-        with output.working("reading the halts ..."), open_halts(loaded, context) as halts:
-            answers = halts.survey()
-        remote = _find_remote_agent(context, agent, answers)
-        if remote:  # that agent reads neither this ledger nor this machine's halt file
-            answers = [answer for answer in answers if not isinstance(answer.source, LedgerSource | FileSource)]
-        close_recovered_faults(context)
-        watchdog = read_records(loaded, context.ledger, context.clock)
-        now = context.clock.now()
-        zone = context.zone
-        faults = list(known_faults(context.ledger.open_faults(), watchdog))
-        stopped = [attempt for attempt in context.ledger.attempts(now) if attempt.stopped]
-        blocks = [] if as_json or brief else [(each, explain_block(context.ledger, each)) for each in stopped]
-        exposures = _exposures(context, agent)
-        gaps = _gaps(context)
-        stuck = list(_stuck_faults(context))
-        last_run = read_last_run(context, is_led=None if agent_error else bool(agent))
-        last_rollout = read_last_rollout(context, is_led=None if agent_error else bool(agent))
-        pending = pending_approvals(context.ledger, now)
-        coming = read_coming(context, agent, answers)
-        forgotten = [each for each in find_forgotten(context) if each.in_force]
-        full_ledger = "" if remote else context.ledger.database.describe_if_full()
-        gone = frozenset() if as_json or brief else _gone_targets(context, pending)
-    mode = REMOTE if remote else _mode(agent, agent_error, has_monkeys=bool(loaded.settings.monkeys))
-    open_faults = _summary(faults, watchdog, is_remote=bool(remote))
-    result = _fleet_result(loaded.settings.fleet, mode, answers, open_faults, agent_error or watchdog.error)
-    if as_json:
-        fields = {
-            "fleet": loaded.settings.fleet,
-            "agent": agent.holder if agent else {},
-            "config": agent.config.as_json() if agent and agent.config else None,
-            "halt": _fleet_halt_reason(answers),
-            **coming.as_json(),
-            "open": [fault.as_json(now) for fault in faults],
-            "forgotten": [{"ledger": each.place, "in_force": each.in_force} for each in forgotten],
-            "halts": list(halts_json(answers)),
-            "stopped": list(stopped_groups_json(stopped)),
-            "gaps": gaps,
-            "last": last_run and last_run.as_json(),
-            "rollout": last_rollout and last_rollout.as_json(),
-            "left": {event.run: failure.reason.text for event, failure in stuck},
-            "pending": [fault.as_json() for fault in pending],
-            "stages": {
-                name: {"stage": exposure.stage, "of": exposure.of, "why": exposure.why}
-                for name, exposure in exposures.items()
-            },
-        }
-        optional = {"agent_unknown": agent_error, "agent_with_other_ledger": remote, "ledger_full": full_ledger}
-        output.dump({**with_older_fields(fields), **{key: value for key, value in optional.items() if value}})
-    if as_json or brief:
-        return FleetResult(f"{result.summary}; {full_ledger}", 1) if full_ledger else result
-    section("fleet", [f"{loaded.settings.fleet} ({mode})"])
-    section("agent", [f"{remote}; {IN_POD}" if remote else _agent_text(agent, agent_error, now, zone)])
-    if agent and agent.config and not agent.config.by_command:
-        section("config", [agent.config.text(zone)], "red" if agent.config.different or agent.config.refused else "")
-    section("ledger", filter(None, [full_ledger, *(f"{each}: {each.advice}" for each in forgotten)]), "red")
-    section("halt", halt_lines(answers, zone))
-    _print_blocks(blocks)
+    state: FleetState
+    coming: Coming
+    last_run: LastRun | None
+    last_rollout: LastRun | None
+
+
+def _status(file: Path, *, as_json: bool, detail: Literal["none", "screen", "all"]) -> FleetResult:
+    """Print the status of one fleet, and return a one-line summary."""
+    with open_context(read_config_for_reading(file)) as opened:
+        context = with_health_check(opened)
+        found = _read(context)
+        state = found.state
+        faults = active_faults(context, state.watchdog)
+        with output.working("reading the failing workloads ..."):
+            failing = read_failing(context) if detail == "none" or not as_json else FailingWorkloads()
+        summary = read_summary(context, state, faults, failing, found.coming.blackout)
+        if as_json:
+            output.dump(_as_json(context, found))
+        elif detail != "none":
+            _print(context, found, summary, faults, verbose=detail == "all")
+        return _fleet_result(context.loaded.settings.fleet, state, summary)
+
+
+def _read(context: Context) -> _Status:
+    agent, agent_error = _find_agent(context)
+    with output.working("reading the halts ..."), open_halts(context.loaded, context) as halts:
+        answers = halts.survey()
+    remote = _find_remote_agent(context, agent, answers)
+    if remote:  # that agent reads neither this ledger nor this machine's halt file
+        answers = [answer for answer in answers if not isinstance(answer.source, LedgerSource | FileSource)]
+    watchdog = read_records(context.loaded, context.ledger, context.clock)
+    coming = read_coming(context, agent, answers)
+    forgotten = [each for each in find_forgotten(context) if each.in_force]
+    state = FleetState(agent, agent_error, answers, "", watchdog, forgotten, "", coming.game_days, remote)
+    is_led = None if agent_error else bool(agent)
+    last_run = read_last_run(context, is_led=is_led)
+    return _Status(state, coming, last_run, read_last_rollout(context, is_led=is_led))
+
+
+def _print(
+    context: Context, found: _Status, summary: FleetSummary, faults: Sequence[KnownFault], *, verbose: bool
+) -> None:
+    now = context.clock.now()
+    zone = context.zone
+    state = found.state
+    agent = state.leader
+    output.say(headline(context.loaded.settings.fleet, summary), "bold")
+    print_conditions(summary)
+    _print_faults(faults, state.watchdog, now, zone, agent_runs=bool(agent or state.leader_error or state.remote))
+    for intent, failure in _stuck_faults(context):
+        _print_stuck(intent, failure)
+    pending = pending_approvals(context.ledger, now)
+    _print_pending(pending, _gone_targets(context, pending))
+
+    print_failures(summary.failures, now, zone, verbose=verbose)
+    explained = {row.failure.run for row in summary.failures}
+    for title, run in (("last run", found.last_run), ("rollout", found.last_rollout)):
+        if run:
+            print_last_run(title, run, verbose=verbose and run.fired.run not in explained)
+    print_coming(found.coming, summary, now, zone)
+    exposures = _exposures(context, agent)
     section("stages", (f"{name}: stage {stage.stage} of {stage.of}: {stage.why}" for name, stage in exposures.items()))
-    section("gaps", (f"{name}: {gap}" for name, missing in gaps.items() for gap in missing), "red")
-    print_last_run("last run", last_run, stopped)
-    print_last_run("rollout", last_rollout, stopped)
-    print_coming(coming, now, zone)
-    _print_pending(pending, gone)
-    _print_stuck_faults(stuck)
-    section("open", [open_faults])
-    _print_faults(faults, watchdog, now, zone, agent_runs=bool(agent or agent_error or remote))
-    return result
+    if agent:
+        _print_agent(agent, now, zone, verbose=verbose)
 
 
-def _fleet_result(fleet: str, mode: str, answers: Sequence[SourceAnswer], open_faults: str, error: str) -> FleetResult:
-    """Return a one-line summary of a fleet and an exit code.
+def _as_json(context: Context, found: _Status) -> dict[str, Any]:
+    now = context.clock.now()
+    state = found.state
+    agent = state.leader
+    fields = {
+        "fleet": context.loaded.settings.fleet,
+        "agent": agent.holder if agent else {},
+        "config": agent.config.as_json() if agent and agent.config else None,
+        "halt": state.fleet_halt.reason if state.fleet_halt else None,
+        **found.coming.as_json(),
+        "open": [fault.as_json(now) for fault in known_faults(context.ledger.open_faults(), state.watchdog)],
+        "forgotten": [{"ledger": each.place, "in_force": each.in_force} for each in state.forgotten],
+        "halts": list(halts_json(state.halts)),
+        "stopped": list(stopped_groups_json(context.ledger.attempts(now))),
+        "gaps": read_gaps(context),
+        "last": found.last_run and found.last_run.as_json(),
+        "rollout": found.last_rollout and found.last_rollout.as_json(),
+        "left": {event.run: failure.reason.text for event, failure in _stuck_faults(context)},
+        "pending": [fault.as_json() for fault in pending_approvals(context.ledger, now)],
+        "stages": {
+            name: {"stage": exposure.stage, "of": exposure.of, "why": exposure.why}
+            for name, exposure in _exposures(context, agent).items()
+        },
+    }
+    optional = {
+        "agent_unknown": state.leader_error,
+        "agent_with_other_ledger": state.remote,
+        "ledger_full": "" if state.remote else context.ledger.database.describe_if_full(),
+    }
+    return {**with_older_fields(fields), **{key: value for key, value in optional.items() if value}}
 
-    The exit code is 1 if any part of the fleet's state could not be read.
-    """
-    if error := next((f"{answer.source.where}: {answer.trouble}" for answer in answers if answer.trouble), error):
+
+def _fleet_result(fleet: str, state: FleetState, summary: FleetSummary) -> FleetResult:
+    """Return a fleet's line among several. Its exit code is 1 if the fleet is unreachable, or its ledger is full."""
+    troubles = (f"{answer.source.where}: {answer.trouble}" for answer in state.halts if answer.trouble)
+    if error := next(troubles, state.leader_error or state.watchdog.error):
         return FleetResult(f"{fleet} is unreachable: {one_line(error, 500)}", 1)
-    by_reason = {(found.scope, found.reason): found for answer in reversed(answers) for found in answer.halts}
-    halts = [f"halted {describe_halt(found)}" for found in by_reason.values()]
-    return FleetResult(f"{fleet} ({mode}); {'; '.join(halts) or 'not halted'}; open: {open_faults}")
-
-
-def _fleet_halt_reason(answers: Sequence[SourceAnswer]) -> str | None:
-    return next((found.reason for answer in answers for found in answer.halts if not found.scope), None)
+    halts = {(halt.scope, halt.reason): halt for answer in reversed(state.halts) for halt in answer.halts}
+    details = [f"Halted {describe_halt(halt)}." for halt in halts.values()]  # a halt may be set in several places
+    details += [sentence(each.text) for each in summary.conditions if each.hold in (Hold.UNKNOWN, Hold.LEDGER_FULL)]
+    return FleetResult(" ".join([headline(fleet, summary), *details]), int(Hold.LEDGER_FULL in summary.holds))
 
 
 def _find_remote_agent(context: Context, agent: Leader | None, answers: Sequence[SourceAnswer]) -> str:
@@ -200,12 +227,6 @@ def _gone_targets(context: Context, pending: Sequence[PendingApproval]) -> froze
     return frozenset(gone)
 
 
-def _print_blocks(blocks: Sequence[tuple[Attempt, Explanation]]) -> None:
-    for attempt, explanation in blocks:
-        section("stopped", [describe_block(attempt), explanation.headline], "red")
-        print_explanation(explanation, TITLE_WIDTH)
-
-
 def _exposures(context: Context, agent: Leader | None) -> dict[str, Exposure]:
     """Return the current stage of each monkey that has a ``stages`` setting.
 
@@ -218,16 +239,6 @@ def _exposures(context: Context, agent: Leader | None) -> dict[str, Exposure]:
     return {name: tracker.of(name, 0) for name in tracker.stages}
 
 
-def _gaps(context: Context) -> dict[str, list[str]]:
-    """Return the namespaces, regions or servers that each monkey could not read in its latest run.
-
-    Only runs from the past 24 hours are considered.
-    """
-    runs = context.ledger.query(phase=Phase.FIRED, since=context.clock.now() - timedelta(days=1))
-    latest = {event.entry: list(run.gaps) for event in runs if not (run := RunData.of(event)).is_rehearsal}
-    return {name: gaps for name, gaps in latest.items() if gaps}
-
-
 def _find_agent(context: Context) -> tuple[Leader | None, str]:
     """Return the fleet's leader (None if there is none), and an error message if the lookup failed."""
     try:
@@ -237,50 +248,22 @@ def _find_agent(context: Context) -> tuple[Leader | None, str]:
         return None, str(error)
 
 
-def _mode(agent: Leader | None, error: str, *, has_monkeys: bool) -> str:
-    """Describe whether the running agent injects real faults or is in dry-run mode."""
-    if agent is None:
-        return (
-            "cannot determine whether the agent is running in live or dry-run mode"
-            if error
-            else "no agent is running, so no scheduled faults will be injected"
-        )
-    if agent.config is None:
-        return "cannot determine whether the agent is in dry-run mode"
-    if agent.config.dry_run:
-        return "dry run: no changes are made"
-    may_inject = has_monkeys or agent.config.by_command or "monkeys" in agent.config.different
-    return "live: real faults are injected" if may_inject else "live mode, but no monkeys are configured"
-
-
-def _agent_text(agent: Leader | None, error: str, now: datetime, zone: tzinfo) -> str:
-    if error or agent is None:
-        return f"unknown: {error}" if error else f"not running; start it with `{simian('run')}`"
+def _print_agent(agent: Leader, now: datetime, zone: tzinfo, *, verbose: bool) -> None:
+    """Name the fleet's leader, and its configuration if that may come as a surprise."""
     seen = str(agent.holder.get("beat"))
     with suppress(ValueError):  # some lease stores do not record a heartbeat time
         seen = output.near(datetime.fromisoformat(seen), now, zone)
     about = f"{agent.holder.get('actor')} (pid {agent.holder.get('pid')}, last seen {seen})"
-    if agent.config is None:
-        return f"{about}, running an older version that does not report its configuration"
-    if agent.config.by_command:
-        return f"not running, but {about} is injecting faults with a one-off command such as `simian once`"
-    return about
+    config = agent.config
+    if config and config.by_command:
+        section("command", [f"{about} is injecting faults with a one-off command such as `simian once`"])
+        return
+    section("agent", [about])
+    if config and not WHEN.intersection(config.different) and (verbose or config.different or config.refused):
+        section("config", [config.text(zone)], "red" if config.different or config.refused else "")
 
 
-# --- open faults
-
-
-def _summary(faults: Sequence[KnownFault], watchdog: WatchdogState, *, is_remote: bool) -> str:
-    """Return a message with the number of active faults, noting if the count may be incomplete."""
-    count = output.count(len(faults), "fault") if faults else "no faults"
-    if is_remote:
-        return f"at least {count}" if faults else "unknown (cannot read the agent's ledger)"
-    if watchdog.error:
-        return (
-            f"{count} in the ledger; the total is unknown, because the watchdog's records cannot be read: "
-            f"{watchdog.error}"
-        )
-    return count if faults else f"{count}, according to the ledger and the watchdog's records"
+# --- active faults
 
 
 def _print_faults(
@@ -288,7 +271,7 @@ def _print_faults(
 ) -> None:
     """Print the active faults with their deadlines, and explain which process will revert them."""
     if faults:
-        output.table(("run", "fault", "target", "state", "ends"), (_row(fault, now, zone) for fault in faults))
+        output.table(("run", "active fault", "target", "state", "ends"), (_row(fault, now, zone) for fault in faults))
     unknown = sum(fault.phase == BY_RECORD for fault in faults)
     if unknown:
         output.say(
@@ -333,7 +316,7 @@ def _row(fault: KnownFault, now: datetime, zone: tzinfo) -> Sequence[str]:
         end = f"by the watchdog: {fault.proof}"
     elif not fault.is_held:
         phase = "injected" if fault.phase == Phase.OBSERVED else phase
-        end = f"waiting for {fault.group or 'the target'} to recover"
+        end = f"waiting for {short_names(fault.group) or 'the target'} to recover"
     elif fault.is_postponed and fault.phase != Phase.STUCK:
         phase = "pending"
     elif fault.is_overdue(now) and fault.phase != Phase.STUCK:
@@ -345,7 +328,7 @@ def _row(fault: KnownFault, now: datetime, zone: tzinfo) -> Sequence[str]:
 
 def _print_watchdog_errors(faults: Sequence[KnownFault]) -> None:
     """Print why the watchdog cannot revert these faults, with a repair command unless one was already printed."""
-    for fault in faults[:MOST_OVERDUE]:
+    for fault in faults:
         error = one_line(fault.watchdog_error, 500)
         if fault.is_postponed:
             section("pending", [f"the revert of {fault.kind} on {fault.place} is waiting: {error}"], "yellow")
@@ -353,9 +336,6 @@ def _print_watchdog_errors(faults: Sequence[KnownFault]) -> None:
         section("overdue", [f"the watchdog could not revert {fault.kind} on {fault.place}: {error}"], "red")
         if fault.phase != Phase.STUCK:
             _print_repair(*fault.repair(fault.failure))
-    if len(faults) > MOST_OVERDUE:
-        more = output.count(len(faults) - MOST_OVERDUE, "more error")
-        section("overdue", [f"and {more}; use --json to see them all"], "red")
 
 
 def _stuck_faults(context: Context) -> Iterator[tuple[AuditEvent, RevertFailure]]:
@@ -367,20 +347,14 @@ def _stuck_faults(context: Context) -> Iterator[tuple[AuditEvent, RevertFailure]
             yield intent, RevertFailure.from_data(data)
 
 
-def _print_stuck_faults(stuck: Sequence[tuple[AuditEvent, RevertFailure]]) -> None:
-    for event, failure in stuck:
-        _print_stuck(event, failure, TITLE_WIDTH)
-
-
-def _print_stuck(intent: AuditEvent, failure: RevertFailure, indent: int) -> None:
+def _print_stuck(intent: AuditEvent, failure: RevertFailure) -> None:
     """Print a fault that could not be reverted, with commands for undoing it manually or giving up on the revert."""
     data = IntentData.of(intent)
-    margin = " " * indent
-    output.say(f"{'left':<{indent}}{data.fault} on {target_name(intent)}: {failure.reason}", "red", hang=indent + 2)
+    section("left", [f"{data.fault} on {target_name(intent)}: {failure.reason}"], "red")
     if data.platform == "kubernetes":
         _print_repair(*failure.repair(data.target_kind, data.scope, data.name))
-    output.say(f"{margin}To mark the fault as closed without reverting it:")
-    output.command(simian("revert {} --force --reason TEXT", intent.run), indent)
+    close = simian("revert {} --force --reason TEXT", intent.run)
+    _print_repair("To mark the fault as closed without reverting it", close)
 
 
 def _print_repair(instruction: str, command: str) -> None:

@@ -7,7 +7,7 @@ stops waiting for it after a few seconds. Nothing is read unless a page is open.
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from concurrent.futures import Future, wait
 from contextlib import ExitStack
 from functools import cache, partial
@@ -16,8 +16,9 @@ from typing import Generic, TypeVar
 from msgspec import Struct, field
 
 from simian_army.actions.check.earlier_ledgers import ForgottenLedger, find_forgotten
+from simian_army.actions.fleet_state import FleetState
 from simian_army.actions.open_days import OpenDay, open_days
-from simian_army.actions.recovered_faults import close_recovered_faults
+from simian_army.actions.recovered_faults import check_recoveries
 from simian_army.agent.config_in_force import Leader, find_leader
 from simian_army.app.context import Context
 from simian_army.app.halt_sources import open_halts
@@ -25,10 +26,10 @@ from simian_army.app.platforms import connect
 from simian_army.app.watchdog import read_records, uses_secrets
 from simian_army.core.clock import Clock
 from simian_army.core.errors import SimianError
-from simian_army.core.model import Halt
 from simian_army.core.protocols import Platform
 from simian_army.core.threads import in_background
 from simian_army.core.values import Value, replace
+from simian_army.ledger.checked_ledger import CheckedLedger
 from simian_army.recovery.watchdog.state import WatchdogState, has_ended
 from simian_army.safety.halts.reader import SourceAnswer
 
@@ -78,50 +79,11 @@ class SharedReading(Struct, Generic[T]):
             self._latest = None
 
 
-class FleetState(Value):
-    """A snapshot of the fleet's leader, halts, watchdog records and unfinished game days.
-
-    ``forgotten`` lists any previous ledgers whose events were not carried over to the current one.
-    Each ``*_error`` field holds an error message if the corresponding value could not be read.
-    """
-
-    leader: Leader | None
-    leader_error: str
-    halts: Sequence[SourceAnswer]
-    halts_error: str
-    watchdog: WatchdogState
-    forgotten: Sequence[ForgottenLedger]
-    forgotten_error: str
-    days: Sequence[OpenDay]
-
-    @property
-    def fleet_halt(self) -> Halt | None:
-        """The halt that applies to the whole fleet, or None."""
-        return fleet_halt_in(self.halts)
-
-    @property
-    def halted_namespaces(self) -> list[str]:
-        """The namespaces in which a namespace-level halt is set."""
-        return sorted({halt.scope for answer in self.halts for halt in answer.halts if halt.scope})
-
-    def doubts(self) -> Iterator[str]:
-        """Yield the reasons why an active fault could be missing from both the ledger and the watchdog's records."""
-        if self.watchdog.error:
-            yield f"the watchdog's records cannot be read: {self.watchdog.error}"
-        if error := self.leader_error or self.forgotten_error:
-            yield f"cannot check whether faults were recorded in another ledger: {error}"
-        if self.leader and self.leader.config is None:
-            yield f"the current leader, {self.leader.name}, uses a different ledger or runs an older version"
-        yield from (f"{each}: {each.advice}" for each in self.forgotten if each.in_force)
-
-
-def fleet_halt_in(answers: Sequence[SourceAnswer]) -> Halt | None:
-    """Return the first fleet-wide halt reported by the given halt sources."""
-    return next((halt for answer in answers for halt in answer.halts if not halt.scope), None)
-
-
 class Readings(Value):
-    """The console's cached data sources. Each is read in the background and supplies part of the ``FleetState``."""
+    """The console's cached data sources. Each is read in the background and supplies part of the ``FleetState``.
+
+    The ledger of ``context`` reflects the latest health check of the ``recoveries``.
+    """
 
     context: Context
     leader: SharedReading[Leader | None]
@@ -141,14 +103,19 @@ class Readings(Value):
         clock = context.clock
         halts = cache(lambda: closing.enter_context(open_halts(loaded, context)))
         connected = cache(lambda: connect(loaded, clock, closing).platforms if uses_secrets(loaded) else {})
+        ledger = CheckedLedger.of(context.ledger)
+
+        def check_health() -> None:
+            ledger.unsaved_ends = check_recoveries(context)
+
         return cls(
-            context,
+            replace(context, ledger=ledger),
             SharedReading(clock, lambda: find_leader(context.fleet_access)),
             SharedReading(clock, lambda: halts().survey()),
             SharedReading(clock, lambda: read_records(loaded, context.ledger, clock, platforms or connected())),
             SharedReading(clock, lambda: list(find_forgotten(context))),
             SharedReading(clock, lambda: list(open_days(context.ledger, context.clock.now(), context.day_locks))),
-            SharedReading(clock, lambda: close_recovered_faults(context)),
+            SharedReading(clock, check_health),
         )
 
     def is_led(self) -> bool | None:
@@ -166,7 +133,7 @@ class Readings(Value):
         records = self.watchdog.begin()
         forgotten = self.forgotten.begin()
         days = self.days.begin()
-        self.recoveries.begin()  # the next poll finds its events in the ledger
+        self.recoveries.begin()()
         watchdog, error = records()
         answers, halts_error = halts()
         watchdog = watchdog or WatchdogState({}, error=error)

@@ -12,6 +12,7 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta, tzinfo
 from functools import partial
 
+from simian_army.actions.fleet_state import FleetState
 from simian_army.agent.config_in_force import other_configuration
 from simian_army.app.cluster import KUBERNETES
 from simian_army.app.context import Context
@@ -34,7 +35,6 @@ from simian_army.console.attribution import (
     was_planned_for,
 )
 from simian_army.console.current_callers import find_current_callers
-from simian_army.console.fleet_state import FleetState
 from simian_army.console.model import Answer, Console, View
 from simian_army.core.durations import parse_duration
 from simian_army.core.errors import LedgerError, PlatformError, SimianError, UsageError

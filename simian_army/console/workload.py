@@ -11,14 +11,15 @@ from datetime import datetime
 from functools import lru_cache, partial
 
 from simian_army.actions.analyse import blocking_faults, record_analysis
+from simian_army.actions.fleet_state import FleetState
 from simian_army.actions.report import events_of
 from simian_army.agent.findings import LOOK_BACK
 from simian_army.app.context import Context
+from simian_army.app.limits import budget_guard
 from simian_army.app.monkeys import next_runs
 from simian_army.config.five_whys import LEVELS
 from simian_army.console import inject
 from simian_army.console.coverage import CoverageSource
-from simian_army.console.fleet_state import FleetState
 from simian_army.console.model import Action, Answer, Console, View, Visit
 from simian_army.console.monkeys import RunButton
 from simian_army.console.resilience.button import ResilienceButton
@@ -209,6 +210,10 @@ def _next_run(context: Context, workload: WorkloadCoverage, around: FleetState) 
         return NextRun(None, "No upcoming runs: no scheduled monkey selects this workload.")
     if around.fleet_halt or workload.namespace in around.halted_namespaces:
         return NextRun(None, "No upcoming runs while fault injection is halted.")
+    pauses = budget_guard(context.loaded.settings).pauses(context.ledger.attempts(context.clock.now()))
+    runs = [(at, monkey) for at, monkey in runs if not any(pause.monkey in ("", monkey) for pause in pauses)]
+    if not runs:
+        return NextRun(None, f"No upcoming runs while fault injection is paused: {pauses[0]}.")
     at, monkey = min(runs)
     has_agent = around.leader and not (around.leader.config and around.leader.config.by_command)
     return NextRun(at, f"Monkey {monkey} might target this workload{'' if has_agent else ', if an agent is running'}.")

@@ -5,12 +5,14 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from datetime import timedelta
+from datetime import timedelta, tzinfo
 
 from simian_army.core.by_hand import BY_STEP
+from simian_army.core.model import Halt
 from simian_army.core.plugins import installed
 from simian_army.core.printed_commands import PROGRAM
 from simian_army.core.text import join_first, span
+from simian_army.core.times import TimeForm, format_time
 from simian_army.core.values import Value
 
 LOSSES: Mapping[str, str] = {
@@ -103,6 +105,12 @@ def monkey_text(entry: str) -> str:
     if prefix == BY_STEP and (not use or use in installed("monkey")):
         return "a game day"
     return entry if entry.startswith(f"{PROGRAM} ") else f"monkey {entry}"
+
+
+def describe_halt(found: Halt, zone: tzinfo | None = None) -> str:
+    """Describe a halt's scope, author, time and reason."""
+    place = f"in {found.scope} " if found.scope else ""
+    return f"{place}by {found.author} at {format_time(found.at, TimeForm.DATE_MINUTE, zone=zone)}: {found.reason}"
 
 
 def name_list(names: Iterable[str]) -> str:

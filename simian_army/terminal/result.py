@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any
 
 from simian_army.app.context import Context
-from simian_army.core.attempts import Attempt
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.grouping import group_by
 from simian_army.core.printed_commands import simian
-from simian_army.core.times import fleet_zone
 from simian_army.core.values import Value
 from simian_army.results.explanation import Explanation
 from simian_army.results.measurements import STAGES, measurements_in, to_data, values_in
@@ -19,7 +17,7 @@ from simian_army.results.model import STUCK, Result, ResultKind, sentence
 from simian_army.results.record import ROLLOUT, RunRecord
 from simian_army.results.view import RunStage, RunView
 from simian_army.results.view_reader import RunViews
-from simian_army.terminal.output import TITLE_WIDTH, command, near, say, section, table
+from simian_army.terminal.output import command, say, table
 
 COLORS: Mapping[ResultKind, str] = {"failed": "red", "inconclusive": "yellow", "not tested": "cyan", "passed": "green"}
 
@@ -73,21 +71,6 @@ class LastRun(Value):
         if view.stage is RunStage.RUNNING:
             return {**about, "running": view.activity, "verdict": None}
         return {**about, "verdict": view.own_verdict.as_json()}
-
-
-def print_last_run(title: str, run: LastRun | None, explained: Iterable[Attempt]) -> None:
-    """Print a run as a section of `simian status`. If it has been ``explained`` above, print only its label."""
-    if run is None:
-        return
-    view = run.view
-    about = f"{run.fired.run} of {run.fired.entry}, {near(run.fired.at, view.now, fleet_zone())}: {view.label}"
-    if view.result is None:
-        section(title, [f"{about} ({view.activity})"])
-    elif any(attempt.run == run.fired.run for attempt in explained):
-        section(title, [about])
-    else:
-        section(title, [f"{about}. {view.result.explanation.headline}"])
-        print_explanation(view.result.explanation, TITLE_WIDTH)
 
 
 def read_last_run(context: Context, *, is_led: bool | None) -> LastRun | None:

@@ -117,7 +117,7 @@ def test_a_halt_is_set_checked_and_lifted(shop: Shop) -> None:
     shop.configure(EVICT_PODS)
     assert "halted" in typed("simian halt", shop.folder)
     assert "all faults have been reverted" in typed("simian revert --all", shop.folder)
-    assert "halted by" in typed("simian status", shop.folder)
+    assert "HALTED" in typed("simian status", shop.folder)
     assert "the halt is lifted" in run_simian("resume", "--reason", "incident resolved", cwd=shop.folder).stdout
 
 

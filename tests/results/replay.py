@@ -13,13 +13,16 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 
 from simian_army.actions.report import read_views
 from simian_army.app.context import Context, open_context, read_config
+from simian_army.cli.common.summary_output import print_last_run
 from simian_army.cli.why import _print_last_fault
 from simian_army.console import pages
+from simian_army.console.attribution import who_is_behind
 from simian_army.console.game_day.shown_day import read_day
 from simian_army.console.game_day.time_line import time_line_of
 from simian_army.console.runs import show_runs
@@ -34,7 +37,7 @@ from simian_army.report.periods import read_period
 from simian_army.results.model import qualified
 from simian_army.results.view import RunView
 from simian_army.terminal import output
-from simian_army.terminal.result import LastRun, print_last_run
+from simian_army.terminal.result import LastRun
 from simian_army.testing.fakes import FakeClock
 from tests.released.crashed_agent import put_ledger
 
@@ -110,7 +113,7 @@ def printed_by(function, *arguments) -> str:
 
 
 def status_text(view: RunView) -> str:
-    return printed_by(print_last_run, "last run", LastRun(view.events[0], view), ())
+    return printed_by(print_last_run, "last run", LastRun(view.events[0], view))
 
 
 def report_text(context: Context, run: str, write=markdown.write_report) -> str:
@@ -119,7 +122,7 @@ def report_text(context: Context, run: str, write=markdown.write_report) -> str:
 
 def history_row(context: Context, run: str) -> str:
     (shown,) = show_runs(read_views(context), [context.ledger.query(run=run)])
-    values = {"now": context.clock.now(), "zone": context.zone}
+    values = {"now": context.clock.now(), "zone": context.zone, "by": partial(who_is_behind, context.ledger)}
     return pages._environment().get_template("console_parts.html").make_module(values).run_row(shown)
 
 

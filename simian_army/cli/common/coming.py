@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime, tzinfo
 from typing import TYPE_CHECKING, Any
 
+from simian_army.actions.fleet_state import WHEN, fleet_halt_in
 from simian_army.actions.open_days import OpenDay, how_to_go_on, open_days, resume_command
 from simian_army.agent.announcements import Announcement, announced_runs
 from simian_army.agent.awaited_runs import AwaitedRun, read_awaited_runs
@@ -14,16 +15,15 @@ from simian_army.app.blackouts import blackout_guard
 from simian_army.app.context import Context
 from simian_army.app.current_blackout import CurrentBlackout, read_blackout
 from simian_army.app.monkeys import next_runs
+from simian_army.core.grouping import group_by
 from simian_army.core.text import join_first
 from simian_army.core.values import Value
+from simian_army.results.fleet_summary import FleetSummary
 from simian_army.results.game_day_progress import FOR_RESUME, FOR_TIME
 from simian_army.terminal import output
 
 if TYPE_CHECKING:
     from simian_army.safety.halts.reader import SourceAnswer
-
-WHEN = ("monkeys", "safety", "timezone")
-"""The settings that decide when monkeys run."""
 
 SPARED = 3
 """The maximum number of workloads listed for an announced fault. Each is shown with a command that exempts it."""
@@ -34,7 +34,6 @@ class Coming(Value):
 
     - ``game_days``: the game days that are running or were recently interrupted.
     - ``runs``: each monkey's next run, soonest first.
-    - ``no_run``: the explanation to show if an agent is running but ``runs`` is empty.
     - ``announced``: the faults that have been announced to their targets' owners.
     - ``awaited``: the runs that are waiting to start after a rollout.
     - ``blackout``: the blackout that is in effect, if any.
@@ -42,7 +41,6 @@ class Coming(Value):
 
     game_days: Sequence[OpenDay]
     runs: Mapping[str, datetime]
-    no_run: str
     announced: Sequence[Announcement]
     awaited: Sequence[AwaitedRun]
     blackout: CurrentBlackout | None = None
@@ -68,31 +66,29 @@ def read_coming(context: Context, agent: Leader | None, halts: Sequence[SourceAn
     """
     now = context.clock.now()
     ledger = context.ledger
-    runs, no_run = _next_runs(context, agent, halts)
+    runs = _next_runs(context, agent, halts)
     days = list(open_days(ledger, now, context.day_locks))
     blackout = _blackout(context, agent)
-    return Coming(days, runs, no_run, announced_runs(ledger, now), read_awaited_runs(ledger, now), blackout)
+    return Coming(days, runs, announced_runs(ledger, now), read_awaited_runs(ledger, now), blackout)
 
 
-def print_coming(coming: Coming, now: datetime, zone: tzinfo) -> None:
+def print_coming(coming: Coming, summary: FleetSummary, now: datetime, zone: tzinfo) -> None:
     """Print the game days, the next scheduled run, the announced faults and the runs that will follow a rollout."""
     for day in sorted(coming.game_days, key=lambda day: not day.is_running):
         _print_game_day(day, now, zone)
-    if blackout := coming.blackout:
-        is_next_anyway = next(iter(blackout.runs.items()), None) in (None, next(iter(coming.runs.items()), None))
-        allowed = [] if is_next_anyway else [f"next allowed run: {blackout.next_run_text}"]
-        output.section("blackout", [blackout.text, *allowed], "yellow")
-    output.section(
-        "next run", [next_run_text(coming.runs, now, zone)] if coming.runs else filter(None, [coming.no_run])
-    )
+    if runs := {monkey: at for monkey, at in coming.runs.items() if summary.may_run(monkey)}:
+        output.section("next run", [next_run_text(runs, now, zone)])
+    elif not summary.conditions:
+        output.section("next run", ["none is scheduled"])
     for fault in coming.announced:
         names = join_first([workload.name for workload in fault.workloads], SPARED)
         at = output.with_distance(fault.at, now, zone)
         output.section("", [f"announced: {fault.kind} on {names} at {at}"])
         for workload in fault.workloads[:SPARED]:
             output.remedy(workload.spare, f"To exclude {workload.name} from faults on that day", output.TITLE_WIDTH + 2)
-    awaited = (f"monkey {each.run.entry} will run after the rollout of {each.workload}" for each in coming.awaited)
-    output.section("waiting", awaited)
+    for monkey, awaited in group_by(coming.awaited, lambda each: each.run.entry).items():
+        workloads = join_first([str(each.workload) for each in awaited], 3)
+        output.section("waiting", [f"monkey {monkey} will run after the rollout of {workloads}"])
 
 
 def next_run_text(runs: Mapping[str, datetime], now: datetime, zone: tzinfo) -> str:
@@ -102,28 +98,16 @@ def next_run_text(runs: Mapping[str, datetime], now: datetime, zone: tzinfo) -> 
     return f"{names} at {output.with_distance(soonest, now, zone)}"
 
 
-def _next_runs(
-    context: Context, agent: Leader | None, halts: Sequence[SourceAnswer]
-) -> tuple[Mapping[str, datetime], str]:
-    """Return ``(times, message)``, where ``times`` maps each monkey to the time of its next run.
-
-    If ``times`` is empty, the message explains why, for example "none while the fleet is halted". If no agent is
-    running, both values are empty.
-    """
-    if agent is None or (agent.config and agent.config.by_command):
-        return {}, ""
-    if any(not found.scope for answer in halts for found in answer.halts):
-        return {}, "none while the fleet is halted"
-    if agent.config is None or set(WHEN) & set(agent.config.different):
-        return {}, "unknown: the agent uses a different configuration"
-
-    runs = next_runs(context)
-    return runs, "" if runs else "none is scheduled"
+def _next_runs(context: Context, agent: Leader | None, halts: Sequence[SourceAnswer]) -> Mapping[str, datetime]:
+    """Return the time of each monkey's next run, if an agent is known to follow this file's schedule."""
+    if agent is None or agent.config is None or agent.config.by_command or fleet_halt_in(halts):
+        return {}
+    return {} if WHEN.intersection(agent.config.different) else next_runs(context)
 
 
 def _blackout(context: Context, agent: Leader | None) -> CurrentBlackout | None:
     """Return the current blackout, unless an agent runs with other blackouts or monkeys than those of this file."""
-    is_outdated = agent and agent.config and set(WHEN) & set(agent.config.different)
+    is_outdated = agent and agent.config and WHEN.intersection(agent.config.different)
     if is_outdated or not context.loaded.settings.safety.blackouts:
         return None
     return read_blackout(context, blackout_guard(context.loaded, context.clock).windows)

@@ -7,9 +7,9 @@ from datetime import datetime
 from functools import partial
 from itertools import islice
 
+from simian_army.actions.fleet_state import fleet_halt_in
 from simian_army.actions.open_days import open_days
 from simian_army.app.context import Context
-from simian_army.console.fleet_state import fleet_halt_in
 from simian_army.console.game_day.buttons import ALWAYS_ALLOWED, Starter, order
 from simian_army.console.game_day.headline import RUNNING, Headline, headline_of, result_headline
 from simian_army.console.game_day.plots import plots_of

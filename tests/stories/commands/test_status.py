@@ -46,13 +46,13 @@ def printed(shop: Shop, capsys: pytest.CaptureFixture[str]) -> str:
 def test_the_agent_says_whether_faults_are_real(
     shop: Shop, capsys: pytest.CaptureFixture[str], agent_is_dry: bool
 ) -> None:
-    assert "no agent is running, so no scheduled faults will be injected" in printed(shop, capsys)
+    assert "test: NO AGENT." in printed(shop, capsys)
     with shop.app(dry_run=agent_is_dry) as app, running_agent(app):
         for config in (shop.config, rehearsal(shop, "dry_run: false", "dry_run: true")):
             status(config=config, as_json=True)
             assert json.loads(capsys.readouterr().out)["config"]["dry_run"] is agent_is_dry
             status(config=config)
-            assert ("live: real faults are injected" in capsys.readouterr().out) is not agent_is_dry
+            assert ("DRY RUN" in capsys.readouterr().out) is agent_is_dry
 
 
 @pytest.mark.slow
@@ -65,7 +65,7 @@ def test_a_command_that_holds_a_fault_is_no_agent(shop: Shop, capsys: pytest.Cap
 
     with when_cordoned(shop, look):
         once("nodes", config=shop.config)
-    assert "live: real faults are injected" in seen[0]
+    assert "NO AGENT. 1 active fault" in seen[0]
     assert "a one-off command such as `simian once`" in seen[0]
 
 
@@ -104,7 +104,7 @@ def test_the_watchdog_is_named_that_reverted_while_no_agent_ran(shop: Shop, caps
     until("the revert to be noted", lambda: "The watchdog has reverted these faults" in printed(shop, capsys), 60)
     assert "reverted by the watchdog: uncordoned" in printed(shop, capsys)
     assert revert("", every=True, config=shop.config) == 0
-    assert "no faults, according to the ledger and the watchdog's records" in printed(shop, capsys)
+    assert "No active faults" in printed(shop, capsys)
 
 
 def test_the_watchdog_is_not_said_to_have_reverted_a_momentary_fault(capsys: pytest.CaptureFixture[str]) -> None:
@@ -130,9 +130,9 @@ def test_a_fault_that_a_lost_ledger_does_not_know_is_shown(shop: Shop, capsys: p
 @pytest.mark.slow
 def test_the_total_is_unknown_if_the_records_cannot_be_read(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
     (shop.folder / "simian.records").touch()
-    assert "no faults in the ledger; the total is unknown, because the watchdog's records cannot be read" in printed(
-        shop, capsys
-    )
+    text = printed(shop, capsys)
+    assert "UNKNOWN" in text
+    assert "the watchdog's records cannot be read" in text
 
 
 # What comes next
@@ -147,9 +147,11 @@ def test_the_next_run_is_shown_while_an_agent_runs_that_is_not_halted(
         assert re.search(r"next run pods, nodes at .*[\d:]+ UTC \(in \d+", printed(shop, capsys))
         other = rehearsal(shop, "every: 2h", "every: 3h")
         status(config=other)
-        assert "next run unknown: the agent uses a different configuration" in capsys.readouterr().out
+        text = capsys.readouterr().out
+        assert "test: UNKNOWN." in text
+        assert "next run" not in text
         halt(config=shop.config)
-        assert "next run none while the fleet is halted" in printed(shop, capsys)
+        assert "next run" not in printed(shop, capsys)
 
 
 @pytest.mark.slow

@@ -75,7 +75,7 @@ def test_a_run_is_handed_over_however_the_same_configuration_is_written(
         assert once("pods", config=same, target="shop/web") == 0
         assert "sent to the running agent" in capsys.readouterr().out
         assert len(requests(app)) == 1
-        status(config=same)
+        status(config=same, verbose=True)
         assert "your file has equivalent settings" in " ".join(capsys.readouterr().out.split())
 
 
@@ -135,7 +135,7 @@ def test_the_agent_counts_and_not_its_file(shop: Shop, capsys: pytest.CaptureFix
         capsys.readouterr()
         status(config=shop.config)
         printed = " ".join(capsys.readouterr().out.split())
-        assert "live: real faults are injected" in printed
+        assert "DRY RUN" not in printed
         assert "the agent rejected a change to" in printed
 
 
