@@ -165,6 +165,11 @@ class PastFault(Value):
         """A label such as ``pod-evict on pod shop/web-1``."""
         return f"{IntentData.of(self.intent).fault} on {self.name}"
 
+    @property
+    def is_held(self) -> bool:
+        """False for a momentary fault, which has no ``until`` only because its workload has not recovered."""
+        return IntentData.of(self.intent).is_held
+
     def distance(self, moment: datetime) -> timedelta:
         """Return the time between ``moment`` and the fault's active period; zero if the fault was active then."""
         return max(self.intent.at - moment, moment - (self.until or moment), timedelta(0))

@@ -1,7 +1,7 @@
 """The console's home page, titled "Now".
 
-It shows the active faults, who started them and when they end. It also lists the runs that ended recently, and
-anything that needs the user's attention. Workloads with open weaknesses come first, unless a fault may be active.
+It opens with the fleet's summary and the active faults. The failing workloads, the runs that ended recently and the
+coverage follow.
 """
 
 from __future__ import annotations
@@ -11,17 +11,17 @@ from datetime import datetime, timedelta
 from functools import cache, partial
 from itertools import islice
 
+from simian_army.actions.fleet_state import FleetState, active_faults, read_summary
 from simian_army.actions.open_days import OpenDay, how_to_go_on, how_to_resume
 from simian_army.app.actors import ANONYMOUS
 from simian_army.app.blackouts import blackout_guard
 from simian_army.app.cached_read import CachedRead
 from simian_army.app.context import Context
 from simian_army.app.current_blackout import CurrentBlackout, read_blackout
+from simian_army.app.failing_workloads import FailingWorkloads, read_failing
 from simian_army.console.attribution import groups_around, has_lasting_harm, namespaces_of, who_is_behind
-from simian_army.console.coverage import CoverageSource, table_values
-from simian_army.console.fleet_state import FleetState
+from simian_army.console.coverage import MAX_AGE, CoverageSource, table_values
 from simian_army.console.model import Answer, Console, View
-from simian_army.console.resilience.workload_tests import headlines
 from simian_army.console.runs import RunReader, cached_reader, group_by_run
 from simian_army.console.stopping import ACTIONS, describe_ending
 from simian_army.core.approvals import pending_approvals
@@ -29,10 +29,13 @@ from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.payloads.faults import EndData
 from simian_army.core.text import counted, join_first, one_line
 from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value, replace
+from simian_army.core.values import Value
 from simian_army.features.gameday.control import state_text
-from simian_army.recovery.watchdog.state import BY_RECORD, KnownFault, known_faults
+from simian_army.recovery.watchdog.state import BY_RECORD, KnownFault
+from simian_army.report.periods import read_period
+from simian_army.report.words import KeyFigure, key_figures
 from simian_army.results.explanation import Advice
+from simian_army.results.fleet_summary import Condition, FleetSummary, Hold
 from simian_army.results.game_day_progress import FOR_PERSON
 from simian_army.results.model import sentence
 from simian_army.results.view import view_ended_run
@@ -41,13 +44,16 @@ LATELY = timedelta(hours=1)
 """How long a fault remains listed after it has ended."""
 
 MOST = 20
-"""The maximum number of rows in each list on the page. Any others are summarised as a count."""
+"""The maximum number of failures, and of ended faults, to list. Whatever is active or waiting is always listed."""
 
-MOST_FAILED = 5
-"""The maximum number of failed workloads to list above the state of the faults, which must stay in sight."""
+PATIENCE = 1.0
+"""Seconds to wait for each slow source. The page has the buttons that stop faults, so it must be quick."""
 
-BLACKOUT_PATIENCE = 1.0
-"""Seconds to wait for a blackout's calendar. The page has the buttons that stop faults, so it must be quick."""
+PERIOD = timedelta(days=7)
+"""The period whose report supplies the tiles. A longer one would make a busy ledger slow to read."""
+
+FAILURE_PHASES = (Phase.JUDGED, Phase.TESTED, Phase.ANALYSED, Phase.FOUND)
+"""The events that open, unblock or close a failure. Write-offs and analyses of one workload are FOUND events."""
 
 
 class OpenRun(Value):
@@ -94,90 +100,101 @@ class Task(Value):
     advice: Sequence[Advice] = ()
 
 
+class _Sources(Value):
+    """The page's slow sources, which are read in the background."""
+
+    coverage: CoverageSource
+    blackout: CachedRead[CurrentBlackout | None]
+    failing: CachedRead[FailingWorkloads]
+    figures: CachedRead[list[KeyFigure]]
+
+
 def now_view(console: Console, coverage: CoverageSource) -> View:
-    """Create the console's home page, which shows active faults and coverage."""
-    read = cached_reader(console, size=2)
+    """Create the console's home page."""
     context = console.context
     guard = cache(partial(blackout_guard, context.loaded, context.clock))  # it caches the calendars
-    blackout = CachedRead(lambda: read_blackout(context, guard().windows), context.clock)
-    values = partial(_read, console, coverage, read, blackout)
+    platforms = console.agents_fleet.platforms if console.agents_fleet else None
+    sources = _Sources(
+        coverage,
+        CachedRead(lambda: read_blackout(context, guard().windows), context.clock),
+        CachedRead(partial(read_failing, context, platforms), context.clock),
+        CachedRead(partial(_read_figures, context, coverage), context.clock),
+    )
+    console.closing.callback(sources.failing.close)
+    console.closing.callback(sources.figures.close)
+    values = partial(_read, console, sources, cached_reader(console, size=2))
     return View("/", "Now", "now.html", values, is_live=True, actions=ACTIONS)
 
 
-def _read(
-    console: Console,
-    coverage: CoverageSource,
-    read: RunReader,
-    blackout: CachedRead[CurrentBlackout | None],
-    query: Mapping[str, str],
-) -> Mapping[str, object]:
-    coverage.refresh()
+def _read(console: Console, sources: _Sources, read: RunReader, query: Mapping[str, str]) -> Mapping[str, object]:
     context = console.context
-    # A blackout begins and ends on a full minute.
-    blackout.refresh(max_age=60, version=context.clock.now().replace(second=0, microsecond=0))
+    now = context.clock.now()
+    failures_version = [context.ledger.last_seq(phase) for phase in FAILURE_PHASES]
+    sources.coverage.refresh()
+    sources.failing.refresh(MAX_AGE, failures_version)
+    sources.blackout.refresh(MAX_AGE, now.replace(second=0, microsecond=0))  # one begins and ends on a full minute
     around = console.readings.get()
-    in_ledger = context.ledger.open_faults()
-    faults = list(known_faults(in_ledger, around.watchdog))
-    runs = list(_open_runs(context, [fault for fault in faults if not fault.proof], in_ledger))
-    namespaces = sorted({namespace for run in runs if run.ends for namespace in run.namespaces})
-    overdue = [fault for fault in faults if fault.is_overdue(context.clock.now())]
-    blocked = _blocked_workloads(context, in_ledger)
-    endings = {run: lines for run, lines in _endings(context).items() if run not in blocked}
+    faults = active_faults(context, around.watchdog)
+    runs = list(_open_runs(context, [fault for fault in faults if not fault.proof]))
+    overdue = [fault for fault in faults if fault.is_overdue(now)]
+
+    failing, error = sources.failing.get(PATIENCE)
+    failing = failing or FailingWorkloads(error=f"cannot read the failures: {error or 'no response yet'}")
+    summary = read_summary(context, around, faults, failing, sources.blackout.get(PATIENCE)[0])
+    if coverage := sources.coverage.get()[0]:
+        sources.figures.refresh(10 * MAX_AGE, (failures_version, coverage.totals))
+
+    stuck = [run.id for run in runs if run.is_stuck]
+    explained = {*stuck, *(row.failure.run for row in summary.failures)}
+    endings = {run: lines for run, lines in _endings(context).items() if run not in explained}
     return {
-        **table_values(coverage, query),
-        "line": _with_halts(_line(context, runs, [*around.doubts(), *islice(_harm_left(context), MOST)]), around),
+        **table_values(sources.coverage, query),
+        "line": _line(context, summary, runs, list(_harm_left(context))),
+        "summary": summary,
+        "figures": sources.figures.get(PATIENCE)[0],
+        "period": PERIOD,
         "around": around,
-        "blackout": blackout.get(BLACKOUT_PATIENCE)[0],
         "runs": runs,
         "days": [(each.day, state_text(each.day)) for each in around.days if _may_inject(each)],
         "anonymous": ANONYMOUS,
         "most": MOST,
-        "most_failed": MOST_FAILED,
-        "namespaces": namespaces,
+        "namespaces": sorted({namespace for run in runs if run.ends for namespace in run.namespaces}),
         "by_watchdog": [fault for fault in faults if fault.proof],
-        "blocked": blocked,
-        "unresolved": read(islice(reversed(blocked), MOST)),
+        "stuck": read(stuck),
         "endings": endings,
         "ended": read(endings),
-        "headlines": headlines,
         "tasks": [*_overdue_tasks(overdue), *_approval_tasks(context), *_tasks_of_days(around.days)],
         "agent": _agent_text(around, holds_faults=any(run.ends for run in runs), is_overdue=bool(overdue)),
     }
 
 
-def _line(context: Context, runs: Sequence[OpenRun], doubts: Sequence[str]) -> Answer:
-    """Return the page's headline: "Fault active", "No active faults" or "Unknown".
+def _read_figures(context: Context, source: CoverageSource) -> list[KeyFigure]:
+    now = context.clock.now()
+    settings = context.loaded.settings
+    about = settings.fleet, settings.platforms.cluster_uid
+    return list(key_figures(read_period(context.ledger, now - PERIOD, now, *about, coverage=source.get()[0])))
 
-    ``doubts`` lists reasons why a fault might have been missed, such as an unreadable data source. The headline is
-    green only if there are no active faults and no doubts.
+
+def _line(context: Context, summary: FleetSummary, runs: Sequence[OpenRun], harm: Sequence[str]) -> Answer:
+    """Return the fleet's summary as the page's headline. It is green only if nothing needs a person.
+
+    ``harm`` describes the faults that have ended, but may have left damage behind.
     """
+    conditions = (each for each in summary.conditions if each.hold is not Hold.HALTED)  # a halt has its own card
+    lines = [*map(_describe, conditions), *map(sentence, harm)]
+    state = f"{summary.state.capitalize()}."
     if runs:
-        count = sum(len(run.faults) for run in runs)
-        what = runs[0].what if len(runs) == 1 else f"{counted(count, 'fault')} in {len(runs)} runs"
-        by = f" Started by {runs[0].by}." if len(runs) == 1 and runs[0].by else ""
-        return Answer("Fault active.", f"{what}, {_until(context, runs)}.{by}", "failed", doubts)
-    if doubts:
-        return Answer(
-            "Unknown.", "The ledger shows no active faults, but it may be incomplete.", "inconclusive", doubts
-        )
-    return Answer("No active faults.", "This is based on the ledger and the watchdog's records.")
+        what = runs[0].what if len(runs) == 1 else counted(len(runs), "run")
+        text = f"{what}, {_until(context, runs)}. {state} {summary.counts}"
+        return Answer("Fault active.", text, "failed", lines)
+    if harm or summary.failing or summary.is_alarming:
+        return Answer(state, summary.counts, "inconclusive", lines)
+    return Answer(state, summary.counts, "skipped" if summary.holds else "passed", lines)
 
 
-def _with_halts(line: Answer, around: FleetState) -> Answer:
-    """Update the page's status headline to show whether the fleet or any namespace is halted.
-
-    If the fleet is halted, "Halted." replaces a green headline. Any other headline, such as a warning about an active
-    fault, stays in place and is followed by a sentence about the halt.
-    """
-    if halt := around.fleet_halt:
-        halted = sentence(f"fault injection was {halt}")
-        if line.status == "passed":
-            return Answer("Halted.", f"{halted} New faults are blocked. {line.word}", "skipped")
-        return replace(line, text=f"{line.text} {halted}")
-    if names := around.halted_namespaces:
-        label = "namespace" if len(names) == 1 else "namespaces"
-        return replace(line, text=f"{line.text} Fault injection is halted in {label} {join_first(names, 3)}.")
-    return line
+def _describe(condition: Condition) -> str:
+    text = f"{condition.hold.capitalize()}: {condition.text}."
+    return f"{text} {condition.advice.text}." if condition.advice else text
 
 
 def _harm_left(context: Context) -> Iterator[str]:
@@ -204,9 +221,8 @@ def _until(context: Context, runs: Sequence[OpenRun]) -> str:
     return f"until {time}" if last > context.clock.now() else f"overdue since {time}"
 
 
-def _open_runs(
-    context: Context, faults: Sequence[KnownFault], in_ledger: Sequence[tuple[AuditEvent, Phase]]
-) -> Iterator[OpenRun]:
+def _open_runs(context: Context, faults: Sequence[KnownFault]) -> Iterator[OpenRun]:
+    in_ledger = context.ledger.open_faults()
     for run in dict.fromkeys(fault.run for fault in faults):
         own = [each for each in faults if each.run == run]
         intents = [each for each, _ in in_ledger if each.run == run]
@@ -214,18 +230,6 @@ def _open_runs(
         namespaces = sorted({namespace for intent in intents for namespace in namespaces_of(intent)})
         is_known = any(fault.phase != BY_RECORD for fault in own)
         yield OpenRun(run, who_is_behind(context.ledger, run) if is_known else "", own, around, namespaces)
-
-
-def _blocked_workloads(context: Context, in_ledger: Sequence[tuple[AuditEvent, Phase]]) -> dict[str, list[str]]:
-    """Return the runs that need an analysis or have a stuck fault, each with the workloads that it blocks."""
-    blocked: dict[str, list[str]] = {}
-    for attempt in context.ledger.attempts(context.clock.now()):
-        if attempt.stopped:
-            blocked.setdefault(attempt.run, []).extend(attempt.blocked)
-    for intent, phase in in_ledger:
-        if phase is Phase.STUCK:
-            blocked.setdefault(intent.run, [])
-    return blocked
 
 
 def _endings(context: Context) -> dict[str, list[str]]:
@@ -246,7 +250,7 @@ def _is_recovery(end: AuditEvent) -> bool:
 
 
 def _overdue_tasks(overdue: Sequence[KnownFault]) -> Iterator[Task]:
-    for fault in overdue[:MOST]:
+    for fault in overdue:
         instruction, command = fault.repair(fault.failure)
         text = f"The revert of {fault.kind} on {fault.place} is overdue"
         if fault.failure:
@@ -278,19 +282,18 @@ def _tasks_of_days(days: Sequence[OpenDay]) -> Iterator[Task]:
 def _agent_text(around: FleetState, *, holds_faults: bool, is_overdue: bool) -> str:
     leader = around.leader
     if around.leader_error:
-        return f"Cannot determine whether an agent is running: {around.leader_error}."
+        return ""  # the summary has the error
     if leader is None:
         watchdog = (
-            " A revert is overdue; the watchdog is still retrying."
+            "A revert is overdue; the watchdog is still retrying."
             if is_overdue
-            else " The watchdog will revert each fault at its deadline."
+            else "The watchdog will revert each fault at its deadline."
         )
         ends = (
-            watchdog if around.watchdog.runs else " No watchdog is running either, so use this page to stop the faults."
+            watchdog if around.watchdog.runs else "No watchdog is running either, so use this page to stop the faults."
         )
-        hint = " If your agent runs in a cluster, open that agent's console instead."
-        return f"No agent is using this ledger.{ends if holds_faults else hint}"
+        hint = "If your agent runs in a cluster, open that agent's console instead."
+        return ends if holds_faults else hint
     if leader.config and leader.config.by_command:
-        return f"No agent is running. {leader.name} is injecting faults with a one-off command."
-    mode = "" if leader.config is None else " in dry-run mode" if leader.config.dry_run else " in live mode"
-    return f"Agent {leader.name} is running{mode}."
+        return f"{leader.name} is injecting faults with a one-off command."
+    return f"The agent is {leader.name}."

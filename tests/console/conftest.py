@@ -22,7 +22,7 @@ def pages_change_soon(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(fleet_state, "FRESH", 0.0)
     monkeypatch.setattr(fleet_state, "PATIENCE", BUSY)
     monkeypatch.setattr(coverage, "PATIENCE", BUSY)
-    monkeypatch.setattr(now, "BLACKOUT_PATIENCE", BUSY)
+    monkeypatch.setattr(now, "PATIENCE", BUSY)
 
 
 @pytest.fixture

@@ -84,7 +84,7 @@ def test_analysis_unblocks_the_workload(shop: Shop) -> None:
     with shop.app() as app, visiting(shop) as visitor:
         run = run_that_fails(shop, app)
         address = f"/analyse?run={run}"
-        assert "Analyse this run" in visitor.get().text
+        assert "Analyse shop/web" in visitor.get().text
         assert address in visitor.get("/workload", id=WEB).html
         assert visitor.post(address, **CAUSE, why2="a cause", remedy2="without an owner").status == 400
 

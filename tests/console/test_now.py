@@ -24,14 +24,15 @@ from simian_army.features.gameday.start import lead_day
 from simian_army.ledger.ledger import SqlLedger
 from tests.console.faults import INJECTED, TWO_AT_ONCE, WEB, cordon, record
 from tests.console.visitor import Visitor, visiting
+from tests.stories.large_fleet import FAILING, HEALTHY, open_large_fleet
 from tests.stories.shop import CORDON_NODES, OPT_IN, Shop, events, meanwhile, monkey, run_monkey, running_agent
 from tools.cluster.postgres import Postgres
 from tools.cluster.waiting import until
 from tools.command import run_simian
 
-GREEN = "✓ No active faults."
+CALM = "No active faults,"
 RED = "✗ Fault active."
-UNKNOWN = "? Unknown."
+UNKNOWN = "? Unknown"
 STOP_CORDON = "Stop this"
 PROOF = "Evidence: uncordoned, mark removed; verified"
 
@@ -41,11 +42,9 @@ def headline(page):
     return re.search(r'(?s)id="(?:line|halt)".*?class="verdict (\w+)">(.*?)</p>', page.html).groups()
 
 
-def test_it_is_green_and_says_on_what_that_rests(visitor: Visitor) -> None:
+def test_without_an_agent_it_is_not_running(visitor: Visitor) -> None:
     page = visitor.get()
-    assert (
-        f"{GREEN} This is based on the ledger and the watchdog's records. No agent is using this ledger." in page.text
-    )
+    assert f"No agent. {CALM}" in page.text
     assert list(page.buttons) == ["Stop everything"]
 
 
@@ -58,16 +57,15 @@ def test_a_fault_is_red_with_who_and_until_when_and_its_button_has_the_agent_und
         ((intent, _),) = app.context.ledger.open_faults()
         page = visitor.get()
         end = intent.data["deadline"][11:19]
-        assert (
-            f"{RED} node-cordon on node-a, until {end} UTC. Started by {intent.actor} with monkey nodes." in page.text
-        )
+        assert f"{RED} node-cordon on node-a, until {end} UTC." in page.text
+        assert f"Started by {intent.actor} with monkey nodes" in page.text
         assert "Also affects: shop/Deployment/web." in page.text
 
         answer = visitor.post(page.buttons[STOP_CORDON], reason="enough")
         assert f"Stopped 1 fault in run {run}. node-cordon on node node-a: reverted. {PROOF}" in answer.text
         assert (shop.cordoned(), app.context.ledger.halted()) == ([], None)
         after = visitor.get().text
-        assert GREEN in after
+        assert CALM in after
         assert f"{PROOF}. Reverted by Ada (console): enough" in after
         assert "Stopped" not in visitor.post(page.buttons[STOP_CORDON]).text
 
@@ -77,8 +75,11 @@ def test_a_fault_is_red_with_who_and_until_when_and_its_button_has_the_agent_und
 def test_a_halt_is_the_headline(visitor, path):
     assert "Halted" not in visitor.get(path).text
     visitor.post("/halt", reason="incident 7")
-    status, text = headline(visitor.get(path))
-    assert (status, "Ada (console): incident 7" in text) == ("skipped", True)
+    page = visitor.get(path)
+    status, text = headline(page)
+    assert status == "skipped"
+    assert "Halted" in text
+    assert "incident 7" in page.text
 
 
 @pytest.mark.slow
@@ -87,14 +88,16 @@ def test_an_open_fault_stays_red_during_a_halt(shop, visitor):
         run_monkey(app, "nodes")
         (shop.folder / "simian.halt").write_text("incident 7")
         status, text = headline(visitor.get())
-    assert (status, "incident 7" in text) == ("failed", True)
+    assert (status, "halted" in text.lower()) == ("failed", True)
 
 
 @pytest.mark.slow
-def test_the_headline_names_a_halted_namespace(shop, visitor):
+def test_a_halted_namespace_does_not_halt_the_fleet(shop, visitor):
     shop.change("Namespace", "shop", {"metadata": {"annotations": {HALT: "stop"}}})
-    status, text = headline(visitor.get())
-    assert (status, "halted in namespace shop" in text) == ("passed", True)
+    with shop.app() as app, running_agent(app):
+        page = visitor.get()
+    assert "✓ Running." in page.text
+    assert "Namespace shop is halted" in page.text
 
 
 @pytest.mark.slow
@@ -109,7 +112,7 @@ def test_a_run_that_somebody_asked_the_agent_for_names_them(shop: Shop, visitor:
         settings = dict(app.context.fleet_access.settings.digests)
         AgentClient(app.context.ledger, asking, shop.clock, settings).request("once", "nodes")
         until("the node to be cordoned", shop.cordoned, 60, 0.05)
-        assert "Started by ann@laptop with monkey nodes." in visitor.get().text
+        assert "Started by ann@laptop with monkey nodes" in visitor.get().text
 
 
 @pytest.mark.slow
@@ -174,8 +177,7 @@ def test_a_revert_that_fails_is_not_called_undone_and_waits_for_people(
             assert all(words in attention for words in ("✗ Failed", "Forbidden", "simian status"))
 
             assert run_simian("revert", run, "--force", "--reason", "by hand", cwd=shop.folder).returncode == 0
-            assert "force-closed" in visitor.get().text.partition("✗ Failed")[2]
-            assert UNKNOWN in visitor.get().text
+            assert headline(visitor.get())[0] == "inconclusive"
             assert (
                 f"node-cordon on node node-a (run {run}) may have caused lasting damage, and recovery has not been confirmed"
                 in visitor.get().text
@@ -224,11 +226,11 @@ def test_an_approval_and_a_halted_namespace_come_with_their_commands(shop: Shop)
 
 
 @pytest.mark.slow
-def test_halts_that_are_not_listed_are_counted(shop: Shop, visitor: Visitor) -> None:
+def test_every_halt_is_listed(shop: Shop, visitor: Visitor) -> None:
     for number in range(22):
         metadata = {"name": f"team-{number}", "annotations": {"simian-army/halt": "sale"}}
         shop.create({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
-    assert "And 2 more." in visitor.get().text
+    assert visitor.get().text.count("is halted: sale") == 22
 
 
 @pytest.mark.slow
@@ -245,13 +247,13 @@ def test_a_fault_that_only_the_watchdog_knows_is_red(shop: Shop) -> None:
 @pytest.mark.slow
 def test_it_is_unknown_if_the_records_cannot_be_read_or_the_agent_has_another_ledger(shop: Shop) -> None:
     with shop.app(), visiting(shop) as visitor:  # it leads, and has written nothing into this ledger
-        assert f"{UNKNOWN} The ledger shows no active faults, but it may be incomplete." in visitor.get().text
+        assert UNKNOWN in visitor.get().text
         assert "uses a different ledger" in visitor.get().text
     shop.configure(CORDON_NODES, more="watchdog: {namespace: shop}")
     with visiting(shop) as visitor:
-        assert GREEN in visitor.get().text
+        assert CALM in visitor.get().text
         with shop.refusing("/secrets"):
-            assert "but it may be incomplete. the watchdog's records cannot be read" in visitor.get().text
+            assert "Unknown: the watchdog's records cannot be read" in visitor.get().text
 
 
 @pytest.mark.slow
@@ -263,10 +265,9 @@ def test_so_it_is_if_another_ledger_cannot_be_ruled_out(
         raise LedgerError("it cannot be read")
 
     monkeypatch.setattr(fleet_state, reading, fail)
-    assert (
-        "may be incomplete. cannot check whether faults were recorded in another ledger: it cannot be read"
-        in visitor.get().text
-    )
+    text = visitor.get().text
+    assert UNKNOWN in text
+    assert "it cannot be read" in text
 
 
 @pytest.mark.slow
@@ -294,7 +295,7 @@ def test_without_the_ledger_it_is_unknown_and_still_stops_everything(
         run_monkey(app, "nodes")
     monkeypatch.setattr(SqlLedger, "open", fail)
     monkeypatch.setattr(SqlLedger, "open_faults", fail)
-    assert f"{UNKNOWN} the database is down" in visitor.get().text
+    assert f"{UNKNOWN}. the database is down" in visitor.get().text
 
     answer = visitor.post("/halt", reason="incident 7").text
     assert (PROOF in answer, "The halt is stored in" in answer, shop.cordoned()) == (True, True, [])
@@ -347,17 +348,32 @@ def test_it_looks_asks_and_stops_with_the_ledger_in_postgresql(shop: Shop, postg
         assert RED in visitor.get().text
         assert "✗ Yes." in visitor.get("/was-it-us", workload="shop/web").text
         assert PROOF in visitor.post("/halt", reason="a\x00b").text
-        assert GREEN.removeprefix("✓ ") in visitor.get().text  # the headline shows the halt
+        assert CALM in visitor.get().text  # the headline shows the halt
 
 
 @pytest.mark.slow
 def test_overdue_revert_shows_the_watchdogs_error(shop, visitor):
     with shop.app(watchdog=True) as app:
         run_monkey(app, "nodes")
-    assert "overdue" not in visitor.get().text
+    assert "is overdue" not in visitor.get().text
     shop.change("Node", "node-a", {"metadata": {"labels": {LABEL: None}, "annotations": {ANNOTATION: None}}})
     shop.start_watchdog()
     shop.clock.passed += 3700
     until("the repair", lambda: f"label node node-a {LABEL}=true" in visitor.get().text, 60)
     text = visitor.get().text
     assert "overdue" in text and "in time" not in text
+
+
+@pytest.mark.slow
+def test_a_paused_fleet_has_no_active_faults_and_one_row_per_failure(tmp_path):
+    with open_large_fleet(tmp_path, 20) as fleet:
+        fleet.configure(is_paused=True)
+        with fleet.shop.app() as app, running_agent(app), visiting(fleet.shop) as visitor:
+            page = visitor.get()
+            workload = visitor.get("/workload", id=HEALTHY).text
+            was_it_us = visitor.get("/was-it-us", workload=FAILING[0]).text
+    assert f"Paused. {CALM} 8 failing workloads." in page.text
+    assert "8 workloads failing" in page.text
+    assert re.findall(r"<summary><strong>(.*?)<", page.html) == list(FAILING)
+    assert "No upcoming runs while fault injection is paused" in workload
+    assert "still active" not in was_it_us

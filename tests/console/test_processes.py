@@ -86,7 +86,7 @@ def test_the_command_opens_the_browser_and_follows_its_configuration(shop: Shop)
 def test_an_agent_that_stands_by_serves_too_and_open_pages_keep_none_from_ending(shop: Shop) -> None:
     shop.configure(CORDON_NODES, more=FREE_PORTS)
     with ExitStack() as streams, running(shop, shop.folder / "first.log", "run") as leader:
-        until("it to lead", lambda: "in live mode" in leader.get().text, BUSY)
+        until("it to lead", lambda: "Running." in leader.get().text, BUSY)
         with (
             running(shop, shop.folder / "second.log", "run") as standby,
             terminal(shop.folder, "once", "nodes") as once,

@@ -22,8 +22,9 @@ def test_console_shows_the_same_results_and_puts_the_failure_first(shop):
         workload = visitor.get("/workload", id="shop/web")
         report = visitor.get("/report", run=run)
         assert visitor.get("/static/copy.js").status == 200
-    assert home.text.index("1 workload has failed") < home.text.index("No active faults")
-    assert ("✓ Reverted" in home.text, "Failed" in home.text.partition("Ended in the last hour")[2]) == (False, True)
+    assert "1 failing workload" in home.text
+    assert "drops requests on shutdown" in home.text.partition("Failures")[2]
+    assert "✓ Reverted" not in home.text
     for page in (workload, report):
         assert all(words in page.text for words in ("Why it matters", PLOTTED, "preStop: sleep: seconds: 5"))
         assert not re.search(r"<script>| style=", page.html), "the console's policy would block it"
@@ -38,7 +39,7 @@ def test_workload_page_follows_later_exemptions(shop):
     with visiting(shop) as visitor:
         home = visitor.get()
         workload = visitor.get("/workload", id="shop/web")
-    assert "has failed" not in home.text
+    assert "no failing workloads" in home.text
     assert ("1 exempt" in workload.text, "clients retry" in workload.text, "✗" in workload.text) == (True, True, False)
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from datetime import date
 from typing import TypeAlias
 
@@ -19,7 +19,6 @@ from simian_army.features.resilience.report.content import (
     ShownTest,
     show_test,
     show_weakness,
-    title_of,
     without_repeats,
 )
 from simian_army.results import coverage
@@ -77,12 +76,6 @@ def retests_of(context: Context, workload: WorkloadCoverage, weakness: coverage.
 def is_from_test(weakness: coverage.Weakness) -> bool:
     """Return True if a resilience test found the weakness, and False if it is a failed fault."""
     return _test_of(weakness).name in TESTS
-
-
-def headlines(weaknesses: Sequence[coverage.Weakness]) -> Iterator[str]:
-    """Yield each weakness in a few words."""
-    for each in weaknesses:
-        yield title_of(each.name, _test_of(each).dependency) if is_from_test(each) else f"Failed under {each.test}"
 
 
 def _test_of(weakness: coverage.Weakness) -> ResilienceTest:
