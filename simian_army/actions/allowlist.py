@@ -29,7 +29,7 @@ ALLOWED: Mapping[str, tuple[str, ...]] = {
     "report": ("run", "since", "form", "file"),
     "resume": ("reason", "as_json"),
     "revert": ("run", "every", "reason", "as_json"),
-    "status": ("as_json",),
+    "status": ("verbose", "as_json"),
     "suggest": ("target", "namespace", "file"),
     "why": ("target", "namespace", "verbose", "as_json"),
 }
