@@ -31,6 +31,7 @@ from simian_army.core.printed_commands import simian
 from simian_army.core.threads import in_background
 from simian_army.core.values import Value, replace
 from simian_army.recovery.without_ledger import RevertedFault
+from simian_army.results.phrases import name_list
 from simian_army.results.record import reverted_by
 from simian_army.terminal import output
 from simian_army.terminal.fleets import FleetResult, config_files, for_all, for_each_fleet, is_several
@@ -123,6 +124,8 @@ def _revert(loaded: LoadedConfig, options: _Options) -> FleetResult:
                 return _force(context, options, by_agent=by_agent)
             doubt = in_background(partial(revert_doubt, context))  # in parallel, so that it cannot delay the revert
             reverted = revert_faults(context, options.run, options.reason, by_agent=by_agent)
+            if not options.run:
+                _note_unrecovered(context)
             return _result(options, replace(reverted, doubts=[*reverted.doubts, *filter(None, [doubt.result()])]))
     except LedgerError as error:
         if options.force:
@@ -155,6 +158,13 @@ def _result(options: _Options, reverted: Reverted) -> FleetResult:
         return FleetResult(f"run {options.run} is rejected{others}")
     faults = output.count(len(reverted.ended), "fault") if reverted.ended else "none were active"
     return FleetResult(f"run {options.run} is reverted" if options.run else f"all faults have been reverted ({faults})")
+
+
+def _note_unrecovered(context: Context) -> None:
+    """Mention the failed evictions, which a user may expect the revert to undo."""
+    attempts = context.ledger.attempts(context.clock.now())
+    if workloads := [attempt.group or attempt.name for attempt in attempts if attempt.is_unrecovered]:
+        output.note(f"a revert cannot repair {name_list(workloads)}, which failed to recover; see `{simian('status')}`")
 
 
 def _print_unreadable(places: Sequence[str]) -> None:

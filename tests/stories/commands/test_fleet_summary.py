@@ -35,6 +35,12 @@ def test_a_pause_is_named_and_no_run_is_promised(fleet: LargeFleet) -> None:
     assert "the fleet is paused" in checked
 
 
+def test_revert_points_to_the_failures_that_it_cannot_undo(fleet: LargeFleet) -> None:
+    done = fleet.terminal("revert", "--all")
+    assert done.returncode == 0
+    assert "cannot repair ads/api" in done.stderr
+
+
 def test_failures_below_the_limit_leave_the_fleet_running(fleet: LargeFleet) -> None:
     with fleet.shop.app() as app, running_agent(app):
         screen = fleet.terminal("status").stdout
