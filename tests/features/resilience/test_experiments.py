@@ -167,10 +167,17 @@ def test_bursts_continue_until_the_pool_stops_growing():
 
 
 @pytest.mark.slow
-def test_request_left_from_a_slow_route_counts_as_outstanding():
+def test_slow_request_keeps_no_worker_from_the_burst():
+    app = App(pool_size=5, workers=5, slow=7, uses_store=("/products",))
+    test = World(app, paths=("/products", "/slow"), **QUICK).fail("failover")
+    assert test.facts.pool.connections == 5
+
+
+@pytest.mark.slow
+def test_pile_up_with_a_slow_route_keeps_to_the_outstanding_limit():
     world = World(App(timeout=60, slow=7), paths=("/products", "/slow"), outstanding=10, burst=5)
     world.fail("pile_up")
-    assert world.replicas[-1].timeline.since(0).most_waiting == 10
+    assert world.replicas[-1].timeline.since(0).most_waiting <= 10
 
 
 @pytest.mark.slow

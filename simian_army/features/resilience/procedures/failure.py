@@ -326,7 +326,7 @@ class ExperimentAttempt(Struct):
             )
 
     def _fill_pool(self, routes: Sequence[Route]) -> None:
-        """Send bursts until the pool stops growing. A server that starts its threads on demand, like Puma, can lag."""
+        """Send bursts until the pool stops growing. One connection that is left unopened could hide an outage."""
         replica = self.replica
         size = self.experiment.conditions.burst or 0
         reached = 0
@@ -345,6 +345,9 @@ class ExperimentAttempt(Struct):
     def _send_filling_burst(self, routes: Sequence[Route], size: int) -> Burst:
         """Send one burst, and return its result once the replica serves normally."""
         replica = self.replica
+        indexes = {route.index for route in routes}
+        if any(each.route not in indexes for each in replica.tick.waiting):
+            self._warm_up(routes)  # a request to a slower route occupies a thread, which would open no connection
         with replica.waiting("the burst to fill the pool", size + self.settings.request_timeout):
             period = self.send_burst(routes, size)
         burst = replica.tick.burst
