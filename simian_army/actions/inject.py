@@ -102,13 +102,13 @@ def find_obstacles(fleet: Fleet) -> Mapping[str, str]:
     kinds = fleet.kinds
     names = sorted(name for name in kinds if not kinds.is_test(name))
     cluster = kubernetes_of(fleet.platforms)
+    forbidden = [name for name in names if not fleet.context.loaded.settings.safety.by_hand_limits.allows(name)]
     checks = {
-        name: in_background(partial(cluster.find_obstacle, kinds[name]))
+        name: in_background(partial(cluster.find_obstacle, kinds[name], is_brief=name in forbidden))
         for name in names
         if cluster and kinds[name].platform == KUBERNETES
     }
     obstacles = {name: checks[name].result() if name in checks else "" for name in names}
-    for name in names:
-        if not fleet.context.loaded.settings.safety.by_hand_limits.allows(name):
-            obstacles[name] = "; ".join(filter(None, [NOT_BY_HAND, obstacles[name]]))
+    for name in forbidden:
+        obstacles[name] = "; ".join(filter(None, [NOT_BY_HAND, obstacles[name]]))
     return obstacles

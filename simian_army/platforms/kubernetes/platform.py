@@ -236,12 +236,17 @@ class Kubernetes(FaultPorts):
         yield from checks.permissions(needs)
         yield from checks.preemption(needs)
 
-    def find_obstacle(self, kind: FaultKind) -> str:
-        """Return the settings and the permissions that a fault lacks, and how to supply them; empty if it has all."""
+    def find_obstacle(self, kind: FaultKind, *, is_brief: bool = False) -> str:
+        """Return the settings and the permissions that a fault lacks, and how to supply them; empty if it has all.
+
+        With ``is_brief``, the text names neither the permissions nor the fault, so that a list can group its faults.
+        """
         # A fleet has the same permissions in all of its namespaces.
         namespace, *_ = Scopes((self.settings.namespaces,)).exact() or ("",)
-        obstacles = [*self.missing_settings(kind), self.describe_missing_permissions(kind, namespace)]
-        return "; ".join(filter(None, obstacles))
+        permissions = self.describe_missing_permissions(kind, namespace)
+        if permissions and is_brief:
+            permissions = f"permissions are missing; {how_to_grant('FAULT', self.name)}"
+        return "; ".join(filter(None, [*self.missing_settings(kind), permissions]))
 
     def describe_missing_permissions(self, kind: FaultKind, namespace: str) -> str:
         """Return the permissions that a fault lacks in a namespace, and how to grant them; empty if it has all."""
