@@ -35,6 +35,7 @@ from simian_army.core.values import Value
 from simian_army.recovery.watchdog.state import BY_RECORD, KnownFault, WatchdogState, known_faults
 from simian_army.results.fleet_summary import FleetSummary, Hold
 from simian_army.results.model import sentence
+from simian_army.results.pending_runs import PendingRun, pending_runs
 from simian_army.results.phrases import describe_halt, short_names
 from simian_army.results.revert_failures import RevertFailure
 from simian_army.results.stages import Exposure
@@ -42,10 +43,10 @@ from simian_army.safety.halts.file import FileSource
 from simian_army.safety.halts.reader import SourceAnswer, unreadable
 from simian_army.safety.halts.sources import LedgerSource
 from simian_army.terminal import output
-from simian_army.terminal.events import pending_text
 from simian_army.terminal.fleets import FleetResult, for_each_fleet, is_several
 from simian_army.terminal.options import DEFAULT_CONFIGS, AsJson, ConfigFiles, as_paths
 from simian_army.terminal.output import TITLE_WIDTH, section
+from simian_army.terminal.pending_runs import print_pending_facts
 from simian_army.terminal.personal import NoContext
 from simian_army.terminal.result import LastRun, read_last_rollout, read_last_run
 from simian_army.terminal.stops import (
@@ -132,8 +133,7 @@ def _print(
     _print_faults(faults, state.watchdog, now, zone, agent_runs=bool(agent or state.leader_error or state.remote))
     for intent, failure in _stuck_faults(context):
         _print_stuck(intent, failure)
-    pending = pending_approvals(context.ledger, now)
-    _print_pending(pending, _gone_targets(context, pending))
+    _print_pending(context, pending_runs(context.ledger, now))
 
     print_failures(summary.failures, now, zone, verbose=verbose)
     explained = {row.failure.run for row in summary.failures}
@@ -199,17 +199,19 @@ def _find_remote_agent(context: Context, agent: Leader | None, answers: Sequence
     return ""
 
 
-def _print_pending(pending: Sequence[PendingApproval], gone: frozenset[tuple[str, str]]) -> None:
-    """Print the faults that are waiting for approval. ``gone`` identifies those whose target was deleted."""
-    for fault in pending:
-        if fault.key in gone:
-            section(
-                "pending",
-                [f"{fault.fault.kind} on {fault.fault.target}: the target no longer exists; no action needed"],
-            )
+def _print_pending(context: Context, runs: Sequence[PendingRun]) -> None:
+    """Describe each run that awaits approval, unless all of its targets were deleted."""
+    gone = _gone_targets(context, [pending for run in runs for pending in run.faults])
+    for run in runs:
+        for fault in (pending.fault for pending in run.faults if pending.key in gone):
+            section("pending", [f"{fault.kind} on {fault.target}: the target no longer exists; no action needed"])
+        if all(pending.key in gone for pending in run.faults):
             continue
-        section("pending", [pending_text(fault)], "yellow")
-        output.command(fault.command, TITLE_WIDTH)
+        section("pending", [run.headline], "yellow")
+        print_pending_facts(run, TITLE_WIDTH)
+        for advice in run.next:
+            section("", [f"{advice.text}:"])
+            output.command(advice.command, TITLE_WIDTH + 2)
 
 
 def _gone_targets(context: Context, pending: Sequence[PendingApproval]) -> frozenset[tuple[str, str]]:

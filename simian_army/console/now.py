@@ -24,7 +24,6 @@ from simian_army.console.coverage import MAX_AGE, CoverageSource, table_values
 from simian_army.console.model import Answer, Console, View
 from simian_army.console.runs import RunReader, cached_reader, group_by_run
 from simian_army.console.stopping import ACTIONS, describe_ending
-from simian_army.core.approvals import pending_approvals
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.payloads.faults import EndData
 from simian_army.core.text import counted, join_first, one_line
@@ -38,6 +37,7 @@ from simian_army.results.explanation import Advice
 from simian_army.results.fleet_summary import Condition, FleetSummary, Hold
 from simian_army.results.game_day_progress import FOR_PERSON
 from simian_army.results.model import sentence
+from simian_army.results.pending_runs import pending_runs
 from simian_army.results.view import view_ended_run
 
 LATELY = timedelta(hours=1)
@@ -93,11 +93,12 @@ class OpenRun(Value):
 
 
 class Task(Value):
-    """An item that needs attention, with suggested commands."""
+    """An item that needs attention, with suggested commands. ``facts`` are pairs of a label and plain text."""
 
     text: str
     run: str
     advice: Sequence[Advice] = ()
+    facts: Sequence[tuple[str, str]] = ()
 
 
 class _Sources(Value):
@@ -260,10 +261,8 @@ def _overdue_tasks(overdue: Sequence[KnownFault]) -> Iterator[Task]:
 
 
 def _approval_tasks(context: Context) -> Iterator[Task]:
-    for pending in pending_approvals(context.ledger, context.clock.now()):
-        until = format_time(pending.until, TimeForm.WEEKDAY_MINUTE)
-        text = f"{pending.fault.kind} on {pending.fault.target} is awaiting approval (deadline: {until})"
-        yield Task(text + pending.restarts_text, pending.run.id, [Advice("To approve it", pending.command)])
+    for run in pending_runs(context.ledger, context.clock.now()):
+        yield Task(run.headline, run.id, run.next, list(run.rows()))
 
 
 def _may_inject(found: OpenDay) -> bool:

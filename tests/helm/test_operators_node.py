@@ -127,10 +127,19 @@ def has_no_shell(release, operator, admin):
     assert shell(admin).returncode == 0
 
 
+def request_run(operator):
+    operator.simian("once", "pods", "--wait", "0s", code=3)
+    return [event["run"] for event in audit(operator) if event["phase"] == "pending"][-1]
+
+
 def needs_a_second_operator(ada, bob, release):
     pods = set(release.pods("web"))
-    ada.simian("once", "pods", "--wait", "0s", code=3)
-    (run,) = (event["run"] for event in audit(ada) if event["phase"] == "pending")
+    rejected = request_run(ada)
+    assert ADA in bob.simian("status")
+    bob.simian("revert", rejected, "--reason", "not today")
+    bob.simian("approve", rejected, code=2)
+
+    run = request_run(ada)
     ada.simian("approve", run, code=3)
     assert set(release.pods("web")) == pods
 
@@ -184,6 +193,7 @@ def halts_without_an_agent_despite_a_second_configmap(release, operator):
     release.node.admin.create(f"/api/v1/namespaces/{HOME}/configmaps", second)
     release.node.kubectl("scale", "-n", HOME, f"deployment/{FULL}-agent", "--replicas=0")
     until("the agent to stop", lambda: not release.node.pods(HOME, "app.kubernetes.io/component=agent"))
+    assert "watchdog is running" in " ".join(operator.kubectl(*PLUGIN, "status").stderr.split())
     operator.simian("halt", "--reason", "no agent")
     configmap = release.node.admin.get(f"/api/v1/namespaces/{SHOP}/configmaps/simian-army-halt")
     assert configmap["metadata"]["annotations"]["simian-army/halt"] == "no agent"

@@ -21,6 +21,7 @@ from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.objects.days import monkey_in
 from simian_army.results.game_day_progress import GO_ON, ORDERED, REPEAT
 from simian_army.results.pending_runs import pending_runs
+from tests.console.visitor import visiting
 from tests.stories.operators.fleet import as_operator, restrict
 from tests.stories.shop import NOON, events, monkey, run_monkey, running_agent
 
@@ -43,7 +44,7 @@ def requested_run(app, actor, day=""):
     """Start a run as the agent does for a request, and return its ID."""
     context = app.context
     client = AgentClient(context.ledger, acting_as(app, actor), context.clock)
-    request = client.request("once", "pods", details=RequestData(day=day))
+    request = client.request("once", "pods", details=RequestData(day=day, reason="ticket 99"))
     monkey = app.monkeys_by_name["pods"]
     return app.engine.fire(monkey, NOON, request=request.seq).run.id
 
@@ -115,6 +116,18 @@ def test_run_of_a_game_day_object_needs_two_approvers(shop, app):
 
     assert as_operator(shop, "bob", "approve", run).returncode == 0
     assert evictions(shop, app) == 1
+
+
+@pytest.mark.slow
+def test_status_and_the_console_show_the_same_description(shop, app):
+    run = requested_run(app, "ada (kubectl, verified)")
+    (pending,) = pending_runs(app.context.ledger, shop.clock.now())
+    facts = dict(pending.rows())
+    assert (facts["requester"], facts["reason"]) == ("ada (kubectl, verified)", "ticket 99")
+    with visiting(shop) as visitor:
+        outputs = [visitor.get("/").text, " ".join(as_operator(shop, "bob", "status").stdout.split())]
+    for text in (*facts.values(), f"approve {run}", f"revert {run}"):
+        assert [text in output for output in outputs] == [True, True], text
 
 
 @pytest.mark.parametrize(("typed", "evicted"), [("y\n", 1), ("\n", 0), ("", 0)])
