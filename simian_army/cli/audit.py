@@ -25,13 +25,14 @@ from simian_army.core.events import BY_INJECT, AuditEvent, Phase
 from simian_army.core.older_names import EVENTS
 from simian_army.core.payloads.base import AnyData, EventData
 from simian_army.core.payloads.faults import EndData, IntentData
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.payloads.fleet import ConfigData, HaltData, RequestData, RevertResponseData
+from simian_army.core.payloads.findings import FindingData, ReferenceData
+from simian_army.core.payloads.fleet import ConfigData, RequestData, RevertResponseData
 from simian_army.core.payloads.results import AnalysisData, ResilienceData, SteadyStateData
 from simian_army.core.payloads.runs import RunData, SummaryData
 from simian_army.core.run_requests import ACKNOWLEDGE, WITHDRAW
 from simian_army.core.text import quoted, suggest_or_list
 from simian_army.core.times import format_time, zone_name
+from simian_army.core.values import replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.affected_callers import describe_path
 from simian_army.results.denials import STATES
@@ -39,11 +40,11 @@ from simian_army.results.game_day_progress import event_text
 from simian_army.results.measurements import measurement_of, values_in
 from simian_army.results.outcome_explanations import explain_outcome
 from simian_army.results.phrases import short_names
-from simian_army.results.record import detail_of
+from simian_army.results.record import describe_author
 from simian_army.results.resilience.closing import tested_successors
 from simian_army.results.resilience.result import report_result
 from simian_army.results.view import label_of_outcome
-from simian_army.results.view_reader import read_request
+from simian_army.results.view_reader import RunViews, read_request
 from simian_army.terminal import output
 from simian_army.terminal.options import DEFAULT_CONFIG, AsJson, ConfigFile, Namespace, in_namespace, moment_of
 
@@ -52,9 +53,6 @@ HASH = re.compile("[0-9a-f]{64}")
 
 SHOWN = 1000
 """The maximum number of events in the table, unless ``--last`` is given."""
-
-ROUTINE = {Phase.FOUND: "conformity finding", Phase.REQUESTED: "acknowledgement", Phase.CLOSED: "response"}
-"""The names of the events that a terminal only counts."""
 
 app = typer.Typer(add_completion=False, pretty_exceptions_enable=False, rich_markup_mode=None)
 
@@ -185,10 +183,11 @@ def print_events(
             for event in find() if last is None else _oldest_first(find(newest_first=True), last):
                 output.dump(_event_json(event, history))
             return
-        hidden = Counter[Phase]()
+        hidden = Counter[tuple[str, Phase]]()
         newest = find(newest_first=True)
         is_complete = filters["phase"] or not output.is_terminal()
         events = _oldest_first(newest if is_complete else _without_routine(newest, hidden), last or SHOWN + 1)
+        events = _with_starters(context.ledger, events, context.clock.now())
     if not (events or hidden):
         output.say("no events match" if any((*filters.values(), target, namespace, since)) else "no events yet")
         known = [monkey.name for monkey in loaded.settings.monkeys]
@@ -229,16 +228,25 @@ def _oldest_first(newest_first: Iterator[AuditEvent], count: int) -> list[AuditE
     return list(islice(newest_first, count))[::-1]
 
 
-def _without_routine(events: Iterator[AuditEvent], hidden: Counter[Phase]) -> Iterator[AuditEvent]:
+def _without_routine(events: Iterator[AuditEvent], hidden: Counter[tuple[str, Phase]]) -> Iterator[AuditEvent]:
     """Skip conformity findings and the bookkeeping of requests, and count them in ``hidden``."""
     for event in events:
-        is_finding = event.phase is Phase.FOUND and FindingData.of(event).state
-        is_acknowledgement = event.phase is Phase.REQUESTED and RequestData.of(event).verb == ACKNOWLEDGE
-        is_response = event.phase is Phase.CLOSED and not event.target and EventData.of(event).request
-        if is_finding or is_acknowledgement or is_response:
-            hidden[event.phase] += 1
+        if noun := _routine_noun(event):
+            hidden[noun, event.phase] += 1
         else:
             yield event
+
+
+def _routine_noun(event: AuditEvent) -> str:
+    """Return what an event is counted as; empty if a terminal shows it."""
+    if event.phase is Phase.FOUND and ReferenceData.of(event).is_reference:
+        return "repeated conformity report"
+    if event.phase is Phase.FOUND and FindingData.of(event).state:
+        return "conformity finding"
+    if event.phase is Phase.REQUESTED and RequestData.of(event).verb == ACKNOWLEDGE:
+        return "acknowledgement"
+    is_response = event.phase is Phase.CLOSED and not event.target and EventData.of(event).request
+    return "response" if is_response else ""
 
 
 def _find_events(
@@ -287,7 +295,15 @@ def _find_origins(ledger: SqlLedger, runs: set[str], *, as_json: bool) -> Iterat
             yield start
 
 
-def _print_table(events: Sequence[AuditEvent], hidden: Mapping[Phase, int]) -> None:
+def _with_starters(ledger: SqlLedger, events: Sequence[AuditEvent], now: datetime) -> list[AuditEvent]:
+    """Credit the start of a game day's step to whoever started the game day, and not to the agent that ran it."""
+    starts = [[event] for event in events if event.phase is Phase.FIRED and not RunData.of(event).is_scheduled]
+    views = RunViews(ledger, now).of_several(starts, is_brief=True)
+    starters = {view.events[0].seq: view.started_by for view in views}
+    return [replace(event, actor=starters[event.seq]) if event.seq in starters else event for event in events]
+
+
+def _print_table(events: Sequence[AuditEvent], hidden: Mapping[tuple[str, Phase], int]) -> None:
     """Print one row per event. A terminal omits the row numbers, and names each run's monkey once, to save room."""
     at = f"at ({zone_name()})"
     if not output.is_terminal():
@@ -305,7 +321,7 @@ def _print_table(events: Sequence[AuditEvent], hidden: Mapping[Phase, int]) -> N
     if events:
         output.table((at, "phase", "run", "what"), narrow_rows)
     if hidden:
-        counts = (f"{output.count(count, ROUTINE[phase])} (--phase {phase})" for phase, count in hidden.items())
+        counts = (f"{output.count(count, noun)} (--phase {phase})" for (noun, phase), count in hidden.items())
         output.say(f"Hidden: {', '.join(counts)}.")
 
 
@@ -338,9 +354,9 @@ def _text(event: AuditEvent) -> str:
         return f"{IntentData.of(event).fault}, to restart a caller"
     by_phase: Mapping[Phase, Callable[[AuditEvent], str]] = {
         Phase.REQUESTED: _request_text,
-        Phase.HALTED: _author_text,
-        Phase.RESUMED: _author_text,
-        Phase.APPROVED: _author_text,
+        Phase.HALTED: describe_author,
+        Phase.RESUMED: describe_author,
+        Phase.APPROVED: describe_author,
         Phase.GAMEDAY: event_text,
         Phase.CONFIGURED: _configuration_text,
         Phase.CLOSED: _end_text if event.target else _answer_text,
@@ -388,13 +404,6 @@ def _request_text(event: AuditEvent) -> str:
     reason = f": {data.reason}" if data.reason else ""
     requester = "the game day" if data.by_game_day else event.actor
     return f"{what.get(verb, verb)}, by {requester}{reason}"
-
-
-def _author_text(event: AuditEvent) -> str:
-    """Describe who set or lifted a halt, or approved a run, and why."""
-    author = HaltData.of(event).author or event.actor
-    reason = detail_of(event)
-    return f"by {author}: {reason}" if reason else f"by {author}"
 
 
 def _configuration_text(event: AuditEvent) -> str:
@@ -454,7 +463,7 @@ def _result_text(event: AuditEvent) -> str:
 def _run_text(event: AuditEvent) -> str:
     """Summarise a run that injected fewer faults than planned.
 
-    The summary shows one example denial per guard, with a suggested fix if there is one.
+    The summary shows one example denial per guard. `simian report` has the others, and how to allow them.
     """
     data = SummaryData.of(event)
     injected = "would be injected" if event.dry_run else "injected"
@@ -464,9 +473,9 @@ def _run_text(event: AuditEvent) -> str:
     for target, decision in denied:
         count = counts.pop(decision.guard, 0)
         if count:
-            change = target.change_for(decision.guard)
-            example = f"{count} denied by the {decision.guard} guard (for example, {target.name}: {decision.reason})"
-            parts.append(f"{example}. To allow it: {change}" if change else example)
+            parts.append(
+                f"{count} denied by the {decision.guard} guard (for example, {target.name}: {decision.reason})"
+            )
     excluded = Counter[str]()
     for row in data.not_eligible:
         excluded[row.guard or "others"] += row.count

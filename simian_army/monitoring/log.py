@@ -15,7 +15,7 @@ from simian_army.core.clock import SystemClock
 from simian_army.core.events import AuditEvent, Phase, target_name
 from simian_army.core.older_names import with_older_fields
 from simian_army.core.payloads.base import AnyData
-from simian_army.core.payloads.fleet import HaltData
+from simian_army.core.payloads.fleet import author_of
 from simian_army.core.payloads.results import ResilienceData
 from simian_army.core.payloads.runs import IneligibleRow, SummaryData
 from simian_army.core.resilience.model import ResilienceReport
@@ -107,7 +107,7 @@ def log_event(event: AuditEvent) -> None:
         "entry": event.entry,
         "target": target_name(event),
         "dry_run": event.dry_run or None,
-        "by": (HaltData.of(event).author or event.actor) if event.phase in (Phase.HALTED, Phase.RESUMED) else None,
+        "by": author_of(event) if event.phase in (Phase.HALTED, Phase.RESUMED) else None,
         **AnyData.of(event).for_log(),
     }
     fields["reason"] = fields["reason"] or denials_text(event)

@@ -24,6 +24,7 @@ from simian_army.core.payloads.faults import (
     RestartData,
 )
 from simian_army.core.payloads.findings import FindingData
+from simian_army.core.payloads.fleet import author_of
 from simian_army.core.payloads.results import OutcomeData, ResilienceData, SteadyStateData
 from simian_army.core.payloads.runs import DecisionRow, FailureData, RunData, SkipData, SummaryData
 from simian_army.core.proxy_faults import PROXY_POD_FAULTS
@@ -430,6 +431,12 @@ def detail_of(event: AuditEvent | None) -> str:
     """
     data = AnyData.of(event) if event else AnyData()
     return data.detail or data.why or data.reason
+
+
+def describe_author(event: AuditEvent) -> str:
+    """Say who set or lifted a halt, or approved a run, and why."""
+    author = author_of(event)
+    return ": ".join(filter(None, (author and f"by {author}", detail_of(event)))) or "the halt was lifted"
 
 
 def _fault(intent: AuditEvent) -> FaultRecord:

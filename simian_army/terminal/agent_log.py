@@ -11,7 +11,6 @@ from simian_army.core.events import AuditEvent, Phase, target_name
 from simian_army.core.payloads.base import AnyData
 from simian_army.core.payloads.faults import CheckedData, PendingData
 from simian_army.core.payloads.findings import FindingData
-from simian_army.core.payloads.fleet import HaltData
 from simian_army.core.printed_commands import simian
 from simian_army.core.severity import severity_of
 from simian_army.core.text import tally
@@ -22,7 +21,7 @@ from simian_army.results.explanation import Explanation
 from simian_army.results.model import REFUSED, REPORTED
 from simian_army.results.outcome_explanations import explain_outcome
 from simian_army.results.phrases import monkey_text, name_list, short_names
-from simian_army.results.record import RunRecord, detail_of
+from simian_army.results.record import RunRecord, describe_author, detail_of
 from simian_army.results.view import RunView, label_of_outcome, view_run
 
 _CHANGES = (Phase.INJECTED, Phase.REVERTED, Phase.ADOPTED)
@@ -122,7 +121,7 @@ def _describe(event: AuditEvent, record: RunRecord | None) -> str:
     if event.phase in _CHANGES:
         return f"{data.fault} on {name}"
     if event.phase in _BY_PERSON:
-        return ": ".join(filter(None, (f"by {HaltData.of(event).author or event.actor}", detail_of(event))))
+        return describe_author(event)
     if event.phase is Phase.PENDING:
         pending = PendingData.of(event)
         until = format_time(pending.until, TimeForm.SECOND)

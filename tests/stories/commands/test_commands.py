@@ -140,6 +140,7 @@ def test_audit_in_a_terminal_only_counts_findings_and_bookkeeping(shop: Shop) ->
         once("pods", target="shop/web", reason="ticket OPS-43", config=shop.config)
         once("rules", config=shop.config)
         stored = events(app)
+        once("rules", config=shop.config)
         app.context.ledger.append(app.engine.context.event_factory.create(Phase.FOUND, detail="a forged mark"))
 
     def audit(*options: str) -> str:
@@ -147,11 +148,12 @@ def test_audit_in_a_terminal_only_counts_findings_and_bookkeeping(shop: Shop) ->
 
     findings = sum(event.phase is Phase.FOUND and event.entry == "rules" for event in stored)
     assert f"{findings} conformity findings (--phase found)" in audit()
+    assert "already recorded" not in audit()
     assert "acknowledged" not in audit()
     assert "answered" not in audit()
     assert "ticket OPS-43" in audit()
     assert "a forged mark" in audit()
-    assert "rules: run started" in audit("--last", "3")
+    assert "rules: run started" in audit("--last", "2")
     assert "problem:" in audit("--phase", "found")
     assert "acknowledged" in audit("--phase", "requested")
 
