@@ -17,7 +17,15 @@ from simian_army.core.payloads.findings import FindingData
 from simian_army.core.payloads.runs import DecisionRow
 from simian_army.core.reasons import Code, Reason
 from simian_army.core.subjects import Location, Subject
-from simian_army.core.targets import OWNERS, WORKLOAD_OWNERS, WORKLOADS, owners_of, places_of, workloads_in
+from simian_army.core.targets import (
+    OWNERS,
+    WORKLOAD_KINDS,
+    WORKLOAD_OWNERS,
+    WORKLOADS,
+    owners_of,
+    places_of,
+    workloads_in,
+)
 
 
 def decision_rows(decisions: Iterable[Decision]) -> list[DecisionRow]:
@@ -47,6 +55,16 @@ def finding_data(finding: Finding) -> FindingData:
     )
     is_owned_pod = finding.target.kind == "pod" and finding.target.group  # the console lists it under its owner
     return data | FindingData(group=finding.target.group) if is_owned_pod else data
+
+
+def finding_of(event: AuditEvent) -> Finding:
+    """Rebuild a finding from its FOUND event. Only the identifying fields of its target are set."""
+    data = FindingData.of(event)
+    kind = data.target.kind
+    scope, _, name = data.target.name.partition(" ")[2].rpartition("/")
+    group = f"{scope}/{kind.capitalize()}/{name}" if kind in WORKLOAD_KINDS else data.group
+    target = Target(data.target.platform, kind, event.target, name, scope, group, None, {})
+    return Finding(event.entry, target, data.rule, data.severity, data.detail, data.state or "fix")
 
 
 def intent_data(fault: Fault, deadline: datetime) -> IntentData:

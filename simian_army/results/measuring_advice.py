@@ -12,10 +12,6 @@ from simian_army.results.record import FaultRecord, RunRecord
 
 MOST_COMMANDS = 3
 
-_WITHOUT_REQUESTS = Advice(
-    "To measure a workload that cannot get test requests, use a monkey with an `http` probe, or read its requests or "
-    "progress from Prometheus with the `counters` setting"
-)
 _BALANCER_METRICS = Advice(
     "To measure the requests that a load balancer counts, set `platforms.aws.load_balancer_metrics: true`"
 )
@@ -35,10 +31,10 @@ def advise_measuring(run: RunRecord) -> list[Advice]:
     probes = [probe for evidence in run.evidence for probe in evidence.probes]
     only_connected = sorted({probe.workload for probe in probes if probe.only_connects and probe.workload})
     steps = [_to_name_route(workload) for workload in only_connected[:MOST_COMMANDS]]
-    steps += dict.fromkeys(_BY_OBSTACLE.get(reason.code, _WITHOUT_REQUESTS) for reason in run.unmeasured)
+    steps += dict.fromkeys(_BY_OBSTACLE[reason.code] for reason in run.unmeasured if reason.code in _BY_OBSTACLE)
     if run.entry == BY_INJECT and any(map(_may_have_unread_balancer, run.injected)):
         return [_BALANCER_METRICS]
-    if steps:
+    if steps or run.unmeasured:
         return steps
     if run.entry != BY_INJECT:
         return [TO_MEASURE]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
 from simian_army.core.causes import CauseCode
@@ -10,7 +9,7 @@ from simian_army.core.events import AuditEvent, target_name
 from simian_army.core.payloads.findings import FindingData
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.printed_commands import current_destination, simian
-from simian_army.core.text import join_first
+from simian_army.core.text import join_first, tally
 from simian_army.core.values import replace
 from simian_army.results.advice import RECORD_CAUSE, TO_MEASURE
 from simian_army.results.callers import caller_notes, stranded_callers, traffic_caveats
@@ -151,6 +150,11 @@ def describe_unsent_requests(runs: Sequence[RunRecord]) -> Iterator[str]:
         yield f"Some test requests could not be sent: {reasons}."
 
 
+def count_results(run: RunRecord) -> str:
+    """Return the note that counts the results of a run's several faults."""
+    return f"The run had {len(run.injected)} faults: {tally(fault_result(fault).kind for fault in run.injected)}."
+
+
 def _faults_result(run: RunRecord, measured: Sequence[Result]) -> Result:
     """Return the result of a run that injected faults. Its worst fault supplies the headline and the cause."""
     faults = run.injected
@@ -211,10 +215,8 @@ def _explain_several(run: RunRecord, ranked: Sequence[Result]) -> Explanation:
         details = tuple(dict.fromkeys(each.explanation.headline for each in ranked))
         explanation = replace(first, headline=headline, details=details)
     else:
-        kinds = Counter(fault_result(fault).kind for fault in run.injected)
-        tally = ", ".join(f"{number} {kind}" for kind, number in kinds.items())
         problems = list(dict.fromkeys(each.explanation.headline for each in others if each.kind != "passed"))
-        notes[:0] = [f"The run had {count} faults: {tally}.", *problems[:NAMED]]
+        notes[:0] = [count_results(run), *problems[:NAMED]]
         causes = (f"{each.explanation.headline} {each.explanation.cause}".strip() for each in others)
         explanation = replace(first, details=(*first.details, *dict.fromkeys(causes)))
     return replace(explanation, next=tuple(steps), notes=()).with_notes(*map(short_names, notes))

@@ -1,37 +1,26 @@
-"""Print runs, events and findings in human-readable form: what happened to each target, why, and what to do next.
-
-Several functions here read a run's ``SummaryData``. Its ``drawn`` field lists the targets that were selected but
-denied, ``spared`` counts the ineligible targets, ``want`` is the number of faults requested, and ``taken`` is the
-number injected.
-"""
+"""Print events, denials and findings for people: what happened to each target, why, and what to do next."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from itertools import groupby
 from typing import TYPE_CHECKING
 
 from simian_army.core.events import AuditEvent, Phase, target_name
 from simian_army.core.payloads.base import AnyData
 from simian_army.core.payloads.faults import CheckedData, EndData, IntentData, PendingData
-from simian_army.core.payloads.findings import FindingData
-from simian_army.core.payloads.results import SteadyStateData
 from simian_army.core.payloads.runs import SummaryData
 from simian_army.core.printed_commands import simian
-from simian_army.core.text import span
 from simian_army.core.times import format_time
 from simian_army.core.waivers import waive_options
-from simian_army.results.denials import STATES, findings_text, waivers_to_allow
-from simian_army.results.phrases import describe_measuring_gap, monkey_text
+from simian_army.results.denials import STATES, waivers_to_allow
+from simian_army.results.phrases import describe_measuring_gap, monkey_text, short_names
 from simian_army.results.record import RunRecord
 from simian_army.terminal.needs import print_needs, print_rerun
 from simian_army.terminal.output import command, note, remedy, say
 
 if TYPE_CHECKING:
     from simian_army.core.approvals import PendingApproval
-    from simian_army.core.fault_options import FaultKinds
     from simian_army.core.model import Finding
-    from simian_army.engine.model import FiredRun
 
 
 WOULD_BE = "would be injected"
@@ -44,42 +33,7 @@ WORD_WIDTH = 9
 """The width of the first output column, which holds a status word such as ``injected``."""
 
 
-def print_run(fired: FiredRun, kinds: FaultKinds) -> None:
-    """Print what one run did: the faults it injected, and why other targets were denied or not eligible."""
-    run = fired.run
-    summary = fired.summary()
-    injected, dry_run = (WOULD_BE, " (dry run, nothing is changed)") if run.dry_run else (str(Phase.INJECTED), "")
-    waiting = f", {len(fired.waiting)} waiting for approval" if fired.waiting else ""
-    dry_run = "" if fired.reports else dry_run
-    say(f"run {run.id} of {run.entry}{dry_run}: {_found(summary)}, {_done(fired, injected)}{waiting}", "bold")
-    if fired.error:
-        print_row("error", fired.error, "red")
-    for fault in (checked.fault for checked in fired.taken if not checked.fault.is_test):
-        held = f", for {span(fault.hold)}" if fault.hold and not kinds.options[fault.kind].ends_with_effect else ""
-        print_row(injected, f"{fault.target}  {fault.kind}{held}", "yellow")
-    for pending in fired.waiting:
-        print_row("pending", pending_text(pending), "yellow")
-        command(pending.command, WORD_WIDTH + 4)
-    if not fired.error:
-        _print_nothing_found(summary)
-    print_denied(summary)
-    explained: set[str] = set()
-    for target, findings in groupby(fired.findings, lambda finding: str(finding.target)):
-        say(f"  {target}", "bold")
-        for finding in findings:
-            print_finding(finding, explained)
-    _print_excluded(summary)
-
-
-def print_summary(summary: SummaryData, *, runs_tests: bool = False) -> None:
-    """Print the summary that the agent recorded for a run, in the same format as ``print_run``."""
-    say(f"  {_found(summary)}, {summary.taken} {'being tested' if runs_tests else 'injected'}", "bold")
-    _print_nothing_found(summary)
-    print_denied(summary)
-    _print_excluded(summary)
-
-
-def print_event(event: AuditEvent) -> None:
+def print_event(event: AuditEvent, *, with_warnings: bool = True) -> None:
     """Print an event from a run, unless it would repeat other output.
 
     The following are left out:
@@ -88,7 +42,7 @@ def print_event(event: AuditEvent) -> None:
     - A fault's outcome, and a CLOSED event that reports a recovery, because the run's result reports both.
     - The warnings for an approved fault, because the approver has already seen them.
     """
-    if not IntentData.of(event).approved:
+    if with_warnings and not IntentData.of(event).approved:
         print_warnings(target_name(event), CheckedData.of(event).warnings)
     reports_recovery = event.phase is Phase.CLOSED and EndData.of(event).reports_recovery
     if event.phase in (Phase.INTENDED, Phase.JUDGED) or reports_recovery:
@@ -113,10 +67,7 @@ def event_row(event: AuditEvent) -> tuple[str, str]:
     if event.phase is Phase.SKIPPED and event.dry_run:
         word = WOULD_BE
         text = data.fault
-    elif event.phase is Phase.FOUND and (finding := FindingData.of(event)).state:
-        word = STATES.get(finding.state, finding.severity)
-        text = f"{finding.rule}: {text}"
-    return word, f"{name}  {text}"
+    return word, f"{name}  {short_names(text)}"
 
 
 def print_row(word: str, text: str, style: str = "") -> None:
@@ -128,12 +79,6 @@ def print_warnings(target: str, warnings: Iterable[str]) -> None:
     """Print the warnings about a fault on this target."""
     for warning in warnings:
         print_row("warning", f"{target}  {warning}", "yellow")
-
-
-def print_unmeasured(event: AuditEvent, *, has_counters: bool, as_json: bool) -> None:
-    """If the event records why a workload gets no test requests, print that. Such events precede the injection."""
-    if event.phase is Phase.MEASURED and (why := SteadyStateData.of(event).unmeasured):
-        print_measuring_gap(why.text, has_counters=has_counters, as_json=as_json)
 
 
 def print_measuring_gap(reason: str, *, has_counters: bool, as_json: bool) -> None:
@@ -167,25 +112,6 @@ def pending_text(pending: PendingApproval) -> str:
     return f"{fault}{pending.restarts_text}. Approve it before {until}:"
 
 
-def _found(summary: SummaryData) -> str:
-    return f"{summary.found} found, {summary.eligible} eligible"
-
-
-def _done(fired: FiredRun, injected: str) -> str:
-    """Count a run's findings, tests or faults. ``injected`` is the verb for faults."""
-    if fired.reports:
-        return findings_text(finding.state for finding in fired.findings)
-    if any(checked.fault.is_test for checked in fired.taken):
-        return f"{len(fired.taken)} {'would be tested' if fired.run.dry_run else 'being tested'}"
-    return f"{len(fired.taken)} {injected}"
-
-
-def _print_nothing_found(summary: SummaryData) -> None:
-    """If the run found no targets, suggest the command that explains why."""
-    if not summary.found and not summary.reports_only:
-        remedy(simian("check"), "To see which targets the monkey selects", 2)
-
-
 def print_denied(summary: SummaryData, *, with_change: bool = True) -> None:
     """Print each target that a guard denied, with the guard's reason.
 
@@ -201,7 +127,7 @@ def print_denied(summary: SummaryData, *, with_change: bool = True) -> None:
     changes = [how for _, _, how in targets]
     for number, ((guard, reason, how), (first, *others)) in enumerate(targets.items(), 1):
         more = f" and {len(others)} more" if others else ""
-        print_row("denied", f"{first}{more} by {guard}: {reason}", "cyan")
+        print_row("denied", f"{first}{more} by {guard}: {short_names(reason)}", "cyan")
         if how and with_change and how not in changes[number:]:
             remedy(how, "To allow it", WORD_WIDTH + 4)
 
@@ -223,17 +149,3 @@ def print_waiver_offer(without_waiver: str, runs: Sequence[RunRecord]) -> None:
 def print_how_to_include(indent: int = 2, target: str = "") -> None:
     """Suggest `simian why`, which explains why a target is not eligible."""
     remedy(simian("why {}", target or "TARGET"), "To find out why a target is not eligible", indent)
-
-
-def _print_excluded(summary: SummaryData) -> None:
-    """Explain why targets were not eligible, if the run injected fewer faults than requested."""
-    rows = summary.not_eligible
-    if summary.taken and summary.taken >= summary.wanted:
-        return
-    if any(decision.guard == "halt" for _, decision in summary.denials()):
-        return  # during a halt, no other target would get a fault either
-    for row in rows:
-        guard = f", {row.guard}" if row.guard else ""
-        say(f"  {row.count} not eligible{guard}: {row.reason}", "green")
-    if rows:
-        print_how_to_include(target=rows[0].target)

@@ -45,7 +45,7 @@ ConfigFiles = Annotated[
         "fleets/*.yaml, or a directory.",
     ),
 ]
-Verbose = Annotated[bool, typer.Option("--verbose", help="Also print the details of each result.")]
+Verbose = Annotated[bool, typer.Option("--verbose", help="Print every detail, and list what is otherwise counted.")]
 AsJson = Annotated[bool, typer.Option("--json", help="Print JSON.")]
 DryRun = Annotated[
     bool, typer.Option("--dry-run", help="Do not make any changes, even if the configuration sets `dry_run: false`.")

@@ -35,6 +35,7 @@ BLOCKS = "".join(re.findall(r"```sh\n(.*?)```", README + INSTALLATION, re.DOTALL
 COMMANDS = re.sub(r" +# .*", "", re.sub(r" *\\\n *", " ", BLOCKS)).splitlines()
 STEPS = (HOME / "docs/getting-started/first-fault.md").read_text()
 FIRST_RUN = "".join(re.findall(r"```sh\n(.*?)```", STEPS, re.DOTALL)).splitlines()
+PREVIEW = 'simian once pods --dry-run --waive cooldown --waive hours --reason "preview"'
 CONTEXT = "my-context"
 """The context that the commands name."""
 
@@ -82,7 +83,7 @@ def test_the_first_run_changes_nothing(shop: Shop) -> None:
     shop.config.write_text(quiet[:start] + quiet[end:])
     assert "dry run" in typed("simian why shop/web", shop.folder, **env)
     assert "shop/web about every" in typed("simian plan --days 7", shop.folder, **env)
-    assert "pod shop/web-" in typed("simian once pods --dry-run", shop.folder, **env)
+    assert "pod shop/web-" in typed(PREVIEW, shop.folder, **env)
     assert shop.writes() == []
 
 
@@ -96,6 +97,7 @@ def test_three_commands_inject_the_first_fault_at_any_hour(shop: Shop) -> None:
     assert command in COMMANDS
     assert "PASSED" in typed(command, shop.folder, **env)
     assert len(before - set(shop.pods("web"))) == 1
+    assert "would be injected" in typed(PREVIEW, shop.folder, **env), "the cooldown does not deny the next step"
 
 
 def test_the_configuration_plans_evictions_and_checks_conformity(shop: Shop) -> None:

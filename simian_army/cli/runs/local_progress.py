@@ -15,7 +15,8 @@ from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.features.resilience.cli.monkey_tests import ActivityPrinter, is_routine_test_event
 from simian_army.results.view import view_ended_run, view_run
 from simian_army.terminal import output
-from simian_army.terminal.events import print_event, print_measuring_gap, print_run
+from simian_army.terminal.events import print_event, print_measuring_gap
+from simian_army.terminal.runs import print_events, print_run
 from simian_army.terminal.stops import halt_text
 
 if TYPE_CHECKING:
@@ -25,14 +26,14 @@ if TYPE_CHECKING:
 def follow(app: App, fired: FiredRun, options: RunOptions, stop: threading.Event) -> None:
     """Wait for any approvals, and then for the run's faults to end. Return early if ``stop`` is set."""
     if not options.as_json:
-        _print_run(app, fired)
+        _print_run(app, fired, options)
     still_pending = _wait_for_approval(app, fired, options, stop)
     if not options.as_json:
         _print_approved(app, fired, still_pending=still_pending)
-        _print_effects(app, fired.run.id)
+        _print_effects(app, fired.run.id, options)
     _wait_for_end(app, fired.run.id, options, stop)
     if not (options.as_json or stop.is_set()):
-        print_ends(app, fired.run.id)
+        print_ends(app, fired.run.id, options)
 
 
 def print_measuring_gaps(app: App, monkey: ConfiguredMonkey, fired: FiredRun, options: RunOptions) -> None:
@@ -44,11 +45,11 @@ def print_measuring_gaps(app: App, monkey: ConfiguredMonkey, fired: FiredRun, op
             print_measuring_gap(gap, has_counters=app.context.loaded.settings.has_counters, as_json=options.as_json)
 
 
-def _print_run(app: App, fired: FiredRun) -> None:
+def _print_run(app: App, fired: FiredRun, options: RunOptions) -> None:
     halt = app.engine.context.halts.last_read().halt
     if halt and not fired.denied:  # otherwise the denials already mention the halt
         output.say(halt_text(halt), "red")
-    print_run(fired, app.kinds)
+    print_run(fired, app.kinds, verbose=options.verbose)
 
 
 def _wait_for_approval(app: App, fired: FiredRun, options: RunOptions, stop: threading.Event) -> bool:
@@ -82,12 +83,15 @@ def _print_approved(app: App, fired: FiredRun, *, still_pending: bool) -> None:
         output.say(f"  {still_pending_text()}", "cyan")
 
 
-def _print_effects(app: App, run_id: str) -> None:
+def _print_effects(app: App, run_id: str, options: RunOptions) -> None:
     """Print whether each of the run's faults had an observable effect."""
     held_targets = {held.fault.target.id for held in app.fault_holder.active.held(run_id)}
-    for event in _events_to_print(app, run_id):
-        if event.phase is Phase.NO_EFFECT or (event.phase is Phase.OBSERVED and event.target in held_targets):
-            print_event(event)
+    effects = [
+        event
+        for event in _events_to_print(app, run_id)
+        if event.phase is Phase.NO_EFFECT or (event.phase is Phase.OBSERVED and event.target in held_targets)
+    ]
+    print_events(effects, verbose=options.verbose)
 
 
 def _wait_for_end(app: App, run_id: str, options: RunOptions, stop: threading.Event) -> None:
@@ -105,14 +109,13 @@ def _wait_for_end(app: App, run_id: str, options: RunOptions, stop: threading.Ev
     wait_until_settled(app, run_id, stop, show)
 
 
-def print_ends(app: App, run_id: str) -> None:
+def print_ends(app: App, run_id: str, options: RunOptions) -> None:
     """Print how each of the run's faults ended.
 
     Denied faults are skipped, because they have already been printed.
     """
-    for event in _events_to_print(app, run_id):
-        if event.target and event.phase in set(ENDS) - {Phase.DENIED}:
-            print_event(event)
+    ends = [event for event in _events_to_print(app, run_id) if event.target and event.phase in ENDS - {Phase.DENIED}]
+    print_events(ends, verbose=options.verbose)
 
 
 def _events_to_print(app: App, run_id: str) -> list[AuditEvent]:

@@ -11,7 +11,6 @@ from simian_army.actions.lead_fleet import leading, start_run
 from simian_army.app.build import add_engine
 from simian_army.app.fleet import Fleet
 from simian_army.cli.runs.run_options import RunOptions
-from simian_army.core.events import AuditEvent
 from simian_army.core.model import Target
 from simian_army.core.older_names import with_todays_fields
 from simian_army.core.payloads.older_keys import EVENT_DATA
@@ -29,9 +28,7 @@ def run_here(fleet: Fleet, monkey: ConfiguredMonkey, options: RunOptions) -> Res
     with ExitStack() as on_error:
         with add_engine(fleet) as app, stop_on_signals(app.stopping, on_hangup=True) as stop:
             with leading(app, "the command was interrupted") as leadership:
-                on_warnings = (lambda _target, _warnings: None) if options.as_json else _print_warnings
-                if options.injection:
-                    app.context.listeners.append(partial(_print_unmeasured, fleet, options))
+                on_warnings = partial(_print_warnings, options, set[str]())
                 fired = start_run(app, leadership, monkey, options.target, on_warnings)
                 output.clear()
                 summary = {"run": fired.run.id, **with_todays_fields(fired.summary().data, EVENT_DATA)}
@@ -44,7 +41,7 @@ def run_here(fleet: Fleet, monkey: ConfiguredMonkey, options: RunOptions) -> Res
                     local_progress.print_measuring_gaps(app, monkey, fired, options)
                 local_progress.follow(app, fired, options, stop)
             if stop.is_set() and not options.as_json:
-                local_progress.print_ends(app, fired.run.id)
+                local_progress.print_ends(app, fired.run.id, options)
         events = list(app.context.ledger.query(run=fired.run.id))
         on_error.pop_all()
     view = view_ended_run(events)
@@ -57,15 +54,9 @@ def run_here(fleet: Fleet, monkey: ConfiguredMonkey, options: RunOptions) -> Res
     return result
 
 
-def _print_unmeasured(fleet: Fleet, options: RunOptions, event: AuditEvent) -> None:
-    from simian_army.terminal.events import print_unmeasured
-
-    print_unmeasured(event, has_counters=fleet.context.loaded.settings.has_counters, as_json=options.as_json)
-
-
-def _print_warnings(target: Target, warnings: Sequence[str]) -> None:
+def _print_warnings(options: RunOptions, warned: set[str], target: Target, warnings: Sequence[str]) -> None:
     """Print the warnings about a fault before it is injected."""
-    from simian_army.terminal.events import print_warnings
+    from simian_army.terminal.runs import print_first_warnings
 
-    output.clear()
-    print_warnings(str(target), warnings)
+    if not options.as_json:
+        print_first_warnings(warned, str(target), warnings, verbose=options.verbose)

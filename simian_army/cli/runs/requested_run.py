@@ -15,10 +15,10 @@ from simian_army.agent.client import POLL_INTERVAL
 from simian_army.app.context import Context
 from simian_army.cli.runs.run_options import RunOptions
 from simian_army.core.errors import AgentGone, Refused, UsageError
-from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.events import AuditEvent, Phase, target_name
 from simian_army.core.fault_evidence import ResultKind
 from simian_army.core.model import Json
-from simian_army.core.payloads.faults import EffectData
+from simian_army.core.payloads.faults import CheckedData, EffectData, IntentData
 from simian_army.core.payloads.runs import SkipData, SummaryData
 from simian_army.core.printed_commands import simian
 from simian_army.core.values import replace
@@ -29,8 +29,9 @@ from simian_army.results.record import RunRecord, detail_of
 from simian_army.results.view import RunView, view_run
 from simian_army.terminal import output
 from simian_army.terminal.countdown import Countdown
-from simian_army.terminal.events import print_event, print_summary, print_unmeasured, print_waiver_offer
-from simian_army.terminal.result import print_result, print_steady_state, print_test_result, steady_state_json
+from simian_army.terminal.events import print_event, print_waiver_offer
+from simian_army.terminal.result import print_steady_state, print_test_result, steady_state_json
+from simian_army.terminal.runs import FEW, ROUTINE, print_events, print_first_warnings, print_outcome, print_summary
 
 REVERT_HINT = "the fault will be reverted; press Ctrl-C to revert it now"
 
@@ -40,6 +41,7 @@ class RequestedRun(Struct):
 
     - ``refused``: the reason and the exit code, if the agent rejected the request.
     - ``needed_approval``: the IDs of the targets whose faults required approval.
+    - ``deferred``: the routine events of a run with many faults, which may be counted instead of listed.
     - ``approval_end``: when the command stops waiting for approvals; None until the agent has handled every fault.
     """
 
@@ -51,12 +53,14 @@ class RequestedRun(Struct):
     needed_approval: set[str] = field(default_factory=set)
     approval_end: datetime | None = None
     events: list[AuditEvent] = field(default_factory=list)
+    deferred: list[AuditEvent] = field(default_factory=list)
+    warned: set[str] = field(default_factory=set)
     activities: ActivityPrinter = field(default_factory=ActivityPrinter)
 
     def follow(self, stop: threading.Event) -> Result:
         """Print the run's progress until it ends or ``stop`` is set, and return the result."""
         options = self.options
-        if not options.as_json:
+        if options.verbose and not options.as_json:
             output.say(f"request {self.sent.event.seq} sent to the running agent")
         is_led = True
         try:
@@ -67,6 +71,8 @@ class RequestedRun(Struct):
         except (Withdrawn, MayStillRun) as error:
             kind: ResultKind = "not tested" if isinstance(error, Withdrawn) else "inconclusive"
             return _print_result(self.context, self._view(is_led=None), options, result(kind, str(error)))
+        finally:
+            self._print_deferred()
         if self.refused:
             return self.refused
         if self.record.pending and not options.as_json:
@@ -139,22 +145,35 @@ class RequestedRun(Struct):
             output.note("the agent is of an older release that lacks `simian inject`; upgrade the agent")
 
     def _print(self, event: AuditEvent) -> None:
-        if self.options.injection:
-            has_counters = self.context.loaded.settings.has_counters
-            print_unmeasured(event, has_counters=has_counters, as_json=self.options.as_json)
         if self.options.as_json:
             verdict = {"verdict": self.refused.as_json()} if self.refused else {}  # no other line follows a refusal
             output.dump({**output.event_json(event), **verdict})
         elif event.phase is Phase.SKIPPED and not event.target:
             output.say(f"the agent refused the request: {SkipData.of(event).reason}", "red")
-        elif event.phase is Phase.DENIED and not event.target:
-            print_summary(SummaryData.of(event), runs_tests=bool(self.record.test_reports))
+        elif event is self.sent.answer:
+            self._print_deferred()
+            print_summary(SummaryData.of(event), event.run, verbose=self.options.verbose)
         elif is_routine_test_event(event, self.record):
             self.activities.show(self.record)
         elif event.phase is Phase.FIRED:
-            output.say(f"run {event.run} of {event.entry}")
-        elif (event.phase is not Phase.CLOSED or event.target) and not self._is_printed_later(event):
-            print_event(event)
+            output.say(f"run {event.run} of {event.entry}, in the agent", "bold")
+        elif not self._is_printed_later(event):
+            self._print_step(event)
+
+    def _print_step(self, event: AuditEvent) -> None:
+        if not IntentData.of(event).approved:  # otherwise, the approver has seen the warnings
+            warnings = CheckedData.of(event).warnings
+            print_first_warnings(self.warned, target_name(event), warnings, verbose=self.options.verbose)
+        has_many_faults = min(self.record.fired.wanted, self.record.fired.eligible) > FEW
+        is_active = event.phase is Phase.INJECTED and self.record.faults[event.target].is_held
+        if has_many_faults and event.phase in ROUTINE and not (is_active or self.options.verbose):
+            self.deferred.append(event)
+        else:
+            print_event(event, with_warnings=False)
+
+    def _print_deferred(self) -> None:
+        print_events(self.deferred, verbose=False)
+        self.deferred.clear()
 
     def _is_printed_later(self, event: AuditEvent) -> bool:
         """Return True if the event can be skipped because later output, such as the run's summary, will report it."""
@@ -163,7 +182,7 @@ class RequestedRun(Struct):
         if event.phase is Phase.OBSERVED:
             is_momentary = not self.record.faults[event.target].is_held  # its result follows immediately
             return is_momentary or EffectData.of(event).is_about_counters  # the countdown shows that note
-        return event.phase in (Phase.MEASURED, Phase.CONCLUDED)  # the result summarises these
+        return event.phase in (Phase.MEASURED, Phase.CONCLUDED, Phase.FOUND, Phase.CHANGED)  # the result has these
 
 
 def _refusal(answer: AuditEvent) -> Result:
@@ -216,7 +235,7 @@ def _print_result(
     else:
         if options.verbose:
             print_steady_state(record)
-        print_result(shown, verbose=options.verbose)
+        print_outcome(view, shown, verbose=options.verbose)
     if not options.as_json:
         print_waiver_offer(options.command, [record])
     return found

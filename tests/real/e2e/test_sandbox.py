@@ -92,7 +92,7 @@ def test_the_printed_commands_reach_its_agent_and_fail_without_its_kubeconfig(sa
     assert [command.split()[1] for command in commands] == ["once", "once", "once", "why", "status"]
     done = sandbox.paste(*commands)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert re.search(r"(?s)sent to the running agent.*injected +pod shop/web-", done.stderr + done.stdout)
+    assert re.search(r"(?s)in the agent.*injected +pod shop/web-", done.stderr + done.stdout)
     assert re.search(r"(?s)reverted +proxy .*blocked-drain", done.stdout)
 
     elsewhere = run_simian(*commands[3].split()[1:], cwd=sandbox.folder, KUBECONFIG="/nowhere/at/all")

@@ -97,13 +97,13 @@ def test_pod_is_deleted_and_its_workload_and_caller_are_measured(shop, serve, ag
 
 @pytest.mark.slow
 @with_and_without_agent
-def test_unreachable_service_is_announced_and_the_fault_is_still_injected(shop, agent):
+def test_unreachable_service_is_reported_and_the_fault_is_still_injected(shop, agent):
     with socket.socket() as closed, agent_if(shop, agent):
         closed.bind(("127.0.0.1", 0))
         add_service(shop, "web", closed.getsockname()[1])
         done = inject(shop, "pod-delete", "shop/web")
     assert done.returncode == DONE, done
-    assert done.stdout.index("inside the cluster") < done.stdout.index("injected")
+    assert done.stdout.count("inside the cluster") == 1
 
 
 @pytest.mark.slow

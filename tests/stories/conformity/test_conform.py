@@ -147,7 +147,7 @@ def test_a_run_of_the_agent_that_only_reports_is_printed_and_reported_as_one(
         assert once("rules", config=shop.config) == 0
         printed = capsys.readouterr().out
         found = read_run(app.context.ledger, [event for event in events(app) if event.run], "shop")
-    assert "   unproven  deployment shop/web  replicas: the workload has not been tested" in printed
+    assert "deployment shop/web\n   unproven  replicas: the workload has not been tested" in printed
     assert (found.runs[0].planned, found.advice) == ("check 5 targets without changing anything", ())
 
 

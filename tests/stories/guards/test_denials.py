@@ -10,6 +10,7 @@ from simian_army.core.payloads.runs import SummaryData
 from simian_army.report import markdown
 from simian_army.report.runs import read_run
 from simian_army.results.denials import refusals
+from simian_army.results.phrases import short_names
 from tests.stories.shop import REFUSED, Shop, monkey
 
 
@@ -27,7 +28,7 @@ def test_each_reason_is_said_once_beside_what_is_hit(
     (denied,) = (event for event in events if event.phase is Phase.DENIED)
     reasons = {refusal.reason.text for refusal in refusals(SummaryData.of(denied))}
     assert reasons
-    assert {reason: printed.count(reason) for reason in reasons} == dict.fromkeys(reasons, 1)
+    assert {reason: printed.count(short_names(reason)) for reason in reasons} == dict.fromkeys(reasons, 1)
     assert {reason: report.count(markdown.text(reason)) for reason in reasons} == dict.fromkeys(reasons, 1)
     assert "denied pod shop/" in printed, "the output names who got none"
 

@@ -10,6 +10,7 @@ import pytest
 
 from simian_army.cli.once import once
 from simian_army.cli.why import why
+from simian_army.results.phrases import short_names
 from tests.stories.shop import EVICT_PODS, OPT_IN, Json, Shop, disruption_budget, workload
 
 pytestmark = pytest.mark.slow
@@ -86,9 +87,10 @@ def test_all_denials_are_listed_and_advice_that_they_share_is_printed_once(
     ):
         act()
         printed = " ".join(capsys.readouterr().out.split())
-        assert "by budget: the limit is 0 faults at a time (34% of 1 pod in shop/Deployment/api)" in printed
-        assert "by quorum: 1 of 1 pods of shop/Deployment/api are ready" in printed
-        assert printed.count("shop/Deployment/api has only one pod") == printed.count(lead) == 1
+        printed = short_names(printed)
+        assert "by budget: the limit is 0 faults at a time (34% of 1 pod in shop/api)" in printed
+        assert "by quorum: 1 of 1 pods of shop/api are ready" in printed
+        assert printed.count("shop/api has only one pod") == printed.count(lead) == 1
 
 
 def test_a_dry_run_names_everything_that_real_faults_need(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:

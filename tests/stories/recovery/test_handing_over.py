@@ -73,7 +73,7 @@ def test_a_run_is_handed_over_however_the_same_configuration_is_written(
     shop.configure(EVICT_PODS, CORDON_NODES)
     with shop.app() as app, running_agent(app):
         assert once("pods", config=same, target="shop/web") == 0
-        assert "sent to the running agent" in capsys.readouterr().out
+        assert "in the agent" in capsys.readouterr().out
         assert len(requests(app)) == 1
         status(config=same, verbose=True)
         assert "your file has equivalent settings" in " ".join(capsys.readouterr().out.split())

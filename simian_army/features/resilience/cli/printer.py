@@ -26,8 +26,8 @@ from simian_army.results.resilience.result import annotate_command
 from simian_army.results.resilience.skipped_checks import skipped_checks
 from simian_army.results.resilience.untested import PROBE_CHECKS
 from simian_army.terminal import output
-from simian_army.terminal.events import print_summary
 from simian_army.terminal.result import COLORS, print_test_result
+from simian_army.terminal.runs import print_summary
 
 OPTING_IN = (
     "Opting in allows one extra pod of this workload. The pod gets no traffic, but is a real replica: it runs the init "
@@ -78,7 +78,7 @@ class ProgressPrinter(Struct):
         for report in record.test_reports:
             self.finish_report(report, is_dry_run=record.dry_run)
         if not record.test_reports and record.summary:
-            print_summary(record.summary)
+            print_summary(record.summary, record.run, verbose=True)
         print_test_result(without_reasons(found, record))
 
     def finish_report(self, report: ResilienceReport, *, is_dry_run: bool) -> None:

@@ -1,0 +1,104 @@
+"""`once` and `inject` fit on one screen, however many workloads a run hits, skips or fails."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from simian_army.core.events import Phase
+from simian_army.terminal.runs import print_run
+from tests.stories.large_fleet import RULES, LargeFleet, open_large_fleet
+from tests.stories.shop import agent_if, events, meanwhile, monkey, revert_all, run_monkey, running_agent
+from tools.cluster.waiting import BUSY, until
+
+pytestmark = pytest.mark.slow
+both_ways = pytest.mark.parametrize("has_agent", [False, True], ids=["alone", "by the agent"])
+
+
+@pytest.fixture
+def fleet(request, tmp_path) -> Iterator[LargeFleet]:
+    with open_large_fleet(tmp_path, getattr(request, "param", 40)) as fleet:
+        yield fleet
+
+
+def configure(fleet, fault, *, slots=100, limit="5m", **settings):
+    budget = f"cooldown: 2h, max_percent: 50, concurrent: {slots}, per_hour: 1000, per_day: 1000"
+    safety = f"min_age: 0s\nrecovery_limit: {limit}"
+    fleet.shop.configure(monkey("pods", fault, **settings), RULES, safety=safety, budget=budget)
+
+
+def screen_of(fleet, *words, has_agent=False):
+    with agent_if(fleet.shop, has_agent):
+        done = fleet.terminal(*words)
+    print(done.stdout + done.stderr)
+    return done.stdout
+
+
+def assert_fits(screen):
+    assert len(screen.splitlines()) <= 30
+    assert max(map(len, screen.splitlines())) <= 100
+
+
+def test_many_evictions_by_the_agent_are_counted(fleet):
+    configure(fleet, "pod-evict, mode: {fixed: 11}")
+    screen = screen_of(fleet, "once", "pods", has_agent=True)
+    assert_fits(screen)
+    assert "injected  11 targets" in screen
+    assert "simian report" in screen
+
+
+def test_active_faults_are_never_folded(fleet, capsys):
+    configure(fleet, "scale-down, mode: {fixed: 11}, params: {to: 1}", hold="1h")
+    with fleet.shop.app() as app:
+        print_run(run_monkey(app, "pods", 24), app.kinds, verbose=False)
+        revert_all(app)
+    assert capsys.readouterr().out.count("injected  deployment") == 11
+
+
+def test_agents_active_faults_are_listed_and_their_reverts_are_counted(fleet):
+    configure(fleet, "scale-down, mode: {fixed: 11}, params: {to: 1}", hold="1h")
+    with fleet.shop.app() as app, running_agent(app):
+
+        def revert_when_injected():
+            until("the agent's response", lambda: [end for end in events(app, Phase.CLOSED) if not end.target], BUSY)
+            app.fault_holder.end("", "the test is over")
+
+        with meanwhile(revert_when_injected):
+            screen = screen_of(fleet, "once", "pods")
+    assert_fits(screen)
+    assert screen.count("injected  deployment") == 11
+    assert "reverted  11 targets" in screen
+
+
+@pytest.mark.parametrize(("count", "expected"), [(10, "WORKLOAD"), (11, "injected  11 targets")])
+def test_many_failures_fit(fleet, count, expected):
+    fleet.shop.change("Node", "roomy", {"spec": {"unschedulable": True}})
+    configure(fleet, f"pod-evict, mode: {{fixed: {count}}}", limit="1s")
+    screen = screen_of(fleet, "once", "pods")
+    assert_fits(screen)
+    assert f"{count} workloads failed" in screen
+    assert expected in screen
+
+
+@pytest.mark.parametrize("fleet", [90], indirect=True)
+def test_denials_are_counted_and_verbose_lists_them(fleet):
+    configure(fleet, "pod-evict", select="{names: [service-8-*, service-7-*]}")
+    screen = screen_of(fleet, "once", "pods")
+    assert_fits(screen)
+    assert "To allow it" in screen
+    assert screen_of(fleet, "once", "pods", "--verbose").count("denied") >= 20
+
+
+@both_ways
+def test_conformity_run_prints_the_summary_of_conform(fleet, has_agent):
+    configure(fleet, "pod-evict")
+    screen = screen_of(fleet, "once", "rules", has_agent=has_agent)
+    assert_fits(screen)
+    assert screen.splitlines()[1:4] == screen_of(fleet, "conform").splitlines()[:3]
+
+
+@both_ways
+def test_first_fault_says_once_that_it_was_not_measured(fleet, has_agent):
+    screen = screen_of(fleet, "inject", "pod-delete", "media/api", has_agent=has_agent)
+    assert screen.lower().count("not measured") == 1
+    assert "Deployment/" not in screen
+    assert len(screen.splitlines()) <= 5
