@@ -89,10 +89,15 @@ def _describe_runs(failures: Sequence[tuple[Attempt, StoppedGroup]]) -> str:
 
 
 def describe_run(attempt: Attempt, stopped: StoppedGroup) -> str:
-    """Describe a failed run: when and why it failed, and which workloads get no further faults as a result."""
+    """Describe a failed run: when and why it failed, and which workloads get no further faults as a result.
+
+    If several workloads failed, the stored reason mixes their causes, so it is left out.
+    """
     since = format_time(stopped.since)
     fault = f"{attempt.kind or 'a fault'} on {attempt.name or attempt.target}"
     groups = join_first(replace(attempt, stopped=stopped).blocked, LISTED + 1)  # one more for the target's group
     if stopped.only_callers_failed:
         groups += f", and any repeat of {fault},"
-    return f"faults on {groups} have been blocked since {since}, because run {attempt.run} ({fault}) {stopped.cause}"
+    is_shared = len({*stopped.to_analyse, *stopped.groups, *stopped.callers}) > 1 or attempt.group in stopped.analysed
+    cause = "failed several workloads" if is_shared and stopped.code is not Code.SHARED_FAILURE else stopped.cause
+    return f"faults on {groups} have been blocked since {since}, because run {attempt.run} ({fault}) {cause}"

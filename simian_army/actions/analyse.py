@@ -47,7 +47,8 @@ def record_analysis(
         analysis = context.event_factory.create(Phase.ANALYSED, run, payload=data)
     else:
         key = f"{WORKLOAD_ANALYSED}/{run.id}/{context.ledger.last_seq()}/{workload}"
-        data |= AnalysisData(rule=WORKLOAD_ANALYSED, severity="info")
+        detail = f"the failure of {workload} was analysed by {data.author}: {data.detail}"
+        data |= AnalysisData(rule=WORKLOAD_ANALYSED, severity="info", detail=detail)
         analysis = context.event_factory.create(Phase.FOUND, run, payload=data, key=key)
     with _notifying(context, note):
         (event,) = context.ledger.append(analysis)

@@ -127,6 +127,30 @@ def run_that_fails_two(shop: Shop) -> str:
     return run
 
 
+def drain_that_fails_two(shop: Shop) -> str:
+    """Fail shop/one and shop/two with one drain of a node, and return the run's ID."""
+    for name in ("own", "other"):
+        labels = {"pool": "own", OPT_IN: "enabled"}
+        shop.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels}})
+    for name in ("one", "two"):
+        deployment = workload("Deployment", name, {OPT_IN: "enabled"}, replicas=4)
+        deployment["spec"]["template"]["spec"]["nodeSelector"] = {"pool": "own"}
+        shop.create(deployment)
+    shop.label("Node", "other", "pool", None)
+    shop.configure(monkey("nodes", "node-drain", select="{names: [own]}", hold="5m"), budget="max_percent: 100")
+    shop.clock.off = -timedelta(hours=1)
+    with shop.app() as app:
+        run = run_monkey(app, "nodes").run.id
+        shop.label("Node", "own", "pool", None)
+        for _ in range(4):
+            assert shop.server.settle(BUSY)
+            app.fault_holder.tick()
+            skip_time(shop, app, 200)
+        assert result(app, run)["outcome"] == "bad"
+    shop.clock.off = -timedelta(seconds=shop.clock.passed)
+    return run
+
+
 def repair(shop: Shop) -> None:
     """Let the workloads of ``run_that_fails_two`` recover."""
     shop.change("Node", "own", {"spec": {"unschedulable": False}})

@@ -14,7 +14,7 @@ from simian_army.core.payloads.faults import EndData
 from simian_army.core.payloads.results import AnalysisData
 from simian_army.monitoring.open_faults import OpenFaultCounts
 from simian_army.results.failures import WorkloadFailure, read_failures
-from tests.stories.failures import repair, run_that_fails_two, simian
+from tests.stories.failures import drain_that_fails_two, repair, run_that_fails_two, simian
 from tests.stories.shop import Json, Shop, events, finish
 from tools.command import run_in_terminal, run_simian
 
@@ -99,6 +99,23 @@ def test_analysis_without_a_target_covers_and_names_all(shop: Shop, run: str) ->
     assert "shop/one is no longer blocked" in analysed.stdout
     assert "shop/two is no longer blocked" in analysed.stdout
     assert all(failure.is_analysed for failure in failures(shop).values())
+
+
+def test_drained_node_is_unblocked_with_the_last_workload_that_it_failed(shop: Shop) -> None:
+    run = drain_that_fails_two(shop)
+    assert list(failures(shop)) == ["shop/one", "shop/two"]
+    assert "shop/two" not in str(failures(shop)["shop/one"].explanation)
+
+    simian(shop, "analyse", run, "--target", "shop/one", "--cause", "quota")
+    assert simian(shop, "ready", "shop/one").returncode == 0
+    assert "shop/one" not in simian(shop, "ready", "shop/two").stdout
+    assert "--target shop/two" in simian(shop, "why", "node/own", "--json").stdout
+    assert problems(shop)[TWO]["causes"] == []
+    assert "shop/one" not in problems(shop)[TWO]["reason"]
+
+    simian(shop, "analyse", run, "--target", "shop/two", "--cause", "no room")
+    with shop.app() as app:
+        assert not app.context.ledger.stopped_groups()
 
 
 def test_wrong_target_records_nothing(shop: Shop, run: str) -> None:
