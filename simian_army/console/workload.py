@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import lru_cache, partial
 
-from simian_army.actions.analyse import blocking_faults, record_analysis
+from simian_army.actions.analyse import blocking_faults, find_target, record_analysis
 from simian_army.actions.fleet_state import FleetState
 from simian_army.actions.report import events_of
 from simian_army.agent.findings import LOOK_BACK
@@ -21,10 +21,11 @@ from simian_army.config.five_whys import LEVELS
 from simian_army.console import inject
 from simian_army.console.coverage import CoverageSource
 from simian_army.console.model import Action, Answer, Console, View, Visit
-from simian_army.console.monkeys import RunButton
+from simian_army.console.monkeys import RunButton, read_target
 from simian_army.console.resilience.button import ResilienceButton
 from simian_army.console.resilience.workload_tests import Plots, is_from_test, latest_tests, read_plots, retests_of
 from simian_army.console.runs import RunReader, cached_reader
+from simian_army.core.analyses import is_analysed, is_analysis
 from simian_army.core.errors import Refused, UsageError
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.fault_events import run_of
@@ -42,7 +43,7 @@ from simian_army.report.findings.recorded import is_settled, problems_in, target
 from simian_army.report.runs import read_section
 from simian_army.report.web_page import Figure, time_line_of
 from simian_army.results.coverage import TESTED, TESTS, Cell, WorkloadCoverage
-from simian_army.results.outcome_explanations import explain_block
+from simian_army.results.failures import WorkloadFailure, failure_of_block, failures_in, read_analyses
 from simian_army.results.resilience import self_reports
 from simian_army.results.view import view_ended_run
 
@@ -162,7 +163,6 @@ def _read(  # noqa: PLR0913 - each part of the page has its own cache
     cells = ((test, workload.cells[test]) for test in coverage.columns if test in workload.cells)
     tested = [cell.run for test, cell in workload.cells.items() if test not in TESTS and cell.state in TESTED]
     has_rows = {past.test.name for past in workload.tests}
-    block = next((each for each in blocking_faults(console.context) if workload.id in each.blocked), None)
     return {
         **HELPERS,
         **inject.HELPERS,
@@ -178,8 +178,7 @@ def _read(  # noqa: PLR0913 - each part of the page has its own cache
         "runs": {run.id: run for run in read(filter(None, tested))},
         "conformity": findings.of(workload),
         "next_run": _next_run(console.context, workload, around),
-        "to_analyse": block.run if block else _run_to_analyse(console.context, workload),
-        "block": explain_block(console.context.ledger, block) if block else None,
+        "to_analyse": _find_unanalysed(console.context, workload),
         "faults": inject.offered_faults(console, workload.platform, workload.id),
         "injection": inject.latest_injection(injector, workload.id, read),
         "is_testable": any(test in workload.cells for test in TESTS),
@@ -219,13 +218,14 @@ def _next_run(context: Context, workload: WorkloadCoverage, around: FleetState) 
     return NextRun(at, f"Monkey {monkey} might target this workload{'' if has_agent else ', if an agent is running'}.")
 
 
-def _run_to_analyse(context: Context, workload: WorkloadCoverage) -> str:
-    """Return the ID of a failed run that has no analysis yet, or an empty string.
-
-    A resilience test needs no analysis, because it names the cause.
-    """
-    failed = {weakness.run for weakness in workload.weaknesses if not is_from_test(weakness)}
-    return min(failed - {event.run for event in context.ledger.read_runs(failed, Phase.ANALYSED)}, default="")
+def _find_unanalysed(context: Context, workload: WorkloadCoverage) -> WorkloadFailure | None:
+    """Return a failure that awaits the workload's analysis. A resilience test needs none, since it names the cause."""
+    ledger = context.ledger
+    blocks = [attempt for attempt in blocking_faults(context) if workload.id in attempt.to_analyse]
+    runs = {block.run for block in blocks} | {each.run for each in workload.weaknesses if not is_from_test(each)}
+    failures = failures_in(ledger.read_runs(runs, Phase.JUDGED), read_analyses(ledger)).values()
+    waiting = (failure for failure in failures if failure.workload == workload.id and not failure.is_analysed)
+    return next(waiting, None) or (failure_of_block(ledger, blocks[0]) if blocks else None)
 
 
 def _analyse(visit: Visit) -> Answer:
@@ -236,13 +236,17 @@ def _analyse(visit: Visit) -> Answer:
         raise UsageError("the request does not specify a run")
     with visit.open_context() as context:
         events = events_of(context, run)
-        is_blocking = any(attempt.run == run for attempt in blocking_faults(context))
-        if not is_blocking and any(event.phase is Phase.ANALYSED for event in events):
-            raise UsageError(f"run {run} has already been analysed")
+        name = read_target(visit)
+        workload = find_target(context, run_of(events[0]), name) if name else ""
+        subject = f"{name} in run {run}" if name else f"run {run}"
+        blocks = [attempt for attempt in blocking_faults(context) if attempt.run == run]
+        is_blocking = any(not workload or workload in attempt.to_analyse for attempt in blocks)
+        if not is_blocking and is_analysed(workload, events[0], filter(is_analysis, events)):
+            raise UsageError(f"{subject} has already been analysed")
         if not is_blocking and view_ended_run(events).verdict.kind != "failed":
             raise UsageError(f"run {run} did not fail, so there is nothing to analyse")
-        record_analysis(context, run_of(events[0]), causes, notes.append)
-    return Answer("Recorded:", f"your analysis of run {run}. This run no longer blocks new faults.", lines=notes)
+        record_analysis(context, run_of(events[0]), causes, notes.append, workload)
+    return Answer("Recorded:", f"your analysis of {subject}. This failure no longer blocks new faults.", lines=notes)
 
 
 def _causes_in(values: Mapping[str, str]) -> Sequence[CauseRow]:

@@ -454,11 +454,10 @@ def _advice_for_failures(
     if len(failures) == 1:
         yield Advice("See what happened", simian("report {}", failures[0].run))
     for failure in sorted(failures, key=attrgetter("at"), reverse=True)[:NAMED]:
-        name = f"{failure.name} ({failure.cause})" if failure.cause else failure.name
         if failure.is_analysed:
-            yield Advice(f"Retest {name} after the fix", retest_command(failure.run, failure.target))
+            yield Advice(f"Retest {failure.name} after the fix", retest_command(failure.run, failure.target))
         else:
-            yield Advice(f"Record why {name} failed", failure.analyse_command)
+            yield Advice(f"Record the cause for {failure.name}", failure.analyse_command)
     if len(failures) > NAMED:
         yield Advice(f"See all {len(failures)} failures", simian("status"))
 

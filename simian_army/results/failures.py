@@ -9,6 +9,7 @@ from operator import attrgetter
 from msgspec import Struct, field
 
 from simian_army.core.analyses import WORKLOAD_ANALYSED, is_analysed
+from simian_army.core.attempts import Attempt
 from simian_army.core.backends import Ledger
 from simian_army.core.causes import CauseCode
 from simian_army.core.errors import UsageError
@@ -202,14 +203,9 @@ def read_failures(ledger: SqlLedger, now: datetime, cluster: str, *, embedded: b
     listed = still_open | waiting
     failures = failures_in(ledger.read_runs({run for run, _ in listed}, Phase.JUDGED), analyses)
     found = {key: replace(failure, is_open=key in still_open) for key, failure in failures.items() if key in listed}
-    for block in blocks:  # an event from a later release blocks its target without an outcome
-        workload = block.to_analyse[0]
-        if (block.run, workload) not in found:
-            explanation = explain_block(ledger, block)
-            command = to_record_cause(block.run).command
-            found[block.run, workload] = WorkloadFailure(
-                workload, block.run, block.at, block.kind, explanation, command
-            )
+    for block in blocks:
+        if (block.run, block.to_analyse[0]) not in found:
+            found[block.run, block.to_analyse[0]] = failure_of_block(ledger, block)
     return sorted(found.values(), key=attrgetter("at", "workload"))
 
 
@@ -224,6 +220,12 @@ def failures_in(
         for workload, judged in latest.items():
             failures[run, workload] = _explain(workload, judged, analyses, targets.get(workload, ""))
     return failures
+
+
+def failure_of_block(ledger: Ledger, block: Attempt) -> WorkloadFailure:
+    """Return the failure for a block that names no workload in an outcome, as after an event from a later release."""
+    command = to_record_cause(block.run).command
+    return WorkloadFailure(block.to_analyse[0], block.run, block.at, block.kind, explain_block(ledger, block), command)
 
 
 def find_workload(name: str, workloads: Collection[str], run: str) -> str:

@@ -24,6 +24,7 @@ from simian_army.results.callers import traffic_caveat, uses_proxy
 from simian_army.results.failures import FailureLog, OpenFailure, dependency_of
 from simian_army.results.measurements import conclusion_of
 from simian_army.results.model import ResultKind
+from simian_army.results.outcome_explanations import explain_for_owner
 from simian_army.results.outcomes import workload_results
 from simian_army.results.real_work import unmeasured_callers
 from simian_army.results.requests import NO_REQUESTS
@@ -270,6 +271,9 @@ def _failed_result(failure: OpenFailure, tested: Mapping[str, Subject]) -> PastR
         "failed", judged.run, judged.at, data.detail, members=failure.members, last_retest=failure.last_retest
     )
     if not failure.dependency:
+        if len(data.to_analyse) > 1 and data.evidence:  # the outcome's text mixes their causes
+            own = explain_for_owner(judged, [failure.workload])
+            result = replace(result, detail=f"{own.headline} {own.cause}".rstrip(". "))
         return replace(result, subject=tested.get(failure.workload))
 
     special_advice = {Code.RESTART_HARM: RESTART_ADVICE, Code.WORKER_STALLED: WORKER_ADVICE}

@@ -16,6 +16,7 @@ from simian_army.core.fault_events import intent_data
 from simian_army.core.fault_evidence import FaultEvidence, ProbeEvidence, WorkloadEvidence, WorkloadResult
 from simian_army.core.kubernetes.pods import members_of
 from simian_army.core.model import Fault, Selector, Target
+from simian_army.core.payloads.faults import EffectData
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.engine.revert import STUCK_AFTER
 from tests.stories.shop import (
@@ -121,10 +122,16 @@ def run_that_fails_two(shop: Shop) -> str:
         run = run_monkey(app, "pods").run.id
         assert shop.server.settle(BUSY)
         app.fault_holder.tick()
-        skip_time(shop, app, 301)
+        skip_time(shop, app, 60)
+        until("both causes", lambda: app.fault_holder.tick() or count_obstacles(app) == 2, BUSY)
+        skip_time(shop, app, 241)
         until("both outcomes", lambda: app.fault_holder.tick() or len(events(app, Phase.JUDGED)) == 2, BUSY)
     shop.clock.off = -timedelta(seconds=shop.clock.passed)
     return run
+
+
+def count_obstacles(app: App) -> int:
+    return len({event.target for event in events(app, Phase.OBSERVED) if EffectData.of(event).is_obstacle})
 
 
 def drain_that_fails_two(shop: Shop) -> str:

@@ -14,6 +14,7 @@ from simian_army.core.payloads.faults import EndData
 from simian_army.core.payloads.results import AnalysisData
 from simian_army.monitoring.open_faults import OpenFaultCounts
 from simian_army.results.failures import WorkloadFailure, read_failures
+from tests.console.visitor import visiting
 from tests.stories.failures import drain_that_fails_two, repair, run_that_fails_two, simian
 from tests.stories.shop import Json, Shop, events, finish
 from tools.command import run_in_terminal, run_simian
@@ -144,9 +145,7 @@ def test_printed_retest_closes_only_its_own_failure(shop: Shop, run: str) -> Non
     report = period(shop)
     assert report["fixed"] == [ONE]
     assert report["failing"] == [TWO]
-    assert [step["text"] for step in report["advice"] if "--retest" in step["command"]] == [
-        "Retest shop/two (no room) after the fix"
-    ]
+    assert f"--retest {run} --target shop/two" in report["advice"][-1]["command"]
 
 
 def test_period_report_counts_every_failure_that_one_retest_closed(shop: Shop, run: str) -> None:
@@ -159,6 +158,14 @@ def test_period_report_counts_every_failure_that_one_retest_closed(shop: Shop, r
     assert all("passed" in problem["retest"] for problem in problems(shop).values())
 
 
+def test_console_analyses_only_the_workload_on_its_page(shop: Shop, run: str) -> None:
+    shop.config.write_text(shop.config.read_text() + "\nconsole: {start: true}\n")
+    with visiting(shop) as visitor:
+        visitor.post(f"/analyse?run={run}&target={ONE}", why1="quota")
+
+    assert {name: each.is_analysed for name, each in failures(shop).items()} == {"shop/one": True, "shop/two": False}
+
+
 def test_report_in_a_terminal_is_plain_text(shop: Shop, run: str) -> None:
     shown = run_in_terminal("report", run, cwd=shop.folder).stdout
 
@@ -167,6 +174,25 @@ def test_report_in_a_terminal_is_plain_text(shop: Shop, run: str) -> None:
     assert " -c " not in shown
     assert max(map(len, shown.splitlines())) <= 100
     assert " -c " not in run_simian("report", run, cwd=shop.folder).stdout
+
+
+def test_readers_see_a_late_recovery_without_writing(shop: Shop, run: str) -> None:
+    simian(shop, "analyse", run, "--target", "shop/one", "--cause", "no room")
+    repair(shop)
+    before = newest_row(shop)
+
+    status = json.loads(simian(shop, "status", "--json").stdout)
+    report = json.loads(simian(shop, "report", run, "--format", "json").stdout)
+    why = simian(shop, "why", "shop/one")
+    with visiting(shop) as visitor:
+        page = visitor.get("/report", run=run).text
+
+    assert len(status["open"]) == 1
+    assert "shop/one was healthy when checked at" in report["summary"]
+    assert "shop/one was healthy when checked at" in page
+    assert report["evidence"]["last"] == before
+    assert "quorum" not in why.stdout
+    assert newest_row(shop) == before
 
 
 @pytest.mark.parametrize("closer", ["analyse", "leader"])
