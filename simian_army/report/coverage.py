@@ -21,6 +21,7 @@ from simian_army.results.coverage import (
     distinct_workloads,
 )
 from simian_army.results.model import qualified
+from simian_army.results.phrases import short_names
 from simian_army.results.resilience import self_reports
 
 NAMED = 10
@@ -160,7 +161,7 @@ def weakness_rows(workloads: Sequence[WorkloadCoverage]) -> list[list[str]]:
             weakness.name,
             format_time(weakness.at, TimeForm.DATE),
             weakness.run,
-            weakness.evidence,
+            short_names(weakness.evidence),
         ]
         for workload in workloads
         for weakness in workload.weaknesses

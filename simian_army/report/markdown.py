@@ -38,6 +38,7 @@ from simian_army.report.words import (
     judgement_text,
     key_figures,
     locations_text,
+    names_of,
     notable_metrics,
     open_remedy_rows,
     people_facts,
@@ -101,8 +102,9 @@ def write_report(report: Report) -> str:
 
 def write_period(report: PeriodReport) -> str:
     """Render a ``PeriodReport`` as Markdown, including a workload table and each failure's causes and fixes."""
+    names = names_of(report.workloads)
     rows = (
-        (w.name, w.result, w.tests, w.clean, w.bad, w.inconclusive, format_time(w.latest, TimeForm.DATE))
+        (names[w.name], w.result, w.tests, w.clean, w.bad, w.inconclusive, format_time(w.latest, TimeForm.DATE))
         for w in report.workloads
     )
     heads = ("target", "last result", "tests", "passed", "failed", "inconclusive", "last test")
@@ -115,7 +117,7 @@ def write_period(report: PeriodReport) -> str:
             table(("week of", "passed", "failed", "inconclusive"), weeks) if weeks else "",
             bullets(f"fleet: {text(report.fleet)}, {text(locations_text(report.locations))}"),
             advice_list(report.advice),
-            *(part for workload in report.workloads if workload.problems for part in _problems(workload)),
+            *(part for each in report.workloads if each.problems for part in _problems(each, names[each.name])),
             *_follow_ups(report),
             *_activities(report),
             "## Results" if report.workloads else "",
@@ -325,8 +327,8 @@ def _activities(report: PeriodReport) -> Iterator[str]:
         yield table(CONFORMITY_HEADS, conformity_rows(report.conformity)) if report.conformity.rules else ""
 
 
-def _problems(workload: Workload) -> Iterator[str]:
-    yield f"## {text(workload.name)}"
+def _problems(workload: Workload, name: str) -> Iterator[str]:
+    yield f"## {text(name)}"
     rows = (row[1:] for row in failure_rows([workload]))
     yield table(("failed test", "what happened", "remedy", "retest"), rows)
 

@@ -37,7 +37,7 @@ from simian_army.report.model import (
 )
 from simian_army.results.measurements import Sample
 from simian_army.results.model import is_incomplete_pass
-from simian_army.results.phrases import duration_text, name_list, short_names
+from simian_army.results.phrases import duration_text, name_list, short_names, workload_names
 from simian_army.results.record import RAN_ITS_COURSE
 from simian_army.results.view import RunStage
 from simian_army.safety.identity import PLACES
@@ -199,7 +199,7 @@ def key_figures(report: PeriodReport) -> Iterator[KeyFigure]:
         caption = f"{counted(tests, 'test')} in this period"
         yield KeyFigure(totals.tested, "workload", "tested", caption, total=totals.opted_in)
     else:  # only coverage knows which workloads count as tested
-        yield KeyFigure(tests, "test", "", f"of {counted(len(report.workloads), 'workload')}")
+        yield KeyFigure(tests, "test", "", f"on {counted(len(report.workloads), 'workload')}")
     yield KeyFigure(len(report.failing), "workload", "failing", name_list(report.failing), "failed")
     yield KeyFigure(len(report.fixed), "workload", "fixed", name_list(report.fixed), "passed")
     if report.conformity:
@@ -294,23 +294,29 @@ def open_remedy_rows(causes: Iterable[Cause]) -> Iterator[tuple[str, ...]]:
     The columns are the owner, remedy, cause, workloads, date, run and cause number.
     """
     for cause in sorted(causes, key=lambda cause: (cause.owner.casefold(), cause.at)):
-        about = join_first(cause.workloads, 3), format_time(cause.at, TimeForm.DATE), cause.run, str(cause.number)
+        about = name_list(cause.workloads), format_time(cause.at, TimeForm.DATE), cause.run, str(cause.number)
         yield cause.owner, cause.remedy, cause.why, *about
 
 
-def failure_rows(workloads: Iterable[Workload]) -> Iterator[tuple[str, ...]]:
+def names_of(workloads: Iterable[Workload]) -> dict[str, str]:
+    """Return the name to show for each of a period's workloads."""
+    return workload_names(workload.name for workload in workloads)
+
+
+def failure_rows(workloads: Sequence[Workload]) -> Iterator[tuple[str, ...]]:
     """Yield a table row for each failure: its workload, the test, what happened, the remedies and the retest."""
+    names = names_of(workloads)
     for workload in workloads:
         for problem in workload.problems:
             test = f"{format_time(problem.at, TimeForm.DATE)} {problem.fault}, run {problem.run}"
-            yield workload.name, test, problem.reason, remedies(problem), problem.retest
+            yield names[workload.name], test, problem.reason, remedies(problem), problem.retest
 
 
 def came_back_rows(recurrences: Iterable[Recurrence]) -> Iterator[tuple[str, ...]]:
     """Yield a table row for each occurrence of a recurring problem: the problem, date, run and remedies."""
     for each in recurrences:
         for run in each.runs:
-            yield f"{each.same}: {each.what}", format_time(run.at, TimeForm.DATE), run.run, remedies(run)
+            yield f"{each.same}: {short_names(each.what)}", format_time(run.at, TimeForm.DATE), run.run, remedies(run)
 
 
 def remedy_text(cause: Cause) -> str:

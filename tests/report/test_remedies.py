@@ -65,7 +65,7 @@ def test_a_remedy_is_listed_however_old_until_it_is_closed(recorder: Recorder) -
     close(recorder, "old", 1)
     report = last_week(recorder)
     assert report.summary == "No fault was injected. Open remedies: 1."
-    assert f"| ann | add a node | no alert | {WEB} | 2026-03-04 | old | 2 |" in write(report, Format.MARKDOWN)
+    assert "| ann | add a node | no alert | shop/web | 2026-03-04 | old | 2 |" in write(report, Format.MARKDOWN)
     close(recorder, "old", 2)
     assert "emedies" not in write(last_week(recorder), Format.MARKDOWN)
 

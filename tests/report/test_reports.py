@@ -375,6 +375,21 @@ def test_a_period_shows_for_each_failure_the_remedy_and_the_retest(ledger: SqlLe
     assert report.evidence.verified.endswith("have not been altered")
 
 
+def test_a_period_follows_a_failure_past_a_failed_retest(ledger: SqlLedger) -> None:
+    recorder = Recorder(ledger)
+    recorder.fault("first", outcome="bad")
+    recorder.fault("again", outcome="bad")
+    recorder.fault("unclear", outcome="inconclusive")
+    still_open = read_period(ledger, NOON, recorder.clock.now(), "shop")
+    recorder.fault("retest", outcome="clean")
+    closed = read_period(ledger, NOON, recorder.clock.now(), "shop")
+
+    assert still_open.failing == ("shop/Deployment/web",)
+    assert still_open.fixed == ()
+    assert closed.fixed == ("shop/Deployment/web",)
+    assert ["passed" in problem.retest for problem in closed.workloads[0].problems] == [True, True]
+
+
 def test_a_period_names_the_workloads_that_were_refused_every_time(ledger: SqlLedger) -> None:
     recorder = Recorder(ledger)
     recorder.fault("run", outcome="clean")
@@ -404,7 +419,7 @@ def test_a_period_says_which_failures_wait_for_somebody(ledger: SqlLedger) -> No
     assert report.summary == (
         "2 of 2 tests failed: shop/Deployment/web; 1 without a recorded cause; 1 not retested yet. Open remedies: 1."
     )
-    assert "| shop/Deployment/web | pod-failure: failed. " in write(report, Format.MARKDOWN)
+    assert "| shop/web | pod-failure: failed. " in write(report, Format.MARKDOWN)
     first, _ = report.workloads[0].problems
     assert first.retest.startswith("2026-03-04: failed. ")
     assert "3 of 4 are ready" in first.retest

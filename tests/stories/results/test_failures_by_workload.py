@@ -16,7 +16,8 @@ from simian_army.monitoring.open_faults import OpenFaultCounts
 from simian_army.results.failures import WorkloadFailure, read_failures
 from tests.console.visitor import visiting
 from tests.stories.failures import drain_that_fails_two, repair, run_that_fails_two, simian
-from tests.stories.shop import Json, Shop, events, finish
+from tests.stories.shop import Json, Shop, events, finish, result, run_monkey
+from tools.cluster.waiting import BUSY
 from tools.command import run_in_terminal, run_simian
 
 pytestmark = pytest.mark.slow
@@ -145,6 +146,8 @@ def test_printed_retest_closes_only_its_own_failure(shop: Shop, run: str) -> Non
     report = period(shop)
     assert report["fixed"] == [ONE]
     assert report["failing"] == [TWO]
+    totals = report["coverage"]
+    assert f"**{totals['tested']} of {totals['opted_in']} workloads" in simian(shop, "report", "--since", "1d").stdout
     assert f"--retest {run} --target shop/two" in report["advice"][-1]["command"]
 
 
@@ -211,3 +214,16 @@ def test_end_that_nobody_watched_has_no_duration(shop: Shop, run: str, closer: s
     report = simian(shop, "report", run).stdout
     assert "was healthy when checked at" in report
     assert "recovered at" not in report
+
+
+def test_eviction_that_a_new_leader_finds_recovered_in_time_passes_without_a_duration(shop: Shop) -> None:
+    with shop.app() as app:
+        run = run_monkey(app, "pods").run.id
+    assert shop.server.settle(BUSY)
+
+    with shop.app() as app:
+        app.recovery.recover()
+        outcome = result(app, run)
+
+    assert outcome["outcome"] == "clean"
+    assert outcome["recovered"] is None
