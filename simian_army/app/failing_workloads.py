@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import partial
 
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import Context
 from simian_army.app.halt_sources import CLUSTER_TIMEOUT
 from simian_army.app.platforms import connect
-from simian_army.core.errors import SimianError
+from simian_army.core.errors import Forbidden, SimianError, WrongPlace
 from simian_army.core.events import Phase
 from simian_army.core.model import Selector, Target
+from simian_army.core.patterns import Scopes
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.printed_commands import simian
 from simian_army.core.protocols import Platform
@@ -99,12 +100,21 @@ def _read_current(
         if cluster is None:
             return _Current(workloads, {})
 
+        _check_identity(cluster, context.loaded.settings.platforms.cluster_uid)
+        namespaces = Scopes((cluster.settings.namespaces,))
         for wanted in map(group_as_target, names):
-            if wanted.kind in (*WORKLOAD_KINDS, "rollout"):
+            if wanted.kind in (*WORKLOAD_KINDS, "rollout") and wanted.scope in namespaces:
                 selector = Selector(wanted.kind, (wanted.scope,), fields=(("metadata.name", wanted.name),), facts=FACTS)
                 workloads[wanted.group] = next(iter(cluster.find(selector)), None)
         existing = filter(None, workloads.values())
         return _Current(workloads, reassess(cluster, existing, tests, context.clock.now().date()))
+
+
+def _check_identity(cluster: Platform, expected: str) -> None:
+    """Raise ``WrongPlace`` in another cluster, where every workload would seem to have been deleted."""
+    with suppress(Forbidden):
+        if expected and (found := cluster.identities()[0].id) != expected:
+            raise WrongPlace(f"the kubeconfig context points to cluster {found}, but `cluster_uid` is {expected}")
 
 
 def _recorded_owners(context: Context, failures: Sequence[WorkloadFailure]) -> Mapping[str, Sequence[str]]:

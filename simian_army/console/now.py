@@ -28,11 +28,12 @@ from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.payloads.faults import EndData
 from simian_army.core.text import counted, join_first, one_line
 from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
 from simian_army.features.gameday.control import state_text
 from simian_army.recovery.watchdog.state import BY_RECORD, KnownFault
+from simian_army.report.model import PeriodReport
 from simian_army.report.periods import read_period
-from simian_army.report.words import KeyFigure, key_figures
+from simian_army.report.words import key_figures
 from simian_army.results.explanation import Advice
 from simian_army.results.fleet_summary import Condition, FleetSummary, Hold
 from simian_army.results.game_day_progress import FOR_PERSON
@@ -51,6 +52,9 @@ PATIENCE = 1.0
 
 PERIOD = timedelta(days=7)
 """The period whose report supplies the tiles. A longer one would make a busy ledger slow to read."""
+
+REPORT_AGE = 600.0
+"""How long that report is cached, in seconds, unless there is a new result."""
 
 FAILURE_PHASES = (Phase.JUDGED, Phase.TESTED, Phase.ANALYSED, Phase.FOUND)
 """The events that open, unblock or close a failure. Write-offs and analyses of one workload are FOUND events."""
@@ -105,9 +109,9 @@ class _Sources(Value):
     """The page's slow sources, which are read in the background."""
 
     coverage: CoverageSource
-    blackout: CachedRead[CurrentBlackout | None]
+    blackout: CachedRead[list[CurrentBlackout]]
     failing: CachedRead[FailingWorkloads]
-    figures: CachedRead[list[KeyFigure]]
+    report: CachedRead[PeriodReport]
 
 
 def now_view(console: Console, coverage: CoverageSource) -> View:
@@ -117,12 +121,12 @@ def now_view(console: Console, coverage: CoverageSource) -> View:
     platforms = console.agents_fleet.platforms if console.agents_fleet else None
     sources = _Sources(
         coverage,
-        CachedRead(lambda: read_blackout(context, guard().windows), context.clock),
+        CachedRead(lambda: list(filter(None, [read_blackout(context, guard().windows)])), context.clock),
         CachedRead(partial(read_failing, context, platforms), context.clock),
-        CachedRead(partial(_read_figures, context, coverage), context.clock),
+        CachedRead(partial(_read_report, context, coverage), context.clock),
     )
     console.closing.callback(sources.failing.close)
-    console.closing.callback(sources.figures.close)
+    console.closing.callback(sources.report.close)
     values = partial(_read, console, sources, cached_reader(console, size=2))
     return View("/", "Now", "now.html", values, is_live=True, actions=ACTIONS)
 
@@ -141,9 +145,10 @@ def _read(console: Console, sources: _Sources, read: RunReader, query: Mapping[s
 
     failing, error = sources.failing.get(PATIENCE)
     failing = failing or FailingWorkloads(error=f"cannot read the failures: {error or 'no response yet'}")
-    summary = read_summary(context, around, faults, failing, sources.blackout.get(PATIENCE)[0])
+    summary = read_summary(context, around, faults, failing, _blackout(sources.blackout))
     if coverage := sources.coverage.get()[0]:
-        sources.figures.refresh(10 * MAX_AGE, (failures_version, coverage.totals))
+        sources.report.refresh(REPORT_AGE, (failures_version, coverage.totals))
+    report, _ = sources.report.get(PATIENCE)
 
     stuck = [run.id for run in runs if run.is_stuck]
     explained = {*stuck, *(row.failure.run for row in summary.failures)}
@@ -152,7 +157,7 @@ def _read(console: Console, sources: _Sources, read: RunReader, query: Mapping[s
         **table_values(sources.coverage, query),
         "line": _line(context, summary, runs, list(_harm_left(context))),
         "summary": summary,
-        "figures": sources.figures.get(PATIENCE)[0],
+        "figures": report and list(key_figures(replace(report, failing=tuple(summary.failing)))),
         "period": PERIOD,
         "around": around,
         "runs": runs,
@@ -169,11 +174,17 @@ def _read(console: Console, sources: _Sources, read: RunReader, query: Mapping[s
     }
 
 
-def _read_figures(context: Context, source: CoverageSource) -> list[KeyFigure]:
+def _blackout(source: CachedRead[list[CurrentBlackout]]) -> CurrentBlackout | None:
+    """Return the current blackout. A calendar that has not been read yet must not pass for one without events."""
+    found, error = source.get(PATIENCE)
+    return CurrentBlackout(error=error or "no response yet") if found is None else next(iter(found), None)
+
+
+def _read_report(context: Context, source: CoverageSource) -> PeriodReport:
     now = context.clock.now()
     settings = context.loaded.settings
     about = settings.fleet, settings.platforms.cluster_uid
-    return list(key_figures(read_period(context.ledger, now - PERIOD, now, *about, coverage=source.get()[0])))
+    return read_period(context.ledger, now - PERIOD, now, *about, coverage=source.get()[0])
 
 
 def _line(context: Context, summary: FleetSummary, runs: Sequence[OpenRun], harm: Sequence[str]) -> Answer:

@@ -7,6 +7,7 @@ from datetime import date, timedelta
 
 import pytest
 
+from simian_army.console import now
 from tests.console.visitor import visiting
 from tests.stories.shop import Shop, monkey
 from tools.command import run_simian
@@ -48,3 +49,12 @@ def test_event_in_a_calendar_postpones_the_next_run(shop: Shop) -> None:
 def test_later_blackout_is_not_mentioned(shop: Shop) -> None:
     shop.configure(PODS, safety=f"blackouts: [{{dates: {day(shop, 5)}}}]")
     assert [text for text in shown(shop) if "BLACKOUT" in text or "Blackout" in text] == []
+
+
+def test_calendar_that_has_not_been_read_is_unknown(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail(*_: object) -> None:
+        raise TimeoutError
+
+    monkeypatch.setattr(now, "read_blackout", fail)
+    with visiting(shop) as visitor:
+        assert "Unknown: faults are denied while a calendar cannot be read" in visitor.get().text

@@ -1,15 +1,19 @@
 """``status``, ``check`` and the console agree on the failing workloads, and on a pause."""
 
 import json
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from simian_army.app import failing_workloads
 from simian_army.cli.common import summary_output
 from simian_army.embedded.kube.request import Request
+from simian_army.embedded.kube.store import Key
 from tests.stories.large_fleet import FAILING, LargeFleet, open_large_fleet
 from tests.stories.shop import running_agent
+from tools.cluster.waiting import BUSY
 
 pytestmark = pytest.mark.slow
 
@@ -67,6 +71,26 @@ def test_failures_are_listed_although_the_cluster_refuses_to_be_read(fleet: Larg
     assert done.stdout.startswith("test: UNKNOWN.")
     assert rows(done.stdout)["ads/api"][0] == "ads"
     assert "deleted" not in done.stdout
+
+
+def test_failures_are_listed_although_the_cluster_hangs(fleet: LargeFleet, monkeypatch: pytest.MonkeyPatch) -> None:
+    is_over = threading.Event()
+    monkeypatch.setattr(failing_workloads, "PATIENCE", 0.01)
+    monkeypatch.setattr(failing_workloads, "_read_current", lambda *_: is_over.wait(BUSY))
+    screen = fleet.terminal("status").stdout
+    is_over.set()
+    assert "UNKNOWN" in screen
+    assert rows(screen)["ads/api"][0] == "ads"
+
+
+def test_in_another_cluster_no_workload_is_called_deleted(fleet: LargeFleet) -> None:
+    store = fleet.shop.server.cluster.store
+    store.remove(Key("deployments.apps", "ads", "api"))
+    store.remove(Key("namespaces", "", "kube-system"))
+    fleet.shop.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "kube-system"}})  # with a new UID
+    screen = fleet.terminal("status").stdout
+    assert "UNKNOWN" in screen
+    assert "8 failing workloads" in screen
 
 
 def test_many_failures_become_counts_that_verbose_expands(fleet: LargeFleet, monkeypatch: pytest.MonkeyPatch) -> None:
