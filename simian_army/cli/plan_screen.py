@@ -106,16 +106,15 @@ def _print_turn(monkey: ConfiguredMonkey, reach: Reach, turn: Turn, *, is_stoppe
         each = name_list(sorted(reach.possible)) if groups <= 2 else f"{groups} workloads"
         weekly = groups * WEEK / turn.length
         rate = f"about {weekly:.0f} a week" if weekly >= 1 else "less than one a week"
-        share = f"{each}{' each' if groups > 1 else ''} about every {_rounded(turn.length)}"
+        share = f"{each}{' each' if groups > 1 else ''} about {_how_often(turn.length)}"
         _print_row("faults", f"{'once resumed, ' if is_stopped else ''}{rate}: {share}, limited by {turn.limit}")
     if reach.selection.exposure.limit is not None:
         _print_row("stage", str(reach.selection.exposure))
 
 
-def _rounded(length: timedelta) -> str:
-    units = (timedelta(days=1), timedelta(hours=1), timedelta(minutes=1))
-    unit = next((each for each in units if length >= 2 * each), timedelta(seconds=1))
-    return span(round(length / unit) * unit)
+def _how_often(turn: timedelta) -> str:
+    """Describe a turn's length. A short one becomes a rate, since nights and weekends make the intervals uneven."""
+    return f"{WEEK / turn:.0f} times a week" if 2 * turn <= WEEK else f"every {round(turn / timedelta(days=1))} days"
 
 
 def _print_denied(reach: Reach, *, is_folded: bool, verbose: bool) -> None:

@@ -15,13 +15,16 @@ from simian_army.actions.report import read_views
 from simian_army.agent.announcements import Announcement, announced_runs, group_or_id
 from simian_army.agent.config_in_force import other_configuration
 from simian_army.app.context import open_context, read_config_for_reading
+from simian_army.app.coverage import cluster_uid
 from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.app.platforms import command_builder, describe_unsearched
 from simian_army.app.resilience.weaknesses import find_weaknesses
 from simian_army.app.schedule_warnings import schedule_fixes
 from simian_army.app.tested_workloads import find_tested
+from simian_army.cli.common.denied import describe_denied, print_pauses, read_pauses
 from simian_army.cli.common.self_reports import SelfReports, find_by_self_report
 from simian_army.cli.why_by_hand import check_by_hand, find_by_hand, print_by_hand
+from simian_army.core.attempts import Pause
 from simian_army.core.denial_keys import explain
 from simian_army.core.errors import UsageError
 from simian_army.core.events import BY_INJECT, AuditEvent, Phase
@@ -39,9 +42,13 @@ from simian_army.core.waivers import needed_waivers, waive_options
 from simian_army.engine.decisions.advice import Change, CommandBuilder, has_opted_out, never, nowhere, owned
 from simian_army.engine.decisions.guards import denials
 from simian_army.engine.screen import OPT_IN
+from simian_army.forecast.reach import main_denial
 from simian_army.forecast.why import WhyReport, advice, why_report
+from simian_army.results.failures import WorkloadFailure, read_failures
 from simian_army.results.latest_results import read_fault_results
+from simian_army.results.phrases import short_names, workload_names
 from simian_army.results.view import RunView
+from simian_army.safety.recovery import RecoveryGuard
 from simian_army.terminal import output
 from simian_army.terminal.events import print_finding
 from simian_army.terminal.options import DEFAULT_CONFIG, AsJson, ConfigFile, Namespace, in_namespace
@@ -50,6 +57,12 @@ if TYPE_CHECKING:
     from simian_army.app.context import Context
     from simian_army.config.schema import Settings
     from simian_army.forecast.why import LaterAnswer, MonkeyAnswer, PlaceAnswer
+
+EXPLAINED = 4
+"""The most denied groups of a namespace whose reasons and fixes are printed. Each takes about five lines."""
+
+AFTER_FAILURE = frozenset({RecoveryGuard.name, "budget", "quorum"})
+"""The guards that deny faults on a workload because it has failed: it is blocked, cooling down and short of pods."""
 
 
 def why(
@@ -63,15 +76,15 @@ def why(
     namespace: Namespace = None,
     verbose: Annotated[
         bool,
-        typer.Option("--verbose", "--all", help="Also show every guard and monkey, conformity findings and the owner."),
+        typer.Option("--verbose", "--all", help="Also show every guard, monkey and finding, and faults by hand."),
     ] = False,
     config: ConfigFile = DEFAULT_CONFIG,
     as_json: AsJson = False,
 ) -> None:
     """Explain whether each monkey can inject a fault into a target, now and in its next runs.
 
-    Starts with the result, the guards that deny the fault and the change that would allow it. Any warnings and the
-    target's last fault follow, and with `safety.by_hand`, the faults that people may inject. Nothing is changed.
+    Starts with the result, the guards that deny the fault and the change that would allow it. The target's open
+    failures and its last fault follow. Nothing is changed.
     """
     name = in_namespace(" ".join(target or ()), namespace)
     if not name:
@@ -97,6 +110,8 @@ def why(
             weaknesses,
             reported,
             ignored,
+            read_pauses(fleet.context),
+            _find_failures(fleet, found),
             verbose=verbose,
             as_json=as_json,
         )
@@ -126,7 +141,7 @@ def why(
         if verbose and not as_json:
             _print_owner(found, receivers, commands if any(n.owners for n in loaded.settings.notices) else None)
     if not as_json:
-        if limits:
+        if limits and (verbose or _is_only_by_hand([*answers, *by_hand])):
             print_by_hand(limits.limits, by_hand, name, verbose=verbose)
         is_opted_out = isinstance(found, Target) and has_opted_out(found)
         printer.print_footer([*answers, *by_hand], "" if is_opted_out else opt_out)
@@ -172,6 +187,15 @@ def _find_ignored_annotations(fleet: Fleet, asked: Target | NamedScope) -> Seque
     return fleet.engine_context.find_annotation_problems([asked.group]).get(asked.group, ())
 
 
+def _find_failures(fleet: Fleet, asked: Target | NamedScope) -> list[WorkloadFailure]:
+    if isinstance(asked, NamedScope):
+        return []
+    context = fleet.context
+    embedded = context.event_factory.embedded
+    failures = read_failures(context.ledger, context.clock.now(), cluster_uid(fleet), embedded=embedded)
+    return [failure for failure in failures if failure.workload == group_label(asked)]
+
+
 def _is_part_of(workload: Target, asked: Target | NamedScope) -> bool:
     return workload.scope == asked.scope if isinstance(asked, NamedScope) else workload.group == asked.group
 
@@ -207,11 +231,10 @@ def _print_last_fault(last: AuditEvent | None, run: RunView | None) -> None:
     if last and run:
         intent = IntentData.of(last)
         when = format_time(last.at, TimeForm.WEEKDAY_SECOND)
-        by = run.started_by if last.entry == BY_INJECT else f"monkey {last.entry}"
-        output.say(
-            f"Last fault: {intent.fault} on {intent.target.name}, {when}, injected by {by}. Run {last.run}: {run.label}"
-        )
-        output.remedy(simian("audit --run {}", last.run), "To see what happened", 2)
+        by = f"monkey {last.entry}" if run.record.fired.is_scheduled else run.started_by
+        reason = f" ({run.reason})" if run.reason else ""
+        output.say(f"Last fault: {intent.fault} on {intent.target.name}, {when}, injected by {by}{reason}.")
+        output.say(f"  Run {last.run}: {run.label}. To see what happened: {simian('report {}', last.run)}")
 
 
 def _print_announced(announced: Sequence[Announcement], target: Target, zone: tzinfo) -> None:
@@ -265,6 +288,8 @@ class _Printer(Value):
     weaknesses: Sequence[Finding]
     reported: SelfReports
     ignored_annotations: Sequence[str]
+    pauses: Sequence[Pause]
+    failures: Sequence[WorkloadFailure]
     verbose: bool
     as_json: bool
 
@@ -312,7 +337,7 @@ class _Printer(Value):
             if each.remedy:
                 output.command(each.remedy, 13)
         for group in self.failed:
-            output.say(f"{group} counts as failed until a test resolves these. They block no fault or release.", "red")
+            output.say(f"{group} is failing until a test resolves these. They block no fault or release.", "red")
         self.reported.print()
 
     def print_answers(
@@ -328,8 +353,9 @@ class _Printer(Value):
             return
 
         faults = [answer for answer in answers if answer.fault and answer.entry != BY_INJECT]
-        is_only_by_hand = {answer.entry for answer in answers if answer.allowed} == {BY_INJECT}
-        output.say(f"{name} can be targeted now only by hand." if is_only_by_hand else _headline(name, faults), "bold")
+        headline = f"{name} can be targeted now only by hand." if _is_only_by_hand(answers) else _headline(name, faults)
+        output.say(headline, "bold")
+        self._print_failures()
         for problem in self.ignored_annotations:
             output.say(f"  warning  {problem}", "yellow", hang=11)
         self._print_faults(faults)
@@ -340,13 +366,37 @@ class _Printer(Value):
                 _print_findings(answer)
 
     def print_footer(self, answers: Sequence[MonkeyAnswer], opt_out: str) -> None:
-        """Print how to opt out if a fault is possible, and how many findings only ``--verbose`` shows."""
-        is_exposed = any(answer.allowed or advice(answer, self.commands).at for answer in answers)
-        if opt_out and (is_exposed or self.verbose):
+        """Print how to opt out, or else what ``--verbose`` would add."""
+        if self.verbose and opt_out:
             output.remedy(opt_out, "To opt out of all faults", 0)
-        findings = sum(len(answer.findings) for answer in answers)
-        if findings and not self.verbose:
-            output.say(f"Add --verbose to see {output.count(findings, 'conformity finding')}.")
+        elif not self.verbose:
+            findings = sum(len(answer.findings) for answer in answers)
+            more = f" and {output.count(findings, 'conformity finding')}" if findings else ""
+            output.say(f"Add --verbose to see every guard{more}.")
+
+    def _print_failures(self) -> None:
+        """Print the target's failures, each with the command that comes next. A single one is explained in full."""
+        for failure in self.failures:
+            state = "Failing" if failure.is_open else "Blocked"
+            since = format_time(failure.at, TimeForm.DATE_MINUTE)
+            cause = f" ({failure.cause})" if failure.cause else ""
+            output.say(f"{state} since {since}, because run {failure.run} failed{cause}.", "red")
+            if len(self.failures) == 1:
+                output.say(f"  {failure.explanation.with_cause}", hang=2)
+            if failure.is_analysed:
+                output.remedy(failure.retest_command, "To close the failure, retest it", 2)
+            else:
+                output.remedy(failure.analyse_command, "To allow faults again, repair it and record the cause", 2)
+        if self.failures:  # the budget's denial, which would mention a pause, may be left out
+            print_pauses(self.pauses)
+
+    def _denials_to_show(self, answer: MonkeyAnswer) -> Sequence[Decision]:
+        """Return a fault's denials, without those that mostly follow from a failure that has been printed."""
+        denied = denials(answer.decisions)
+        is_blocked = bool(self.failures) and any(decision.guard == RecoveryGuard.name for decision in denied)
+        if self.verbose or not is_blocked:
+            return denied
+        return [decision for decision in denied if decision.guard not in AFTER_FAILURE]
 
     def _print_faults(self, answers: Sequence[MonkeyAnswer]) -> None:
         """Print the reasons for each fault's result, allowed faults first. Identical reasons are printed once."""
@@ -357,6 +407,7 @@ class _Printer(Value):
                 self._print_reasons(answer)
             by_reasons[tuple(reasons.lines)].append(answer)
 
+        by_reasons.pop((), None)
         for lines, alike in by_reasons.items():
             for answer in alike:
                 output.say(f"monkey {answer.entry}: {answer.fault} on {answer.target}")
@@ -365,8 +416,11 @@ class _Printer(Value):
 
     def _print_reasons(self, answer: MonkeyAnswer) -> None:
         """Print the guards that deny a fault and how to allow it, or else the opt-in that allows it."""
-        for decision in denials(answer.decisions):
+        shown = self._denials_to_show(answer)
+        for decision in shown:
             _print_decision(decision)
+        if len(shown) < len(denials(answer.decisions)):
+            return
         _print_changes(advice(answer, self.commands).changes, 2)
         _warn_about_jobs(answer, 2)
         for decision in answer.decisions:
@@ -379,6 +433,8 @@ class _Printer(Value):
 
     def _print_next_runs(self, answer: MonkeyAnswer) -> None:
         """Print whether the monkey's next runs could inject the fault. Unchanged denials need ``--verbose``."""
+        if self._is_paused(answer.entry):
+            return
         if answer.entry in self.after_rollouts:
             output.say("  next run: after the target's workload is rolled out again")
         elif not answer.later:
@@ -391,6 +447,9 @@ class _Printer(Value):
             if self.verbose or not denying or denying != denying_now:
                 label = "next" if runs[0] is answer.later[0] else "later"
                 self._print_runs(runs if self.verbose else runs[:1], label, denying, approval=answer.approval)
+
+    def _is_paused(self, monkey: str) -> bool:
+        return any(pause.monkey in ("", monkey) for pause in self.pauses)
 
     def _print_runs(self, runs: Sequence[LaterAnswer], label: str, denying: Sequence[str], *, approval: bool) -> None:
         """Print whether the fault would be allowed in a group of upcoming runs that share the same forecast.
@@ -407,6 +466,7 @@ class _Printer(Value):
         """Print how many groups (workloads) in a namespace can receive a fault, and then each monkey's results."""
         if not self.as_json:
             output.say(_place_headline(scope, parts), "bold")
+            print_pauses(self.pauses)
         for part in parts:
             only_reports = bool(part.answers) and not any(answer.fault for answer in part.answers)
             if self.as_json or self.verbose or not only_reports:
@@ -425,20 +485,31 @@ class _Printer(Value):
             return
         groups = output.count(part.groups, "group")
         output.say(f"{part.entry}: {output.count(part.found, 'target')} in {scope}, in {groups}", "bold")
-        for (guard, reason), count in part.spared.most_common():
-            output.say(f"  {count} not eligible, {guard}: {reason}")
-        for answer, result in _group_results(part):
-            name = (answer.target.group or str(answer.target)) if answer.target else ""
-            output.say(f"  {name}  {result}")
-            self._print_what_helps(answer)
+        if self.verbose or self._is_short(part):
+            self._print_groups(part)
+        else:
+            _print_groups_briefly(part)
         shown = len({(answer.target.group or answer.target.id) for answer in part.answers if answer.target})
         if part.groups > shown:
             more = output.count(part.groups - shown, "more group")
             output.say(f"  and {more}; for details, run `{simian('why GROUP')}`")
         if any(answer.findings for answer in part.answers):
             output.remedy(simian("why TARGET -n {} --verbose", scope), "to see a target's findings", 2)
-        if runs := next((answer.later for answer in part.answers if answer.later), ()):
+        runs = next((answer.later for answer in part.answers if answer.later), ())
+        if runs and not self._is_paused(part.entry):
             output.say(f"  next runs: {', '.join(output.local(run.at, self.zone) for run in runs)}")
+
+    @staticmethod
+    def _is_short(part: PlaceAnswer) -> bool:
+        return part.groups <= output.MAX_ROWS and sum(not answer.allowed for answer in part.answers) <= EXPLAINED
+
+    def _print_groups(self, part: PlaceAnswer) -> None:
+        for (guard, reason), count in part.spared.most_common():
+            output.say(f"  {count} not eligible, {guard}: {reason}")
+        for answer, result in _group_results(part):
+            name = short_names(group_label(answer.target)) if answer.target else ""
+            output.say(f"  {name}  {result}")
+            self._print_what_helps(answer)
 
     def _print_what_helps(self, answer: MonkeyAnswer) -> None:
         found = advice(answer, self.commands)
@@ -446,6 +517,22 @@ class _Printer(Value):
         _warn_about_jobs(answer, 4)
         if found.at and not (answer.allowed and found.at == answer.later[0].at):
             output.say(f"    the run at {output.local(found.at, self.zone)} can inject a fault")
+
+
+def _print_groups_briefly(part: PlaceAnswer) -> None:
+    allowed = {group_label(answer.target) for answer in part.answers if answer.target and answer.allowed}
+    denied = dict[str, Decision]()
+    for answer in part.answers:
+        if answer.target and group_label(answer.target) not in allowed:
+            denied[group_label(answer.target)] = main_denial(denials(answer.decisions))
+    if allowed:
+        output.say(f"  allowed  {', '.join(sorted(workload_names(allowed).values()))}", "green", hang=11)
+    for line in describe_denied(denied, with_reasons=part.groups <= output.MAX_ROWS):
+        output.say(f"  DENIED   {line}", "red", hang=11)
+
+
+def _is_only_by_hand(answers: Sequence[MonkeyAnswer]) -> bool:
+    return {answer.entry for answer in answers if answer.allowed} == {BY_INJECT}
 
 
 def _headline(name: str, faults: Sequence[MonkeyAnswer]) -> str:
@@ -519,7 +606,7 @@ def _warn_about_jobs(answer: MonkeyAnswer, indent: int) -> None:
 
 def _print_decision(decision: Decision, indent: str = "") -> None:
     word, style = ("allowed", "green") if decision.allowed else ("DENIED ", "red")
-    output.say(f"  {indent}{word}  {decision.guard}: {explain(decision)}", style, hang=len(indent) + 11)
+    output.say(f"  {indent}{word}  {decision.guard}: {short_names(explain(decision))}", style, hang=len(indent) + 11)
 
 
 BY_APPROVAL = ", subject to approval"

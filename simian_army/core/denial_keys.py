@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from simian_army.core.model import Decision
 
 
@@ -15,9 +17,16 @@ def key_of(decision: Decision) -> str:
 
 def explain(decision: Decision) -> str:
     """Return a decision's reason. For a denial, append the configuration key that caused it."""
-    return with_key(decision.reason, key_of(decision))
+    keys = key_of(decision)
+    return with_key(decision.reason, keys) if keys else decision.reason
 
 
-def with_key(reason: str, key: str) -> str:
-    """Append a configuration key to a denial's reason, unless the reason already mentions that key."""
-    return reason if key in reason else f"{reason} (see {key})"
+def with_key(reason: str, keys: str) -> str:
+    """Add a denial's configuration keys to its reason, each once. A key replaces a limit's name in parentheses."""
+    missing = []
+    for key in keys.split(", "):
+        monkey = r"[^\s():]+: " if key.startswith("monkeys[]") else ""
+        reason = re.sub(rf"\({monkey}{re.escape(key.rpartition('.')[2])}\)", f"(see {key})", reason)
+        if key not in reason:
+            missing.append(key)
+    return f"{reason} (see {', '.join(missing)})" if missing else reason

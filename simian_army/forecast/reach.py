@@ -85,11 +85,16 @@ def find_reach(
                 reach.obstacles.setdefault((each.guard, each.scope), each.reason)
 
         lasting = [each for each in denied if _lasts(each, simulation.context.guards)]
-        if lasting:  # a failure comes first, since it may cause the other denials
-            reach.denied[group] = min(lasting, key=lambda each: each.guard != RecoveryGuard.name)
+        if lasting:
+            reach.denied[group] = main_denial(lasting)
         else:
             reach.possible.add(group)
     return reach
+
+
+def main_denial(denied: Sequence[Decision]) -> Decision:
+    """Return the denial to name if there is room for only one: a halt, or else a failure, which may cause the rest."""
+    return min(denied, key=lambda each: (each.guard != HaltGuard.name, each.guard != RecoveryGuard.name, each.final))
 
 
 class _UnusedBudget(Value):

@@ -82,7 +82,7 @@ def test_the_first_run_changes_nothing(shop: Shop) -> None:
     end = quiet.index("  budget:")
     shop.config.write_text(quiet[:start] + quiet[end:])
     assert "dry run" in typed("simian why shop/web", shop.folder, **env)
-    assert "shop/web about every" in typed("simian plan --days 7", shop.folder, **env)
+    assert "shop/web about " in typed("simian plan --days 7", shop.folder, **env)
     assert "pod shop/web-" in typed(PREVIEW, shop.folder, **env)
     assert shop.writes() == []
 
@@ -104,7 +104,7 @@ def test_the_configuration_plans_evictions_and_checks_conformity(shop: Shop) -> 
     env = {"KUBECONFIG": str(guides.name_contexts(shop.folder, {CONTEXT: shop}))}
     typed("simian init --context my-context", shop.folder, **env)
     typed("simian check", shop.folder, **env)
-    assert "shop/web about every" in typed("simian plan --days 7", shop.folder, **env)
+    assert "shop/web about " in typed("simian plan --days 7", shop.folder, **env)
     assert "blocked-drain" in typed("simian conform", shop.folder, **env)
 
 

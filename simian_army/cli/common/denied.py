@@ -17,6 +17,7 @@ from simian_army.safety.recovery import RecoveryGuard
 from simian_army.terminal import output
 
 LABELS = {OPT_IN: "not opted in", RecoveryGuard.name: "blocked by a failure"}
+NEVER_FOLDED = ("halt", "stuck", "platform")
 
 
 def read_pauses(context: Context) -> list[Pause]:
@@ -43,7 +44,8 @@ def describe_denied(denied: Mapping[str, Decision], *, with_reasons: bool) -> li
     names = workload_names(denied)
     lines = defaultdict[str, list[str]](list)
     for workload, denial in sorted(denied.items()):
-        is_brief = not with_reasons or denial.guard == RecoveryGuard.name  # `status` explains failures
+        is_explained = with_reasons or denial.guard in NEVER_FOLDED
+        is_brief = not is_explained or denial.guard == RecoveryGuard.name  # `status` explains failures
         text = denial_label(denial) if is_brief else f"by {denial.guard}: {short_names(explain(denial))}"
         lines[text].append(names[workload])
     return [f"{', '.join(workloads)} {text}" for text, workloads in lines.items()]

@@ -132,7 +132,7 @@ def test_shortened_plan_extrapolates_nothing(
     assert report["groups"] == [{"group": "shop/Deployment/web", "planned": 1, "expected_per_week": 1}]
     assert report["monkeys"][0]["round"] is None
     assert "per week" not in printed(capsys, shop, days=30, verbose=True).lower()
-    assert "shop/web about every" in printed(capsys, shop, days=30), "the summary needs no simulation"
+    assert "shop/web about " in printed(capsys, shop, days=30), "the summary needs no simulation"
 
 
 @pytest.mark.parametrize(

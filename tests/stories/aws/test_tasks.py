@@ -65,7 +65,7 @@ def test_a_service_opts_in_loses_a_task_and_opts_out(ecs: Containers) -> None:
     (stopped,) = ecs.tasks(desired="STOPPED")
     assert stopped["stoppedReason"] == f"Simian Army: task-stop by fleet shop, run {done.stdout.split()[1]}"
     assert stopped["taskArn"][-32:] in simian("audit", "--target", "shop/web").stdout
-    assert "(cooldown)" in simian("why", "shop/web").stdout, "the new task is in the same group"
+    assert "cooldown" in simian("why", "shop/web").stdout, "the new task is in the same group"
 
     run_aws(ecs.world, opt_out)
     assert "simian-army/opt-out=true on Service" in simian("why", "shop/web").stdout

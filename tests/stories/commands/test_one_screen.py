@@ -16,6 +16,9 @@ SCREENS = [
     ("coverage", False, "8 failing"),
     ("plan", False, "8 blocked by a failure"),
     ("plan", True, "paused"),
+    ("why payments/api", True, "no room"),
+    ("why media/api", True, "paused"),
+    ("why payments", False, "blocked by a failure"),
     ("conform", False, "last-fault"),
     ("conform --owner payments", False, "2 errors"),
 ]

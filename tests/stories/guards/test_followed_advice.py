@@ -77,7 +77,7 @@ def test_all_denials_are_listed_and_advice_that_they_share_is_printed_once(
     create_api(shop, 1)
     for act, lead in (
         (
-            lambda: why(["shop"], config=shop.config),
+            lambda: why(["shop"], config=shop.config, verbose=True),
             "To allow it (budget, quorum): shop/Deployment/api has only one pod",
         ),
         (

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shlex
 import subprocess
 from datetime import timedelta
@@ -19,6 +20,7 @@ from simian_army.engine.decisions.advice import CommandBuilder, changes, never
 from simian_army.faults.kubernetes.scale_down import ScaleDown
 from simian_army.terminal.output import remedy
 from tests.real.cluster.policy import needs
+from tests.stories.large_fleet import HEALTHY, open_large_fleet
 from tests.stories.shop import (
     ALWAYS_BLACKOUT,
     CORDON_NODES,
@@ -34,6 +36,7 @@ from tests.stories.shop import (
     run_monkey,
 )
 from tools.cluster import build
+from tools.command import run_simian
 
 
 class WhyCommand:
@@ -101,7 +104,7 @@ def test_answer_comes_first_and_detail_needs_verbose(shop: Shop, simian_why: Why
 
     allowed = simian_why.text("shop/web")
     assert allowed.startswith("shop/web can be targeted now.")
-    assert f"{OPT_OUT}=true" in allowed, "this command changes the answer"
+    assert f"{OPT_OUT}=true" not in allowed
 
 
 @pytest.mark.parametrize("key", [OPT_IN, f"{OPT_IN}.pod-evict"])
@@ -194,7 +197,7 @@ def test_a_namespace_is_answered_for_group_by_group(shop: Shop, simian_why: WhyC
     assert {row["guard"]: row["groups"] for row in answer["refused"]} == {"opt-in": 3, "quorum": 1}
     text = simian_why.text("namespace shop")
     assert text.startswith("1 of 5 ")
-    assert f"label namespace shop {OPT_OUT}=true" in text
+    assert f"label namespace shop {OPT_OUT}=true" in run_simian("why", "shop", "--verbose", cwd=shop.folder).stdout
 
 
 @pytest.mark.slow
@@ -330,3 +333,43 @@ def test_a_workload_whose_pods_are_unknown_gets_an_answer_for_now_and_later(
     assert denied_by(answer) == ["platform"]
     assert [run["allowed"] for run in answer["later"]] == [False] * 3
     assert "its pods are unknown" in simian_why.text("deployment shop/web")
+
+
+@pytest.mark.slow
+def test_failing_workload_gets_its_own_cause_and_command(tmp_path: Path) -> None:
+    with open_large_fleet(tmp_path, 20) as fleet:
+        brief = fleet.terminal("why", "payments/api").stdout
+        verbose = fleet.terminal("why", "payments/api", "--verbose").stdout
+
+    assert f"simian analyse {fleet.runs['payments/api']} --cause 'no room'" in brief
+    assert "quorum" not in brief
+    assert "DENIED   quorum" in verbose
+
+
+@pytest.mark.slow
+def test_paused_fleet_promises_no_run(tmp_path: Path) -> None:
+    commands = [("why", HEALTHY), ("why", "media"), ("plan",)]
+    promise = re.compile(r"next runs?:|09:00-14:50 UTC; next")
+    with open_large_fleet(tmp_path, 20) as fleet:
+        running = [fleet.terminal(*words).stdout for words in commands]
+        fleet.configure(is_paused=True)
+        paused = [fleet.terminal(*words).stdout for words in commands]
+
+    assert [bool(promise.search(screen)) for screen in running] == [True] * 3
+    assert [screen for screen in paused if promise.search(screen) or "paused" not in screen] == []
+
+
+@pytest.mark.slow
+def test_last_fault_names_the_person_and_the_reason(shop: Shop) -> None:
+    run_simian("once", "pods", "--reason", "OPS-43", cwd=shop.folder)
+    (last,) = (line for line in run_simian("why", "shop/web", cwd=shop.folder).stdout.splitlines() if "Last" in line)
+    assert "(OPS-43)" in last
+    assert "monkey pods" not in last
+
+
+@pytest.mark.slow
+def test_each_limit_is_named_once(shop: Shop) -> None:
+    shop.configure(monkey("pods", "pod-evict", budget="{cooldown: 2h}"), budget="cooldown: 1h, max_percent: 100")
+    run_simian("once", "pods", cwd=shop.folder)
+    named = re.findall(r"\([^()]*cooldown\)", run_simian("why", "shop/web", cwd=shop.folder).stdout)
+    assert named == ["(see safety.budget.cooldown)", "(see monkeys[].budget.cooldown)"]
