@@ -18,6 +18,7 @@ from simian_army.core.payloads.base import AnyData
 from simian_army.core.payloads.fleet import author_of
 from simian_army.core.payloads.results import ResilienceData
 from simian_army.core.payloads.runs import IneligibleRow, SummaryData
+from simian_army.core.printed_commands import as_called
 from simian_army.core.resilience.model import ResilienceReport
 from simian_army.core.severity import severity_of
 from simian_army.core.times import TimeForm, format_time
@@ -66,7 +67,7 @@ def configure(stream: TextIO | None = None, *, as_json: bool | None = None) -> N
 
 def log_line(level: str, run: str, status: str, text: str) -> None:
     """Log a line for a terminal, whose ``status`` word takes the place of the level."""
-    getattr(structlog.get_logger(), level)(text, run=run, status=status)
+    getattr(structlog.get_logger(), level)(as_called(text), run=run, status=status)
 
 
 def _render_for_terminal(_logger: object, _method: str, fields: Mapping[str, Any]) -> str:

@@ -19,6 +19,7 @@ from simian_army.core.waivers import needed_waivers
 from simian_army.results.advice import to_allow
 from simian_army.results.explanation import Advice, Explanation
 from simian_army.results.model import REFUSED, Result, sentence
+from simian_army.results.phrases import short_names
 from simian_army.results.record import RunRecord
 
 NAMED = 3
@@ -119,12 +120,17 @@ def ineligible_counts(rows: Iterable[IneligibleRow]) -> str:
 
 
 def brief_denial_text(run: RunRecord) -> str:
-    """Say in one line why a run injected no fault: the reason if there is only one, and otherwise counts."""
-    if len(run.summary.denied) > 1 and len(set(denials(run).values())) > 1:
-        return f"{len(run.summary.denied)} faults were denied: {denied_counts(run.summary)}"
-    if len(not_eligible(run)) > 1 and not run.fired.eligible:
+    """Say in one line why a run injected no fault. Guards are only named, because their reasons are long."""
+    denied = run.summary.denied
+    names = {short_names(fault.group or fault.name) for fault in denied}
+    if len(names) == 1:
+        guards = dict.fromkeys(decision.guard for _, decision in run.summary.denials())
+        return f"{names.pop()} by {', '.join(guards)}"
+    if denied:
+        return f"{len(denied)} targets: {denied_counts(run.summary)}"
+    if not_eligible(run) and not run.fired.eligible:
         return f"no target is eligible: {ineligible_counts(not_eligible(run))}"
-    return explain_denial(run).cause
+    return short_names(explain_denial(run).cause)
 
 
 def gaps_text(gaps: Sequence[str]) -> str:

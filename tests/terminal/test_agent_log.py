@@ -106,7 +106,7 @@ def test_result_of_a_held_fault_follows_its_revert(shop, screen):
     ("entry", "status", "text"),
     [
         (monkey("pods", "pod-evict", select="{labels: app=web}"), "dry run", "pod shop/web-"),
-        (monkey("pods", "pod-evict", select="{labels: app=checkout}"), "denied", "PDB shop/checkout"),
+        (monkey("pods", "pod-evict", select="{labels: app=checkout}"), "denied", "shop/checkout by quorum"),
         (monkey("pods", "pod-evict", select="{labels: app=search}"), "denied", "opt-in"),
         ("{name: rules, use: conformity, on: kubernetes, schedule: {every: 1h}}", "finished", "simian conform"),
         (monkey("pods", "pod-evict", approval="{expires: 1h}"), "pending", "Approve it before"),
