@@ -80,7 +80,7 @@ def status(
 
 
 class _Status(Value):
-    """What both the text and the JSON show."""
+    """The facts that both the text and the JSON show."""
 
     state: FleetState
     coming: Coming

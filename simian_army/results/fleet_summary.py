@@ -22,7 +22,7 @@ CAUSE_WIDTH = 30
 
 
 class Hold(StrEnum):
-    """What can hold a fleet back. The value is the word in its headline."""
+    """A kind of condition that holds a fleet back. The value is the word in its headline."""
 
     UNKNOWN = "unknown"
     STUCK = "stuck"
@@ -61,7 +61,7 @@ class FailureRow(Value):
 
     @property
     def step(self) -> str:
-        """What the owner has to do next, or ``deleted``."""
+        """The owner's next step, or ``deleted``."""
         if self.is_deleted:
             return "deleted"
         if self.is_unrecovered:
@@ -85,7 +85,7 @@ class FailureRow(Value):
 
 
 class FleetFacts(Value):
-    """What is known about a fleet. Whatever could not be read is missing, and has a line in ``unreadable``.
+    """The known facts about a fleet. Each source that could not be read has a line in ``unreadable``.
 
     - ``monkeys``: whether each monkey that injects faults is in dry-run mode; None if the monkeys are unknown.
     - ``active``, ``stuck``: counts of faults. A failed eviction is not active, even if its workload has not recovered.
