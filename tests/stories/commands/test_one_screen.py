@@ -13,6 +13,8 @@ COLUMNS = 100
 
 SCREENS = [
     # the command, whether the fleet is paused, and a text that shows that the command has done its job
+    ("status", False, "8 failing workloads"),
+    ("status", True, "PAUSED"),
     ("coverage", False, "8 failing"),
     ("plan", False, "8 blocked by a failure"),
     ("plan", True, "paused"),
