@@ -296,7 +296,7 @@ def _find_origins(ledger: SqlLedger, runs: set[str], *, as_json: bool) -> Iterat
 
 
 def _with_starters(ledger: SqlLedger, events: Sequence[AuditEvent], now: datetime) -> list[AuditEvent]:
-    """Credit the start of a game day's step to whoever started the game day, and not to the agent that ran it."""
+    """Credit the start of a game day's step to the game day's starter, and not to the agent that ran it."""
     starts = [[event] for event in events if event.phase is Phase.FIRED and not RunData.of(event).is_scheduled]
     views = RunViews(ledger, now).of_several(starts, is_brief=True)
     starters = {view.events[0].seq: view.started_by for view in views}

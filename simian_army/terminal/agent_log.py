@@ -1,4 +1,4 @@
-"""What `simian run` prints in a terminal: one line for each run's result, and for each change that a person may see."""
+"""Print the output of `simian run` in a terminal: one line for each run's result, and one for each change."""
 
 from __future__ import annotations
 

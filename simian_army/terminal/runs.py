@@ -212,7 +212,7 @@ def _print_failures(view: RunView, shown: Result, failures: Sequence[WorkloadFai
 def _print_failure_table(failures: Sequence[WorkloadFailure]) -> None:
     """Print one line per failure: what happened if the cause is known, and otherwise what was observed."""
     heads = ("WORKLOAD", "CAUSE", "OBSERVED")
-    rows = [(failure.name, failure.cause or "unknown") for failure in failures]
+    rows = [(failure.target or failure.name, failure.cause or "unknown") for failure in failures]
     used = sum(max(map(len, column)) + len(output.GAP) for column in zip(heads[:2], *rows, strict=True))
     room = max(output.width() - used, output.NARROW)
     texts = (shorten(_observed(failure), room, placeholder=" …", break_on_hyphens=False) for failure in failures)

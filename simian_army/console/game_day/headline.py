@@ -97,7 +97,7 @@ def _running(shown: ShownDay, step: StepProgress) -> Headline:
     text = f"{activity(shown, step)} {_then(day)}"
     if not (wait and wait.until):
         return Headline(RUNNING, word, text)
-    counts = "until the revert" if wait.what == HELD else "left at most"
+    counts = "until the revert" if wait.what == HELD else "left to recover"
     return Headline(RUNNING, word, text, _timer(wait.until - shown.now), counts)
 
 
