@@ -452,7 +452,8 @@ def _finding_text(event: AuditEvent) -> str:
 def _analysis_text(event: AuditEvent) -> str:
     data = AnalysisData.of(event)
     texts = (f"{number}. {cause.describe()}" for number, cause in enumerate(data.causes, 1))
-    return f"by {data.author}: {' '.join(texts)}"
+    subject = f"{short_names(data.workload)}, " if data.workload else ""
+    return f"{subject}by {data.author}: {' '.join(texts)}"
 
 
 def _result_text(event: AuditEvent) -> str:
