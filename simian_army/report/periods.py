@@ -52,6 +52,7 @@ from simian_army.results.model import Result, ResultKind, sentence
 from simian_army.results.model import result as result_of_kind
 from simian_army.results.outcome_explanations import explain_for_owner, kind_for_owner, qualifier_for_owner
 from simian_army.results.outcomes import workload_results
+from simian_army.results.phrases import short_names
 from simian_army.results.record import RunRecord
 from simian_army.results.resilience.closing import Unsettled, experiments_of, settle
 from simian_army.results.resilience.result import report_result
@@ -185,6 +186,9 @@ def read_period(  # noqa: PLR0913 - the last three are optional
         by_week[_monday(found.at), found.result.kind] += 1
     is_same_cluster = coverage and not is_other_cluster(coverage.cluster, cluster)
     rows = {row.id: row for row in coverage.workloads} if coverage and is_same_cluster else {}
+    is_listed_in_full = coverage and is_same_cluster and not coverage.gaps
+    deleted = {name for name, each in tested.items() if is_listed_in_full and _is_deleted(name, each.latest, rows)}
+    existing = {name: each for name, each in tested.items() if name not in deleted}
     written_off = _read_written_off(ledger)
     workloads = tuple(_workload(name, found, rows.get(name), written_off) for name, found in sorted(tested.items()))
     summary = _summary(workloads) if ledger.last_seq() else EMPTY
@@ -198,12 +202,12 @@ def read_period(  # noqa: PLR0913 - the last three are optional
         status=worst(workload.status for workload in workloads),
         summary=" ".join(filter(None, (summary, denied, unreadable, _follow_ups(open_remedies, came_back)))),
         workloads=workloads,
-        advice=(*_advice_for_failures(ledger, tested, written_off), *_advice(open_remedies, coverage)),
+        advice=(*_advice_for_failures(ledger, existing, written_off), *_advice(open_remedies, coverage)),
         evidence=_evidence(ledger, since),
         locations=tuple(distinct(each.latest.location for each in tested.values() if each.latest.location)),
         open_remedies=open_remedies,
         came_back=came_back,
-        failing=tuple(workload.name for workload in workloads if workload.status == "failed"),
+        failing=tuple(each.name for each in workloads if each.status == "failed" and each.name in existing),
         fixed=tuple(workload.name for workload in workloads if _is_fixed(workload, tested[workload.name])),
         weeks=tuple(_weeks(by_week, since, until)),
         gaps=tuple(filter(None, ("" if workloads else summary, unreadable))),
@@ -236,6 +240,11 @@ def _is_fixed(workload: Workload, tested: WorkloadTests) -> bool:
     """Return True if a retest closed one of the workload's failures, and it is no longer failing."""
     closed = (each for each in tested.problems if each.run not in (*tested.open_runs, *tested.unresolved))
     return workload.status != "failed" and any(problem.retest != NOT_YET for problem in closed)
+
+
+def _is_deleted(name: str, latest: TestedFault, listed: Container[str]) -> bool:
+    """Return True if coverage lacks a workload. It never lists other clusters, or lone targets such as nodes."""
+    return name == latest.name and short_names(name) != name and name not in listed
 
 
 def _read_written_off(ledger: SqlLedger) -> set[tuple[str, str]]:

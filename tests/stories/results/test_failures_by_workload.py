@@ -12,6 +12,7 @@ from simian_army.app.context import open_context, read_config
 from simian_army.core.events import Phase
 from simian_army.core.payloads.faults import EndData
 from simian_army.core.payloads.results import AnalysisData
+from simian_army.embedded.kube.request import Request
 from simian_army.monitoring.open_faults import OpenFaultCounts
 from simian_army.results.failures import WorkloadFailure, read_failures
 from tests.console.visitor import visiting
@@ -159,6 +160,15 @@ def test_period_report_counts_every_failure_that_one_retest_closed(shop: Shop, r
 
     assert period(shop)["fixed"] == [ONE, TWO]
     assert all("passed" in problem["retest"] for problem in problems(shop).values())
+
+
+def test_deleted_workload_is_not_counted_as_failing(shop: Shop, run: str) -> None:
+    shop.server.answer(Request("DELETE", "/apis/apps/v1/namespaces/shop/deployments/two", b"", {}))
+
+    report = period(shop)
+
+    assert report["failing"] == [ONE]
+    assert f"analyse {run} --target shop/one" in report["advice"][-1]["command"]
 
 
 def test_console_analyses_only_the_workload_on_its_page(shop: Shop, run: str) -> None:
