@@ -13,6 +13,7 @@ from simian_army.core.printed_commands import simian
 from simian_army.core.times import format_time
 from simian_army.core.waivers import waive_options
 from simian_army.results.denials import STATES, waivers_to_allow
+from simian_army.results.pending_runs import how_to_reject
 from simian_army.results.phrases import describe_measuring_gap, monkey_text, short_names
 from simian_army.results.record import RunRecord
 from simian_army.terminal.needs import print_needs, print_rerun
@@ -49,7 +50,15 @@ def print_event(event: AuditEvent, *, with_warnings: bool = True) -> None:
         return
     print_row(*event_row(event))
     if approve := PendingData.of(event).approve:
-        command(approve, WORD_WIDTH + 4)
+        print_approval_commands(event.run, approve)
+
+
+def print_approval_commands(run: str, approve: str) -> None:
+    """Print the command that approves a pending fault, and the one that rejects its run."""
+    rejection = how_to_reject(run)
+    command(approve, WORD_WIDTH + 4)
+    print_row("", f"{rejection.text}:")
+    command(rejection.command, WORD_WIDTH + 4)
 
 
 def event_row(event: AuditEvent) -> tuple[str, str]:
@@ -57,6 +66,8 @@ def event_row(event: AuditEvent) -> tuple[str, str]:
     name = target_name(event)
     if PendingData.of(event).approve:
         return str(event.phase), f"{name}. To approve it:"
+    if event.phase is Phase.APPROVED:
+        return str(event.phase), f"by {event.actor}"
     data = AnyData.of(event)
     text = data.detail or data.reason or data.why or data.error or data.fault
     word = str(event.phase)

@@ -29,6 +29,7 @@ from simian_army.terminal.events import (
     WOULD_BE,
     event_row,
     pending_text,
+    print_approval_commands,
     print_denied,
     print_event,
     print_finding,
@@ -75,7 +76,7 @@ def print_run(fired: FiredRun, kinds: FaultKinds, *, verbose: bool) -> None:
     _print_rows(word, rows, MAX_ROWS)
     for pending in fired.waiting:
         print_row("pending", pending_text(pending), "yellow")
-        output.command(pending.command, WORD_WIDTH + 4)
+        print_approval_commands(run.id, pending.command)
     print_summary(fired.summary(), run.id, verbose=verbose)
 
 
