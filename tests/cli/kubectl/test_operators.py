@@ -9,9 +9,12 @@ from urllib.parse import parse_qs
 import pytest
 
 from simian_army.console.tickets import read_ticket
-from tests.cli.kubectl.laptop import ADA, AGENT_WITH_POLICY
+from simian_army.core.events import Phase
+from tests.cli.kubectl.laptop import ADA, AGENT_WITH_POLICY, PLUGIN_MODULE
 from tests.stories.operators.fleet import DENIAL, RESTRICTED, policy, restrict
-from tests.stories.shop import KEY
+from tests.stories.shop import KEY, events, monkey, run_monkey
+from tests.stories.team import terminal
+from tools.cluster.waiting import BUSY
 from tools.command import run_simian
 
 pytestmark = [pytest.mark.slow, pytest.mark.real_date]
@@ -51,6 +54,18 @@ def test_halt_uses_the_configmap_if_whoami_fails(shop, laptop):
     assert laptop.run("halt").returncode == 0
     assert len(laptop.calls("annotate")) == 1
     assert halting_users(shop) == []
+
+
+def test_approve_asks_in_the_operators_terminal(shop, laptop):
+    restrict(shop, monkey("pods", "pod-evict", approval="{by: another-operator}"))
+    with shop.app() as app, policy(shop):
+        run = run_monkey(app, "pods").run.id
+        with terminal(laptop.folder, "--context", "prod", "approve", run, program=PLUGIN_MODULE) as screen:
+            screen.shows("[y/N]")
+            assert events(app, Phase.APPROVED) == []
+            screen.type("y\n")
+            assert screen.process.wait(BUSY) == 0
+        assert len(events(app, Phase.APPROVED)) == 1
 
 
 def console_fragment(laptop):

@@ -127,7 +127,7 @@ class Seat(Struct):
     def _report_loss(self, *, is_sure: bool) -> int:
         day = self.follower.day
         lost = "is no longer running" if is_sure else "has stopped reporting progress"
-        left = f"the watchdog will revert faults at their deadlines; to revert them now, run `{simian('revert --all')}`"
+        left = f"if `{simian('status')}` still shows its faults, run `{simian('revert --all')}`"
         found = result("inconclusive", f"the leader of {day.id} ({day.leader}) {lost}: {left}{how_to_resume(day)}")
         if self.screen.as_json:
             output.dump({"gameday": day.id, "verdict": found.as_json()})
