@@ -89,7 +89,9 @@ def _value_of(option: str, words: Sequence[str]) -> str:
 
 
 def _options_of(command: Any) -> set[str]:
-    return {option for parameter in command.params for option in parameter.opts}
+    """Return the options worth suggesting. `simian inject` takes its target as an argument, except in a retest."""
+    options = {option for parameter in command.params for option in parameter.opts}
+    return options - {"--target"} if "--retest" in options else options
 
 
 def _quote(text: str) -> str:
