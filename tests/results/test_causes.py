@@ -312,7 +312,9 @@ def test_no_logs_command_for_a_caller_that_we_restarted(code, pod):
 
 
 def test_analyse_command_keeps_a_guess_a_guess():
-    command = to_record_cause("r1", CauseCode.CUT_AT_SHUTDOWN, is_inferred=True).command
+    cause = FailureCause("shop/Deployment/web", CauseCode.CUT_AT_SHUTDOWN, "", is_inferred=True)
+
+    command = to_record_cause("r1", cause).command
 
     assert command.endswith("--cause 'probably cut at shutdown'")
 
