@@ -24,7 +24,6 @@ from simian_army.core.payloads.faults import (
     RestartData,
 )
 from simian_army.core.payloads.findings import FindingData
-from simian_army.core.payloads.fleet import author_of
 from simian_army.core.payloads.results import OutcomeData, ResilienceData, SteadyStateData
 from simian_army.core.payloads.runs import DecisionRow, FailureData, RunData, SkipData, SummaryData
 from simian_army.core.proxy_faults import PROXY_POD_FAULTS
@@ -34,6 +33,7 @@ from simian_army.core.resilience.request_plots import merge_plots
 from simian_army.core.severity import is_bad_outcome
 from simian_army.core.text import span
 from simian_army.core.values import replace
+from simian_army.results.authors import author_of
 from simian_army.results.measurements import WORST, Conclusion, conclusion_of
 from simian_army.results.requests import RequestTotals
 

@@ -20,6 +20,7 @@ from simian_army.core.reasons import Code
 from simian_army.core.text import join_first
 from simian_army.core.values import Value, replace
 from simian_army.results.advice import to_check_faults
+from simian_army.results.authors import author_of
 from simian_army.results.explanation import Advice, Explanation
 from simian_army.results.failures import closing_runs
 from simian_army.results.faults import fault_result
@@ -164,7 +165,7 @@ class RunView(Value, dict=True):
         for event in self.related.halts:
             halt = HaltData.of(event)
             if halt.scope in scopes:
-                return ": ".join(filter(None, (halt.author or event.actor, halt.reason)))
+                return ": ".join(filter(None, (author_of(event), halt.reason)))
         return ""
 
     @property

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.model import Json
 from simian_army.core.payloads.base import EventData
 from simian_army.core.payloads.fields import (
@@ -21,7 +20,6 @@ from simian_army.core.payloads.fields import (
     typed_name,
 )
 from simian_army.core.reasons import Reason
-from simian_army.core.remote_user import unknown_user
 
 
 class RequestData(EventData):
@@ -94,19 +92,6 @@ class HaltData(EventData):
     scope: str = text("scope")
     place: str = text("name")
     since: str = text("halted")
-
-
-def author_of(event: AuditEvent) -> str:
-    """Return who set or lifted a halt, or approved a run; empty if a halt was lifted outside the ledger.
-
-    For those, earlier releases stored the author of the halt, and for an annotation the bare field manager.
-    """
-    data = HaltData.of(event)
-    if not data.place:
-        return data.author or event.actor
-    if event.phase is Phase.RESUMED:
-        return ""
-    return data.author if data.source == "file" else unknown_user(data.author)
 
 
 class ConfigData(EventData):

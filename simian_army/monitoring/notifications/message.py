@@ -18,7 +18,7 @@ from simian_army.core.older_names import with_older_fields
 from simian_army.core.payloads.base import AnyData, EventData
 from simian_army.core.payloads.faults import EndData, PendingData
 from simian_army.core.payloads.findings import ChangeData, FindingData
-from simian_army.core.payloads.fleet import ComparisonData, author_of
+from simian_army.core.payloads.fleet import ComparisonData
 from simian_army.core.payloads.results import AnalysisData, CaseRow, OutcomeData
 from simian_army.core.payloads.runs import AnnouncedWorkloadRow, AnnouncementData
 from simian_army.core.printed_commands import config_option, with_plugin
@@ -28,6 +28,7 @@ from simian_army.core.spare import SPARE_ON
 from simian_army.core.text import join_first, one_line
 from simian_army.core.times import format_time
 from simian_army.core.values import replace
+from simian_army.results.authors import author_of
 from simian_army.results.explanation import Advice, Explanation
 from simian_army.results.model import qualified
 from simian_army.results.outcome_explanations import explain_outcome
