@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import signal
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from contextvars import copy_context
@@ -43,15 +43,39 @@ def in_background(work: Callable[[], T]) -> Future[T]:
     return result
 
 
-class ThreadPools:
-    """One thread pool per kind of work, so that one kind cannot block another. ``sizes`` maps pool names to sizes."""
+class Executor:
+    """Runs the engine's background work. A test can replace it, to choose the order in which that work finishes.
 
-    def __init__(self, sizes: Mapping[Any, int]) -> None:
+    Each kind of work has its own thread pool, so that one kind cannot block another.
+    """
+
+    def __init__(self) -> None:
+        self._pools: dict[str, ThreadPoolExecutor] = {}
+
+    def open(self, sizes: Mapping[Any, int]) -> None:
+        """Create the pools, given their names and sizes. Until then, ``submit`` runs work in the caller's thread."""
         self._pools = {name: ThreadPoolExecutor(size, name) for name, size in sizes.items()}
 
     def submit(self, pool: str, work: Callable[[], None]) -> None:
         """Run ``work`` as soon as a thread in the named ``pool`` is free."""
-        self._pools[pool].submit(work)
+        if self._pools:
+            self._pools[pool].submit(work)
+        else:
+            work()
+
+    def start(self, work: Callable[[], T]) -> Future[T]:
+        """Run work that may hang in a thread of its own, which ``close`` does not wait for."""
+        return in_background(work)
+
+    def wait(self, futures: Iterable[Future[Any]], seconds: float) -> None:
+        """Wait up to ``seconds`` for all of these futures."""
+        wait(futures, seconds)
+
+    def call(self, work: Callable[[], T], seconds: float) -> T:
+        """Return the result of work that may hang, or raise ``TimeoutError`` after ``seconds``."""
+        result = self.start(work)
+        self.wait([result], seconds)
+        return result.result(timeout=0)
 
     def close(self) -> None:
         """Shut down all pools, waiting for running work to finish.

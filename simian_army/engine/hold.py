@@ -24,7 +24,6 @@ from simian_army.core.log import warn
 from simian_army.core.model import Evidence, Health, Target
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.severity import WITHOUT_EFFECT
-from simian_army.core.threads import ThreadPools
 from simian_army.engine.active_faults import ActiveFaults
 from simian_army.engine.context import EngineContext
 from simian_army.engine.early_end import ConsentCheck, HaltCheck, SleepDetector
@@ -89,7 +88,6 @@ class FaultHolder:
     _retries: LedgerRetries = field(init=False)
     _consent: ConsentCheck = field(init=False)
     _effects: EffectCheck = field(init=False)
-    _pools: ThreadPools | None = field(default=None, init=False)
     _thread: threading.Thread | None = field(default=None, init=False)
     _injections: int = field(default=0, init=False)
     _watchdog_problem: str = field(default="", init=False)
@@ -107,7 +105,7 @@ class FaultHolder:
     def start(self) -> None:
         """Start the thread that monitors the active faults."""
         self._outbox.retry()  # flush the previous process's spool, since recovery reads the ledger next
-        self._pools = ThreadPools(POOLS)
+        self.context.executor.open(POOLS)
         self._thread = threading.Thread(target=self._watch, name="fault-holder", daemon=True)
         self._thread.start()
 
@@ -181,7 +179,7 @@ class FaultHolder:
             hooks.follow()
         if not open_fault.judged:
             self.evidence.pods.start(held)
-        if self._pools and not self._stop.is_set():  # read now: an evicted pod may be gone by the next tick
+        if self._thread and not self._stop.is_set():  # read now: an evicted pod may be gone by the next tick
             self._read_pods(held)
 
     def _attach(self, open_fault: OpenFault) -> Hooks | None:
@@ -438,8 +436,7 @@ class FaultHolder:
                 open_fault.steps.release()
         if self._thread:
             self._thread.join()
-        if self._pools:
-            self._pools.close()
+        self.context.executor.close()
         self.evidence.verdicts.release(is_closing=True)
         self.evidence.measurements.close(self.active.stop_reason.text)
         self.evidence.pods.close()
@@ -457,10 +454,7 @@ class FaultHolder:
         self._outbox.write(*events)
 
     def _run(self, pool: Pool, work: Callable[[], None]) -> None:
-        if self._pools is None:
-            work()
-        else:
-            self._pools.submit(pool, work)
+        self.context.executor.submit(pool, work)
 
     def _read_pods(self, held: HeldFault | None = None) -> None:
         for read in self.evidence.pods.due_reads(held):

@@ -32,6 +32,7 @@ from simian_army.core.payloads.results import OutcomeData, SteadyStateData
 from simian_army.core.proxy_faults import CallerExposure, ProxyPodFault
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.severity import BAD, INCONCLUSIVE, is_bad_outcome
+from simian_army.core.threads import Executor
 from simian_army.core.values import Value, replace
 from simian_army.measuring import sampling
 from simian_army.measuring.request_stream import RequestSource, RequestStream, SendsRequests
@@ -135,7 +136,7 @@ class MeasureContext:
     - ``find_traffic``: given the targets that a fault affects, returns the destinations for test requests, or the
       reasons why requests cannot be sent.
     - ``find_pod_traffic``: the same for a pod that is cut off from a dependency, and for a sibling.
-    - ``stream_type``: sends a route's requests. Simulations replace it.
+    - ``stream_type``: sends a route's requests, and ``executor`` runs other background work. Simulations replace both.
     """
 
     kinds: FaultKinds
@@ -148,6 +149,7 @@ class MeasureContext:
     find_traffic: Callable[[Sequence[Target]], Iterable[RequestSource | Reason]] = lambda _affected: ()
     find_pod_traffic: Callable[[Target], Iterable[RequestSource | Reason]] = lambda _pod: ()
     stream_type: type[RequestStream] = RequestStream
+    executor: Executor = dataclasses.field(default_factory=Executor)
 
 
 class RunMeasurements(Struct):

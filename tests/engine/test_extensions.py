@@ -53,7 +53,7 @@ def test_broken_hooks_delay_no_revert(broken: Extension, ending: str, monkeypatc
     objection = [NO_REASON]
     setup = HolderSetup(objection=lambda _: objection[0])
     holder = holder_with(setup, broken)
-    holder._pools = hold.ThreadPools(hold.POOLS)
+    holder.context.executor.open(hold.POOLS)
     names = [str(number) for number in range(2 * hold.POOLS["reverts"])]
     for name in names:
         holder.hold(setup.inject(name, hold=20))

@@ -148,7 +148,7 @@ def test_judged_fault_excuses_errors_until_its_pods_have_stopped(setup, watch, s
 @pytest.mark.parametrize("is_stalled", [False, True])
 def test_halt_allows_one_last_read(setup, watch, counters, monkeypatch, is_stalled):
     threads = []
-    monkeypatch.setattr(real_work, "start_thread", threads.append)
+    monkeypatch.setattr(watch.context.executor, "start", threads.append)
     record(watch, Phase.INTENDED, FAULT.target, intent_data(FAULT, NOW), RUN)
     ended = EndedFault(RUN, FAULT, NOW, FaultEvidence(()), 300, None, {})
     assert watch.must_wait(ended, no_callers, has_failed=False)

@@ -10,7 +10,6 @@ from simian_army.core.events import Phase
 from simian_army.core.fault_evidence import FaultEvidence, Release, WorkloadEvidence
 from simian_army.core.optional_methods import ReportsProblems
 from simian_army.core.reasons import Code, Reason
-from simian_army.core.threads import in_background
 from simian_army.core.values import replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.early_end import HaltCheck
@@ -155,7 +154,7 @@ class CloudWorkloads(Struct):
                     found[workload.name] = problems
 
         try:
-            in_background(read_all).result(TIME_LIMIT)
+            self.context.executor.call(read_all, TIME_LIMIT)
             watch.unread = ""
         except Exception as error:  # noqa: BLE001 - whatever fails, the fault needs an outcome
             watch.unread = str(error) or "no response in time"

@@ -10,7 +10,7 @@ from msgspec import Struct
 from simian_army.core.errors import Forbidden
 from simian_army.core.kubernetes.pod_problems import ContainerProblem, PodProblem, WorkloadProblems
 from simian_army.core.kubernetes.pods import PodEvent, PodSource
-from simian_army.core.threads import in_background
+from simian_army.core.threads import Executor
 from simian_army.core.values import replace
 from simian_army.engine.evidence.pod_exits import Injection
 from simian_army.engine.evidence.pod_history import PodHistory, WorkloadHistory
@@ -44,11 +44,10 @@ class Diagnosis(Struct):
         """Return True if the Events are still worth waiting for."""
         return not self.is_done and now < self.deadline
 
-    def read_events(self, source: PodSource, group: str, since: datetime, now: float) -> None:
+    def read_events(self, executor: Executor, source: PodSource, group: str, since: datetime, now: float) -> None:
         """Add the Events to the problems. This method returns by the deadline, and never raises."""
         try:
-            reading = in_background(lambda: source.with_events(group, self.problems, since))
-            self.problems = reading.result(self.deadline - now)
+            self.problems = executor.call(lambda: source.with_events(group, self.problems, since), self.deadline - now)
             self.gap = ""
         except Forbidden:
             self.problems = replace(self.problems, are_events_forbidden=True)

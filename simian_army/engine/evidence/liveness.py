@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Sequence
 from datetime import datetime
 
 from simian_army.core.kubernetes.pod_problems import PodProblem, WorkloadProblems
 from simian_army.core.kubernetes.pods import CLOCK_SKEW, PodSource
+from simian_army.core.threads import Executor
 from simian_army.core.values import replace
 from simian_army.engine.evidence.diagnosis import TIME_LIMIT, Diagnosis
 from simian_army.engine.evidence.pod_history import PodHistory, WorkloadHistory
@@ -17,25 +17,25 @@ MAX_PODS = 10
 
 
 def read_liveness_kills(
+    executor: Executor,
     source: PodSource,
     history: WorkloadHistory,
     pods: Sequence[PodHistory],
     since: datetime,
-    lock: threading.RLock,
 ) -> None:
     """Read the Events of some pods that restarted without an error, and mark the restarts that a probe caused."""
     since -= CLOCK_SKEW  # the node dates its Events
-    with lock:
+    with history.lock:
         pods = pods[:MAX_PODS]
         for pod in pods:
             pod.investigated = len(pod.restarts)
     unread = tuple(PodProblem(pod.name, pod.latest.target.id) for pod in pods)
     diagnosis = Diagnosis(WorkloadProblems(unread), deadline=TIME_LIMIT)
-    diagnosis.read_events(source, pods[0].group, since, now=0.0)
+    diagnosis.read_events(executor, source, pods[0].group, since, now=0.0)
     if diagnosis.gap or diagnosis.problems.are_events_forbidden:
         return
 
-    with lock:
+    with history.lock:
         for pod, problem in zip(pods, diagnosis.problems.pods, strict=True):
             pod.events = problem.events
             killed = {event.container for event in pod.events if (event.reason, event.probe) == ("Killing", "liveness")}

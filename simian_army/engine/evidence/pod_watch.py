@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Collection, Mapping, Sequence
-from concurrent.futures import wait
 from datetime import datetime, timedelta
 from functools import partial
 from itertools import islice
@@ -293,7 +292,7 @@ class PodWatch(Struct):
     def await_last_lists(self, key: Key) -> None:
         """Wait up to ``LAST_LIST_SECONDS`` for a fault's last lists. Any that are unfinished make it inconclusive."""
         if watched := self._faults.get(key):
-            wait(filter(None, watched.last_lists.values()), LAST_LIST_SECONDS)
+            self.context.executor.wait(filter(None, watched.last_lists.values()), LAST_LIST_SECONDS)
 
     def has_crashes(self, key: Key) -> bool:
         """Return True if a crash already fails the fault with this key."""
@@ -468,7 +467,7 @@ class PodWatch(Struct):
         for group, diagnosis in list(watched.diagnoses.items()):
             now = self.context.clock.monotonic()
             if diagnosis.is_pending(now):
-                diagnosis.read_events(source, group, watched.since, now)
+                diagnosis.read_events(self.context.executor, source, group, watched.since, now)
 
     def _find_liveness_kills(self, watched: WatchedFault) -> None:
         with self._lock:
@@ -479,7 +478,7 @@ class PodWatch(Struct):
                 pods.sort(key=lambda pod: pod.investigated - len(pod.restarts))
             if pods:
                 source = self._source(watched)
-                read_liveness_kills(source, history, pods, watched.since, self._lock)
+                read_liveness_kills(self.context.executor, source, history, pods, watched.since)
 
     def _has_uninvestigated_restarts(self, watched: WatchedFault) -> bool:
         if watched.restarts == watched.investigated_restarts or not self._lock.acquire(blocking=False):
@@ -503,7 +502,7 @@ class PodWatch(Struct):
         obstacle = ""
         if diagnosis:
             source = self._source(watched)
-            diagnosis.read_events(source, group, watched.since, clock.monotonic())
+            diagnosis.read_events(self.context.executor, source, group, watched.since, clock.monotonic())
             obstacle = describe_obstacle(group, diagnosis.problems)
         if watched.obstacles.add(obstacle, clock.now()) and not watched.finished:
             self.note_obstacle(watched.held, obstacle)

@@ -25,7 +25,6 @@ from simian_army.core.model import Fault
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.real_work import UserRequests, WorkerProgress
-from simian_army.core.threads import start_thread
 from simian_army.core.values import Value, replace
 from simian_army.counters.request_reader import HISTORY
 from simian_army.counters.samples import Period
@@ -212,7 +211,8 @@ class RealWorkWatch(Struct):
             collection.is_over.set()
         elif collection is new:
             with suppress(RuntimeError):  # no thread is available, but the caller may still have a revert to record
-                start_thread(partial(_guarded, collection, partial(self._start, collection, ended, callers, now)))
+                start = partial(self._start, collection, ended, callers, now)
+                self.context.executor.start(partial(_guarded, collection, start))
         return not collection.is_over.is_set()
 
     def has_failed(self, ended: EndedFault) -> bool:
@@ -282,7 +282,7 @@ class RealWorkWatch(Struct):
 
         for reading, schedule in zip(plan.readings, collection.schedules, strict=True):
             follow = partial(self._follow, collection, schedule, partial(read, reading))
-            start_thread(partial(_guarded, collection, follow))
+            self.context.executor.start(partial(_guarded, collection, follow))
 
     def _follow(
         self,

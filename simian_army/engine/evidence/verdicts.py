@@ -24,7 +24,6 @@ from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.real_work import UserRequests, WorkerProgress
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.severity import BAD, WITHOUT_EFFECT
-from simian_army.core.threads import start_thread
 from simian_army.core.values import Value, replace
 from simian_army.engine.evidence.earlier_failures import with_earlier_failures
 from simian_army.engine.evidence.other_changes import find_dependency_releases
@@ -176,7 +175,7 @@ class PendingVerdicts(Struct):
         """Check whether another run may have violated the steady state of these faults' game day."""
         for held in faults:
             if held.run.measures.game_day_probe:  # in the background, because other reverts must not wait
-                start_thread(partial(self.note_outage, held.run, held.fault.target, GAME_DAY_PROBE, ""))
+                self.context.executor.start(partial(self.note_outage, held.run, held.fault.target, GAME_DAY_PROBE, ""))
 
     def add(self, faults: Sequence[EndedFault]) -> list[AuditEvent]:
         """Return the outcomes that the caller can write now. The others are written once their evidence is complete."""

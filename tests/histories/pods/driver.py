@@ -20,6 +20,7 @@ from simian_army.core.kubernetes.pods import Callers, PodChange, exits_of
 from simian_army.core.model import Fault, Health, Target
 from simian_army.core.reasons import Code, Reason
 from simian_army.core.retests import EarlierFailure, RetestEvidence
+from simian_army.core.threads import Executor
 from simian_army.core.values import replace
 from simian_army.engine.evidence.pod_rules import with_recovery
 from simian_army.engine.evidence.pod_watch import PodWatch
@@ -189,7 +190,8 @@ class Agent:
         self.world = world
         self.retested = retested
         self.cluster = Cluster(world, pods)
-        context = SimpleNamespace(clock=self.cluster, kinds=KINDS, recovery_limit=timedelta(seconds=RECOVERY_LIMIT))
+        limit = timedelta(seconds=RECOVERY_LIMIT)
+        context = SimpleNamespace(clock=self.cluster, kinds=KINDS, recovery_limit=limit, executor=Executor())
         self.watch = PodWatch(
             context,
             {"kubernetes": lambda: self.cluster},
