@@ -60,9 +60,9 @@ def find_targets(app: App, kind: str, name: str) -> list[Target]:
     return app.platforms["kubernetes"].find(Selector(kind, names=(name,)))
 
 
-def record_failure(app: App, entry: str, *faults: Fault, route: str = "") -> str:
+def record_failure(app: App, entry: str, *faults: Fault, route: str = "", run_id: str = "failed") -> str:
     """Record a run in which each fault's workload failed, and return its ID."""
-    run = Run("failed", entry, NOON, "")
+    run = Run(run_id, entry, NOON, "")
     create = app.context.event_factory.create
     for fault in faults:
         target = fault.target
