@@ -26,6 +26,9 @@ from simian_army.scheduler.calendars.blackout_windows import BlackoutWindow, any
 MOST_PER_HOUR = 60
 """How many of a monkey's runs in one hour are considered. A faster schedule is limited by the budget anyway."""
 
+LONGEST_PERIOD = 5 * WEEK
+"""How far ahead the estimate looks at most. Even a monthly schedule has a run by then."""
+
 MOMENT = timedelta(seconds=1)
 """How long a fault without a duration, such as an eviction, is assumed to hold a ``concurrent`` slot."""
 
@@ -45,10 +48,10 @@ class Outlook(Value):
 
 
 def read_outlooks(fleet: Fleet, simulation: Simulation, start: datetime, length: timedelta) -> dict[str, Outlook]:
-    """Return each monkey's outlook for a period of this length, but of at least a week. Nothing is simulated."""
+    """Return each monkey's outlook for a period of this length, but of one to five weeks."""
     context = fleet.context
     engine = fleet.engine_context
-    period = max(length, WEEK)
+    period = min(max(length, WEEK), LONGEST_PERIOD)
     windows = blackout_guard(context.loaded, context.clock).windows
     runs = dict[str, list[datetime]]()
     errors = dict[str, str]()

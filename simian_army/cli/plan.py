@@ -68,7 +68,7 @@ def plan(
         outlooks = read_outlooks(fleet, survey, start, length)
         note_other_configuration(context)
         if not (ical or as_json):
-            print_summary(fleet, outlooks, length, verbose=verbose)
+            print_summary(fleet, outlooks, verbose=verbose)
         if not (ical or as_json or verbose):
             return
         listed = {name: screening.found for name, screening in survey.screenings.items()}

@@ -6,13 +6,14 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta, tzinfo
 
 from simian_army.app.fleet import Fleet
+from simian_army.app.monkeys import next_runs
 from simian_army.app.outlook import Outlook
 from simian_army.app.schedule_warnings import schedule_fixes
 from simian_army.cli.common.denied import denial_label, describe_denied, print_pauses, read_pauses
 from simian_army.core.printed_commands import simian
 from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.core.targets import describe_selectors
-from simian_army.core.text import counted, join_first, span, tally
+from simian_army.core.text import counted, join_first, plural, span, tally
 from simian_army.core.times import TimeForm, format_time
 from simian_army.forecast.frequency import WEEK
 from simian_army.forecast.reach import Reach
@@ -25,7 +26,7 @@ WARNINGS = 3
 """How many different warnings are printed for a monkey. A warning may name its workload, so there can be hundreds."""
 
 
-def print_summary(fleet: Fleet, outlooks: Mapping[str, Outlook], length: timedelta, *, verbose: bool) -> None:
+def print_summary(fleet: Fleet, outlooks: Mapping[str, Outlook], *, verbose: bool) -> None:
     """Print what stops the fleet, if anything does, and then a few lines for each monkey."""
     if halt := fleet.engine_context.halts.read_now().halt:
         output.say(f"no faults will be injected: {halt_text(halt)}", "red")
@@ -41,7 +42,7 @@ def print_summary(fleet: Fleet, outlooks: Mapping[str, Outlook], length: timedel
         monkey = fleet.monkeys_by_name[name]
         is_paused = bool(outlook.reach) and any(pause.monkey in ("", name) for pause in pauses)
         output.say(f"{name}: {_describe_monkey(fleet, monkey)}", "bold")
-        _print_row("runs", _describe_runs(fleet, name, outlook, length, is_stopped=bool(halt) or is_paused))
+        _print_row("runs", _describe_runs(fleet, name, outlook, is_stopped=bool(halt) or is_paused))
         if outlook.reach and outlook.turn:
             _print_turn(monkey, outlook.reach, outlook.turn, is_stopped=bool(halt) or is_paused)
             _print_denied(outlook.reach, is_folded=is_folded, verbose=verbose)
@@ -67,15 +68,17 @@ def _describe_monkey(fleet: Fleet, monkey: ConfiguredMonkey) -> str:
     return "; ".join(parts)
 
 
-def _describe_runs(fleet: Fleet, name: str, outlook: Outlook, length: timedelta, *, is_stopped: bool) -> str:
+def _describe_runs(fleet: Fleet, name: str, outlook: Outlook, *, is_stopped: bool) -> str:
     if name in fleet.monkeys.after_rollouts:
         selects = describe_selectors(fleet.monkeys_by_name[name].selectors)
         return f"after rollouts, so they cannot be predicted; this monkey selects {selects}"
     if outlook.error:
         return f"none while a blackout calendar cannot be read: {outlook.error}"
     if not outlook.runs:
-        fix = schedule_fixes(fleet.context).get(name)
-        return f"none outside safety.blackouts; {fix}" if fix else f"none in the next {span(max(length, WEEK))}"
+        if fix := schedule_fixes(fleet.context).get(name):
+            return f"none outside safety.blackouts; {fix}"
+        later = next_runs(fleet.context).get(name)
+        return f"none before {format_time(later, TimeForm.WEEKDAY_MINUTE)}" if later else "only on demand"
     zone = fleet.monkeys.zone
     first = "" if is_stopped else f"; next on {format_time(outlook.runs[0], TimeForm.WEEKDAY_MINUTE, zone=zone)}"
     return _describe_times(outlook.runs, zone) + first
@@ -103,7 +106,9 @@ def _print_turn(monkey: ConfiguredMonkey, reach: Reach, turn: Turn, *, is_stoppe
         _print_row("faults", f"none, limited by {turn.limit}")
     else:
         groups = len(reach.possible)
-        each = name_list(sorted(reach.possible)) if groups <= 2 else f"{groups} workloads"
+        example = reach.selection.candidates.found[0]
+        noun = "workloads" if example.group and example.kind != "node" else plural(example.kind)
+        each = name_list(sorted(reach.possible)) if groups <= 2 else f"{groups} {noun}"
         weekly = groups * WEEK / turn.length
         rate = f"about {weekly:.0f} a week" if weekly >= 1 else "less than one a week"
         share = f"{each}{' each' if groups > 1 else ''} about {_how_often(turn.length)}"

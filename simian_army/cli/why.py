@@ -408,20 +408,28 @@ class _Printer(Value):
             by_reasons[tuple(reasons.lines)].append(answer)
 
         by_reasons.pop((), None)
-        for lines, alike in by_reasons.items():
+        printed = list[Decision]()
+        for alike in by_reasons.values():
             for answer in alike:
                 output.say(f"monkey {answer.entry}: {answer.fault} on {answer.target}")
-            output.replay(lines, "")
+            self._print_reasons(alike[0], printed)
+            printed += () if self.verbose else denials(alike[0].decisions)
             _offer_waiver(alike[0])
 
-    def _print_reasons(self, answer: MonkeyAnswer) -> None:
-        """Print the guards that deny a fault and how to allow it, or else the opt-in that allows it."""
+    def _print_reasons(self, answer: MonkeyAnswer, printed: Sequence[Decision] = ()) -> None:
+        """Print the guards that deny a fault and how to allow it, or else the opt-in that allows it.
+
+        The denials that were ``printed`` for another monkey are only named.
+        """
         shown = self._denials_to_show(answer)
+        if repeated := [decision.guard for decision in shown if decision in printed]:
+            output.say(f"  DENIED   {', '.join(repeated)}: as above", "red")
         for decision in shown:
-            _print_decision(decision)
+            if decision not in printed:
+                _print_decision(decision)
         if len(shown) < len(denials(answer.decisions)):
             return
-        _print_changes(advice(answer, self.commands).changes, 2)
+        _print_changes([each for each in advice(answer, self.commands).changes if each.guard not in repeated], 2)
         _warn_about_jobs(answer, 2)
         for decision in answer.decisions:
             is_the_reason = answer.allowed and decision.guard == OPT_IN
@@ -433,7 +441,7 @@ class _Printer(Value):
 
     def _print_next_runs(self, answer: MonkeyAnswer) -> None:
         """Print whether the monkey's next runs could inject the fault. Unchanged denials need ``--verbose``."""
-        if self._is_paused(answer.entry):
+        if any(pause.monkey in ("", answer.entry) for pause in self.pauses):
             return
         if answer.entry in self.after_rollouts:
             output.say("  next run: after the target's workload is rolled out again")
@@ -447,9 +455,6 @@ class _Printer(Value):
             if self.verbose or not denying or denying != denying_now:
                 label = "next" if runs[0] is answer.later[0] else "later"
                 self._print_runs(runs if self.verbose else runs[:1], label, denying, approval=answer.approval)
-
-    def _is_paused(self, monkey: str) -> bool:
-        return any(pause.monkey in ("", monkey) for pause in self.pauses)
 
     def _print_runs(self, runs: Sequence[LaterAnswer], label: str, denying: Sequence[str], *, approval: bool) -> None:
         """Print whether the fault would be allowed in a group of upcoming runs that share the same forecast.
@@ -495,8 +500,7 @@ class _Printer(Value):
             output.say(f"  and {more}; for details, run `{simian('why GROUP')}`")
         if any(answer.findings for answer in part.answers):
             output.remedy(simian("why TARGET -n {} --verbose", scope), "to see a target's findings", 2)
-        runs = next((answer.later for answer in part.answers if answer.later), ())
-        if runs and not self._is_paused(part.entry):
+        if runs := next((answer.later for answer in part.answers if any(run.allowed for run in answer.later)), ()):
             output.say(f"  next runs: {', '.join(output.local(run.at, self.zone) for run in runs)}")
 
     @staticmethod

@@ -35,7 +35,7 @@ READS = 250
 
 @dataclass(slots=True)
 class Reach:
-    """What one monkey's faults can reach.
+    """The groups that one monkey's faults can reach.
 
     - ``selection``: what the monkey's next run would select.
     - ``possible``: the groups that get a turn. ``unread`` counts those that were not checked in full.

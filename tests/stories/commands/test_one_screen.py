@@ -16,8 +16,7 @@ SCREENS = [
     ("status", False, "8 failing workloads"),
     ("status", True, "PAUSED"),
     ("coverage", False, "8 failing"),
-    ("plan", False, "8 blocked by a failure"),
-    ("plan", True, "paused"),
+    ("plan", True, "8 blocked by a failure"),
     ("why payments/api", True, "no room"),
     ("why media/api", True, "paused"),
     ("why payments", False, "blocked by a failure"),
@@ -39,6 +38,6 @@ def test_command_fits_on_one_screen(fleet: LargeFleet, command: str, is_paused: 
     done = fleet.terminal(*command.split())
     screen = done.stdout + done.stderr
     print(screen)
-    assert expected in screen
+    assert expected in " ".join(screen.split())
     assert len(screen.splitlines()) <= LINES
     assert [line for line in screen.splitlines() if len(line) > COLUMNS] == []

@@ -78,7 +78,7 @@ def test_all_denials_are_listed_and_advice_that_they_share_is_printed_once(
     for act, lead in (
         (
             lambda: why(["shop"], config=shop.config, verbose=True),
-            "To allow it (budget, quorum): shop/Deployment/api has only one pod",
+            "To allow it (budget, quorum): shop/api has only one pod",
         ),
         (
             lambda: once("pods", target="shop/api", config=shop.config),

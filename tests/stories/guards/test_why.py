@@ -368,6 +368,15 @@ def test_last_fault_names_the_person_and_the_reason(shop: Shop) -> None:
 
 
 @pytest.mark.slow
+def test_denial_that_monkeys_share_is_explained_once(shop: Shop) -> None:
+    shop.configure(EVICT_PODS, monkey("rehearsal", "pod-evict", dry_run="true"))
+    printed = run_simian("why", "shop/search", cwd=shop.folder).stdout
+    assert printed.count("no simian-army/chaos label") == 1
+    assert printed.count("label deployment search") == 1
+    assert "set `dry_run: false` on monkey rehearsal" in printed
+
+
+@pytest.mark.slow
 def test_each_limit_is_named_once(shop: Shop) -> None:
     shop.configure(monkey("pods", "pod-evict", budget="{cooldown: 2h}"), budget="cooldown: 1h, max_percent: 100")
     run_simian("once", "pods", cwd=shop.folder)
