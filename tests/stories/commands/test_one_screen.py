@@ -22,6 +22,11 @@ SCREENS = [
     ("why payments", False, "blocked by a failure"),
     ("conform", False, "last-fault"),
     ("conform --owner payments", False, "2 errors"),
+    ("once rules", False, "last-fault"),
+    ("once pods", True, "NOT TESTED"),
+    ("inject pod-delete payments/api", False, "NOT TESTED"),
+    ("inject pod-delete media/api", False, "PASSED"),
+    ("once pods", False, "PASSED"),
 ]
 """The commands share one fleet, so those that inject a fault come last."""
 

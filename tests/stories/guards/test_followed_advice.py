@@ -82,7 +82,7 @@ def test_all_denials_are_listed_and_advice_that_they_share_is_printed_once(
         ),
         (
             lambda: once("pods", target="shop/api", config=shop.config),
-            "To allow it: shop/Deployment/api has only one pod",
+            "To allow it: shop/api has only one pod",
         ),
     ):
         act()
