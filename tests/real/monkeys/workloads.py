@@ -16,7 +16,7 @@ from tools.cluster.plane import is_ready
 from tools.cluster.waiting import until
 from tools.weaknesses.images import CONFIGURED_NGINX, Contents, Image, go_version
 from tools.weaknesses.manifests import deployment, resolver
-from tools.weaknesses.services import SERVERS, Dependency, Service
+from tools.weaknesses.services import BACKEND, SERVERS, Dependency, Service
 from tools.weaknesses.testbed import Testbed
 
 PRIMARY = "primary:6379"
@@ -28,6 +28,18 @@ def _plain_go() -> Contents:
 
 
 PLAIN_GO = Image("plain-go", _plain_go, go_version)
+
+SLOW_BACKEND = {"use": "latency", "select": {"names": [BACKEND.host]}, "hold": "3m", "with": {"latency": 5000}}
+"""A monkey that makes the gateway crash, which ends the fault. Its hold allows for a slow start of the proxy."""
+
+GATEWAY = Service(PLAIN_GO.name, env={"UPSTREAM": f"http://{BACKEND.address}/products"}, dependencies=(BACKEND,))
+
+BUFFERING = replace(
+    GATEWAY,
+    env={**GATEWAY.env, "BUFFER_MIB": "8"},
+    container={"resources": {**CPU_REQUEST["resources"], "limits": {"memory": "128Mi"}}},
+)
+"""At five requests a second, ``SLOW_BACKEND`` keeps 25 of them in flight, which need 200 MiB."""
 
 
 def redis_py(address: str, *dependencies: Dependency, **variables: str) -> Service:

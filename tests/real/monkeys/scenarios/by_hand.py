@@ -16,9 +16,10 @@ from simian_army.core.events import Phase
 from simian_army.results.model import qualified
 from tests.real.harness.release import POLL, RUN_SECONDS, Release
 from tests.real.harness.report import Criterion
-from tests.real.monkeys.model import FRONTEND, ROUTE, Scenario, chaos
-from tests.real.monkeys.trials import BY_HAND
-from tests.real.monkeys.workloads import redis_py
+from tests.real.harness.traffic import send_traffic
+from tests.real.monkeys.model import FRONTEND, INJECTOR, ROUTE, Scenario, chaos
+from tests.real.monkeys.trials import BY_HAND, SETTLE_SECONDS
+from tests.real.monkeys.workloads import BUFFERING, PLAIN_GO, SLOW_BACKEND, redis_py
 from tools.cluster.waiting import CLOCK, until
 from tools.weaknesses.services import REDIS, Service
 from tools.weaknesses.testbed import Testbed
@@ -30,6 +31,8 @@ REVERT_SECONDS = 60
 _SECRET = {"TOKEN": "1"}
 _WITH_SECRET = Service("go", replicas=2, secret=_SECRET)
 _THREE_PODS = Service("go", replicas=3)
+# Unlike a proxy, delayed packets prove that a fixed caller met the fault, without test requests or a restart.
+_SLOW_PACKETS = {**SLOW_BACKEND, "hold": "90s", "with": {"fault": "packet-latency", "latency": 2500}}
 _WITH_COOLDOWN = chaos("pod-delete", "web-*", traffic=True, budget={"cooldown": "1h"})
 
 
@@ -57,6 +60,37 @@ def _close_failure(first: Sequence[str], release: Release, testbed: Testbed, *, 
     state = _state(release, testbed)
     is_closed = exit_code == 0 and state == "passed"
     yield Criterion(f"{name}: the retest closes the failure", is_closed, f"{state}, exit code {exit_code}")
+
+
+def _retest_crash(release: Release, testbed: Testbed) -> Iterator[Criterion]:
+    """Fail a run with a crash, and retest it immediately: first without a fix, and then with one."""
+    name = "crash-retest"
+    run = partial(_run, release, name)
+    with send_traffic(release, testbed.namespace, FRONTEND, ROUTE, 5):
+        failed = run(*release.plugin, "once", f"{name}-latency")
+        restarts = _count_restarts(testbed)
+        evidence = f"exit code {failed.returncode}, {restarts} restarts"
+        yield Criterion(f"{name}: the crash fails the run", failed.returncode == 1 and restarts > 0, evidence)
+        retest = _printed_command(run(*_printed_command(failed.stdout, "analyse")).stdout, "--retest")
+
+        release.node.settle(testbed.namespace, SETTLE_SECONDS)
+        restarts = _count_restarts(testbed)
+        unfixed = run(*retest)
+        repeated = _count_restarts(testbed) - restarts
+        state = _state(release, testbed)
+        yield Criterion(f"{name}: without the fix, it crashes again", repeated > 0, f"{repeated} more restarts")
+        evidence = f"{state}, exit code {unfixed.returncode}"
+        yield Criterion(f"{name}: the failure stays open", unfixed.returncode in (1, 4) and state == "failed", evidence)
+        if unfixed.returncode == 1:
+            run(*_printed_command(unfixed.stdout, "analyse"))
+
+        run("kubectl", "set", "env", f"deployment/{FRONTEND}", "BUFFER_MIB=0", "--namespace", testbed.namespace)
+        testbed.wait_for_rollout(FRONTEND)
+        release.node.settle(testbed.namespace, SETTLE_SECONDS)
+        exit_code = run(*retest).returncode
+        state = _state(release, testbed)
+        is_closed = exit_code == 0 and state != "failed"
+        yield Criterion(f"{name}: with the fix, the retest closes it", is_closed, f"{state}, exit code {exit_code}")
 
 
 def _interrupt(release: Release, testbed: Testbed) -> Iterator[Criterion]:
@@ -128,8 +162,14 @@ def _printed_commands(output: str, start: str) -> list[list[str]]:
 
 
 def _state(release: Release, testbed: Testbed) -> str:
-    (workload,) = json.loads(release.simian("coverage", "--namespace", testbed.namespace, "--json"))["workloads"]
-    return workload["state"]
+    workloads = json.loads(release.simian("coverage", "--namespace", testbed.namespace, "--json"))["workloads"]
+    return next(workload["state"] for workload in workloads if workload["id"].endswith(f"/{FRONTEND}"))
+
+
+def _count_restarts(testbed: Testbed) -> int:
+    pods = testbed.node.pods(testbed.namespace, f"app={FRONTEND}")
+    statuses = [status for pod in pods for status in pod["status"]["containerStatuses"]]
+    return sum(status["restartCount"] + ("running" not in status["state"]) for status in statuses)
 
 
 def _replicas(testbed: Testbed) -> int:
@@ -154,6 +194,15 @@ SCENARIOS = (
         {"web": _WITH_SECRET},
         session=partial(_close_failure, ("once", "once-retest-cooldown"), waives=True),
         monkeys={"cooldown": _WITH_COOLDOWN},
+        needs="nothing",
+    ),
+    Scenario(
+        "crash-retest",
+        {"web": BUFFERING},
+        session=_retest_crash,
+        monkeys={"latency": _SLOW_PACKETS},
+        chart_values=INJECTOR,
+        images=[PLAIN_GO],
         needs="nothing",
     ),
     Scenario("inject-interrupt", {"web": _THREE_PODS}, session=_interrupt, needs="nothing"),

@@ -5,10 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 
 from simian_army.core.causes import CauseCode
-from tests.real.monkeys.model import CPU_REQUEST, FRONTEND, ROUTE, Case, Scenario, chaos
+from tests.real.monkeys.model import FRONTEND, ROUTE, Case, Scenario, chaos
 from tests.real.monkeys.workloads import (
+    BUFFERING,
+    GATEWAY,
     PLAIN_GO,
     PRIMARY,
+    SLOW_BACKEND,
     pooled_caller,
     promote_replica,
     replicated_redis,
@@ -16,23 +19,13 @@ from tests.real.monkeys.workloads import (
 )
 from tools.cluster.api import Obj
 from tools.cluster.waiting import pause
-from tools.weaknesses.services import BACKEND, Service
+from tools.weaknesses.services import Service
 from tools.weaknesses.testbed import Testbed
 
 DETECTION_SECONDS = 5
 """How long the stand-in for a Redis operator waits before it promotes a replica."""
 
-# The crash ends the fault. Its hold includes the proxy's start, which is slow on a busy machine.
-_SLOW_BACKEND = {"use": "latency", "select": {"names": [BACKEND.host]}, "hold": "3m", "with": {"latency": 5000}}
-_GATEWAY = Service(PLAIN_GO.name, env={"UPSTREAM": f"http://{BACKEND.address}/products"}, dependencies=(BACKEND,))
-
-# At five requests a second, the delay keeps 25 of them in flight, which need 200 MiB.
-_BUFFERING = replace(
-    _GATEWAY,
-    env={**_GATEWAY.env, "BUFFER_MIB": "8"},
-    container={"resources": {**CPU_REQUEST["resources"], "limits": {"memory": "128Mi"}}},
-)
-_DEEP_LIVENESS = replace(_GATEWAY, liveness_path="/products", pre_stop=False)
+_DEEP_LIVENESS = replace(GATEWAY, liveness_path="/products", pre_stop=False)
 _SHALLOW_READINESS = Service("go", replicas=2, warm_up=15, readiness_path="/healthz")
 
 _EVICT_PRIMARY = {**chaos("pod-evict", "redis-*", traffic=True, callers=True), "select": {"labels": "role=master"}}
@@ -54,15 +47,15 @@ def _failure(name: str, monkey: Obj, cause: CauseCode) -> Case:
 SCENARIOS = (
     Scenario(
         "out-of-memory",
-        {"web": _BUFFERING},
-        [_failure("latency", _SLOW_BACKEND, CauseCode.OUT_OF_MEMORY)],
+        {"web": BUFFERING},
+        [_failure("latency", SLOW_BACKEND, CauseCode.OUT_OF_MEMORY)],
         images=[PLAIN_GO],
         needs="nothing",
     ),
     Scenario(
         "liveness",
         {"web": _DEEP_LIVENESS},
-        [_failure("latency", _SLOW_BACKEND, CauseCode.LIVENESS_PROBE)],
+        [_failure("latency", SLOW_BACKEND, CauseCode.LIVENESS_PROBE)],
         images=[PLAIN_GO],
         needs="nothing",
     ),
