@@ -388,6 +388,56 @@ def test_crashed_caller_has_the_weakness_until_it_survives_the_same_fault(shop):
 
 
 @pytest.mark.slow
+def test_retest_that_excuses_the_same_crash_closes_nothing(shop):
+    add_caller(shop)
+    with shop.app() as app:
+        run = inject(app, "held")
+        watch_caller(app)
+        crash(shop, "front", 2, ago=10)
+        outcome(app, run)
+        app.context.ledger.append(app.context.event_factory.create(Phase.ANALYSED, run_of(events(app, run=run)[0])))
+        shop.clock.passed += 2
+
+        retest = run_monkey(app, "held", 1).run.id
+        watch_caller(app)
+        crash(shop, "front", 1, restarts=2)
+        skip_time(shop, app, 3600)
+        judged = outcome(app, retest)
+
+        assert judged.outcome == "clean"
+        assert [event.excuse for event in crashes(judged)] == [Excuse.SINGLE_POD]
+        assert [row.id for row in read_coverage(app).failed] == [FRONT]
+
+
+@pytest.mark.slow
+def test_verdict_waits_for_a_replacement_that_crashes_during_the_measurements(shop):
+    def tick_until(what, condition):
+        return until(what, lambda: app.fault_holder.tick() or condition())
+
+    def replacements():
+        pods = app.fault_holder.evidence.pods._histories[API].pods.values()
+        return [pod for pod in pods if pod.latest.target.name not in old_pods and pod.has_served]
+
+    old_pods = shop.pods("api")
+    probe = "[{workload: shop/api, ready: 2}]"
+    shop.configure(monkey("evict", "pod-evict", select="{labels: app=api}", steady_state=probe))
+    with shop.app() as app:
+        run = inject(app, "evict")
+        tick_until("the recovery", app.fault_holder.evidence.measurements.kept)
+        (replacement,) = tick_until("the replacement", replacements)
+        crash(shop, "api", only=replacement.latest.target.name)
+        tick_until("the crash to be seen", lambda: replacement.restarts)
+        for _ in range(20):  # the measurements need 30 s, and the replacement 70 s
+            skip_time(shop, app, 5)
+            app.fault_holder.tick()
+
+        judged = outcome(app, run)
+
+    assert judged.outcome == "clean"
+    assert [event.excuse for event in crashes(judged)] == [Excuse.UNSTABLE]
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("labels", "crashed", "excuse"), [({}, 3, Excuse.NOT_OPTED_IN), (OPTED_IN, 1, Excuse.SINGLE_POD)]
 )
