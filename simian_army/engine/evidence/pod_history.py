@@ -40,7 +40,7 @@ class Restart(Value):
     - ``is_updated``: its image or size had changed since it started, in a way that requires a restart.
     - ``is_still_outdated``: it was already running again, apparently with the old image or size.
     - ``is_explained``: the pod's Events were read afterwards.
-    - ``had_served``: the pod had been seen ready.
+    - ``had_served``: the pod had been ready.
     """
 
     at: datetime
@@ -309,11 +309,17 @@ def _new_restarts(history: PodHistory, pod: PodState, now: datetime) -> list[Res
         known = history.latest.containers.get(name, ContainerState())
         is_updated = container.revision != history.revisions.get(name, container.revision)
         for number, ended in _exits(pod, container, known.ends):
+            had_served = history.has_served or _turned_unready(pod, ended)
             restart = Restart(now, name, ended, number, is_updated=is_updated and ended is not None)
-            restarts.append(
-                replace(restart, is_still_outdated=_runs_outdated(container), had_served=history.has_served)
-            )
+            restarts.append(replace(restart, is_still_outdated=_runs_outdated(container), had_served=had_served))
     return restarts
+
+
+def _turned_unready(pod: PodState, ended: Termination | None) -> bool:
+    """Return True if a pod's status shows that it was ready during a run, which a gap in the watch may have hidden."""
+    if pod.is_ready or not (pod.ready_changed and ended and ended.started):
+        return False
+    return ended.started < pod.ready_changed
 
 
 def _runs_outdated(container: ContainerState) -> bool:
@@ -405,9 +411,8 @@ def _past_restarts(pod: PodState) -> list[Restart]:
         for number, ended in _exits(pod, container, known=0):
             at = last and (last.finished if ended else last.started)
             if at:
-                restarts.append(
-                    Restart(at, name, ended, number, is_listed=True, is_still_outdated=_runs_outdated(container))
-                )
+                restart = Restart(at, name, ended, number, is_listed=True, had_served=_turned_unready(pod, ended))
+                restarts.append(replace(restart, is_still_outdated=_runs_outdated(container)))
     return restarts
 
 

@@ -133,7 +133,8 @@ def judge_pods(group: str, history: WorkloadHistory, fault: Circumstances) -> Po
 def find_unsettled(history: WorkloadHistory, fault: Circumstances) -> Iterator[PodHistory]:
     """Yield the replacements that have served and have exited, and have yet to show that they stay up."""
     for pod in history.restarted.values():
-        if pod.leaving or not (pod.has_served and pod.group in fault.affected and fault.injection.precedes(pod)):
+        has_served = pod.has_served or any(restart.had_served for restart in pod.restarts)
+        if pod.leaving or not (has_served and pod.group in fault.affected and fault.injection.precedes(pod)):
             continue
         rulings = _judge_exits(pod, fault, history.pods.values())
         tolerated = [ended for ended, ruling in rulings if ruling.if_repeated or ruling is _AT_START_UP]
@@ -322,10 +323,11 @@ def _doubt(pod: PodHistory, fault: Circumstances, *, is_interrupted: bool) -> st
     """Describe how a pod may have been harmed without a restart that the watch reported."""
     if pod.latest.is_batch:
         return ""
-    if not (fault.injection.precedes(pod) or pod.latest.target.id in fault.removed):
-        if pod.latest.is_evicted_by_kubelet and not any(stop.covers(pod) for stop in fault.stops):
+    is_new = fault.injection.precedes(pod)
+    if pod.latest.target.id not in fault.removed:
+        if pod.latest.is_evicted_by_kubelet and not (is_new or any(stop.covers(pod) for stop in fault.stops)):
             return f"{pod.name} was evicted by its kubelet"
-        if left_unseen(pod, fault.injection):
+        if left_unseen(pod, fault.injection) and (pod.group in fault.affected or not is_new):
             return f"{pod.name} vanished during a gap in the watch"
     return _describe_interruption(pod.group) if is_interrupted and not pod.leaving else ""
 

@@ -199,6 +199,8 @@ def _is_only(trial: Trial, *disturbances: str) -> bool:
 
 
 def _is_harmless_with_leftovers(trial: Trial) -> bool:
+    if trial.history.background in ("regular restarts", "worker"):  # their own doubts count towards `UNDECIDED`
+        return False
     return trial.history.is_harmless and _is_only(trial, "dead pods", "old start-up crashes", "skewed API server")
 
 

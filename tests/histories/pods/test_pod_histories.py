@@ -81,6 +81,14 @@ def test_verdicts_meet_the_criteria():
         pytest.param(
             History(101313, "kill", background="regular restarts"), id="back-off ends just after the recovery limit"
         ),
+        pytest.param(
+            History(13019291, "evict", harm="dying replacement", disturbances=("scale-out", "silent watch")),
+            id="replacement serves and dies while the watch is silent",
+        ),
+        pytest.param(
+            History(901916, "evict", "dying replacement", False, "deleted pod", ("release", "silent watch")),
+            id="release deletes a dying replacement while the watch is silent",
+        ),
     ],
 )
 def test_rare_history_misses_nothing(history):
