@@ -55,6 +55,8 @@ def test_an_example_loads(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, examp
         (tmp_path / name).write_text("0123456789abcdef0123456789abcdef")
     shown, _ = parse(tmp_path, example)
     given = shown.get("config", shown)  # in the values of the chart
+    if "config" in shown and shown.get("operators", {}).get("restricted"):  # the chart copies this value
+        given |= {"operators": {"restricted": True}}
     platforms = BASE["platforms"] | given.get("platforms", {})
     file = tmp_path / "simian.yaml"
     file.write_text(yaml.safe_dump(BASE | given | {"platforms": platforms}))

@@ -161,8 +161,8 @@ def test_a_command_does_not_wait_for_an_agent_that_has_died(
     file = shop.folder / "day.yaml"
     file.write_text("name: a day\nsteps: [{monkey: nodes}]\n")
 
-    def free_the_lease() -> None:  # as the system does when a process dies
-        monkeypatch.setattr(FileLeaseStore, "is_taken", lambda _: False)
+    def free_the_lease() -> None:  # as the system does when a process dies; the game day keeps its own lock
+        monkeypatch.setattr(FileLeaseStore, "is_taken", lambda lock: "steps-" in lock.path.name)
 
     with shop.app() as app, running_agent(app), when_cordoned(shop, free_the_lease):
         if as_gameday:
