@@ -80,7 +80,7 @@ def test_the_report_of_a_run_is_written_when_it_is_over(shop: Shop, agent: bool)
     assert (shop.folder / "again.xml").read_text() == file.read_text()
     assert f"did you mean {run}" in run_simian("report", run[:-1], "-c", str(shop.config), cwd=shop.folder).stderr
     period = run_simian("report", "--since", "1d", "-c", str(shop.config), cwd=shop.folder)
-    assert "| shop/Deployment/web | pod-evict: passed (unmeasured). shop/web lost a pod" in period.stdout
+    assert "| shop/web | pod-evict: passed (unmeasured). shop/web lost a pod" in period.stdout
 
 
 @pytest.mark.slow

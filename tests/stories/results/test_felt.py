@@ -127,8 +127,8 @@ def cells(app, fault):
 def retests(app):
     """Return what the period's report shows as the retest of each failure."""
     now = app.context.clock.now()
-    (target,) = read_period(app.context.ledger, now - timedelta(days=1), now, "shop").workloads
-    return [problem.retest for problem in target.problems]
+    workloads = read_period(app.context.ledger, now - timedelta(days=1), now, "shop").workloads
+    return [problem.retest for workload in workloads if workload.name == API for problem in workload.problems]
 
 
 @pytest.mark.parametrize(
