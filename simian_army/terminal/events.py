@@ -9,7 +9,6 @@ from simian_army.core.events import AuditEvent, Phase, target_name
 from simian_army.core.payloads.base import AnyData
 from simian_army.core.payloads.faults import CheckedData, EndData, IntentData, PendingData
 from simian_army.core.payloads.runs import SummaryData
-from simian_army.core.printed_commands import simian
 from simian_army.core.times import format_time
 from simian_army.core.waivers import waive_options
 from simian_army.results.denials import STATES, waivers_to_allow
@@ -155,8 +154,3 @@ def print_waiver_offer(without_waiver: str, runs: Sequence[RunRecord]) -> None:
     names = {name for run in runs for name in waivers_to_allow(run)}
     if names and without_waiver:
         remedy(without_waiver + waive_options(names), "To run it now with a waiver", 0)
-
-
-def print_how_to_include(indent: int = 2, target: str = "") -> None:
-    """Suggest `simian why`, which explains why a target is not eligible."""
-    remedy(simian("why {}", target or "TARGET"), "To find out why a target is not eligible", indent)

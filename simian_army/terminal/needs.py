@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from simian_army.core.needs import Need
 from simian_army.core.waivers import Waiver, waive_options
+from simian_army.results.phrases import short_names
 from simian_army.terminal import output
 
 KIND_WIDTH = 10
@@ -21,7 +22,7 @@ def print_needs(fault: str, target: str, needs: Sequence[Need]) -> None:
     for need in needs:
         kind = "denied" if need.kind in ("impossible", "problem") else need.kind
         text = f"{need.option}: {need.text}" if need.kind == "parameter" else need.text
-        output.say(f"  {kind:<{KIND_WIDTH}}  {text}", "yellow", hang=KIND_WIDTH + 4)
+        output.say(f"  {kind:<{KIND_WIDTH}}  {short_names(text)}", "yellow", hang=KIND_WIDTH + 4)
         if need.command:
             output.command(need.command, KIND_WIDTH + 6)
 
