@@ -208,7 +208,9 @@ def _to_outcomes(rows: Iterable[Row]) -> OutcomeRows:
 def _to_stopped(judged: AuditEvent, analyses: Sequence[AuditEvent]) -> StoppedGroup:
     data = OutcomeData.of(judged)
     to_analyse = tuple(name for name in data.to_analyse if not is_analysed(name, judged, analyses))
-    named = {AnalysisData.of(analysis).workload for analysis in analyses if analysis.run == judged.run}
+    # An outcome that this release does not know names no workloads, so only an analysis of its whole run lifts it.
+    of_run = [analysis for analysis in analyses if analysis.run == judged.run] if data.to_analyse else []
+    named = {AnalysisData.of(analysis).workload for analysis in of_run}
     return StoppedGroup(
         since=judged.at,
         outcome=data.detail,

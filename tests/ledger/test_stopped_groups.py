@@ -169,3 +169,10 @@ def test_a_failed_eviction_is_unrecovered_until_it_ends_even_if_it_is_analysed(p
         assert unrecovered() == ["failed"]
         ledger.append(note(Phase.CLOSED, target="failed"))
         assert unrecovered() == []
+
+
+def test_unknown_outcome_stays_blocked_when_another_workload_is_analysed(place: Place) -> None:
+    analysis = note(Phase.FOUND, key="workload-analysed/r1/2/other", data={"workload": "other"})
+    with opened(place) as ledger:
+        ledger.append(begun(), note(Phase.CLOSED, target="a"), judged("from a later release"), analysis)
+        assert [attempt.blocked for attempt in stopped(ledger)] == [("g",)]
