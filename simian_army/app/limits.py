@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 from zoneinfo import ZoneInfo
 
+from simian_army.core.plugins import CONFORMITY, runs_tests
 from simian_army.core.values import replace
 from simian_army.core.waivers import COOLDOWN
 from simian_army.engine.due_after import DueAfter, OptInHistory
@@ -14,8 +16,10 @@ from simian_army.safety.segment import Segment
 from simian_army.scheduler.working_days import WorkingWeek
 
 if TYPE_CHECKING:
+    from simian_army.app.context import Context
     from simian_army.config.monkey_section import MonkeySection
     from simian_army.config.schema import Settings
+    from simian_army.core.attempts import Pause
     from simian_army.core.backends import Ledger
 
 
@@ -32,6 +36,17 @@ def budget_guard(settings: Settings) -> BudgetGuard:
         budget.at_least_one,
         is_waivable=COOLDOWN in settings.safety.waivable,
     )
+
+
+def read_pauses(context: Context) -> list[Pause]:
+    """Return the pauses of the fleet and its monkeys."""
+    return budget_guard(context.loaded.settings).pauses(context.ledger.attempts(context.clock.now()))
+
+
+def paused_monkeys(settings: Settings, pauses: Sequence[Pause]) -> set[str]:
+    """Return the monkeys that these pauses stop. Resilience tests have their own slots, and conformity needs none."""
+    injecting = [monkey.name for monkey in settings.monkeys if monkey.use != CONFORMITY and not runs_tests(monkey.use)]
+    return {name for name in injecting for pause in pauses if pause.monkey in ("", name)}
 
 
 def _monkey_limits(monkey: MonkeySection) -> Limits:

@@ -20,7 +20,7 @@ from simian_army.app.build import App, build_app
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import Context, local_ledger_path, open_context, read_config
 from simian_army.app.halt_sources import open_halts
-from simian_army.app.limits import budget_guard
+from simian_army.app.limits import read_pauses
 from simian_army.cli.common.mode_text import describe_mode
 from simian_army.core.errors import ConfigError, SimianError
 from simian_army.core.model import ASKED, GRANTED, NOTE, Evidence
@@ -187,7 +187,7 @@ def _check_halts(loaded: LoadedConfig, context: Context) -> Iterator[Evidence]:
 
 
 def _check_pauses(context: Context) -> Iterator[Evidence]:
-    for pause in budget_guard(context.loaded.settings).pauses(context.ledger.attempts(context.clock.now())):
+    for pause in read_pauses(context):
         subject = f"monkey {pause.monkey}" if pause.monkey else "the fleet"
         detail = f"{subject} is paused: {pause} of budget.concurrent; `{simian('status')}` lists what to repair"
         yield Evidence(holds=True, detail=detail, facts={ASKED: True})

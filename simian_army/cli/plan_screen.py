@@ -6,10 +6,11 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta, tzinfo
 
 from simian_army.app.fleet import Fleet
+from simian_army.app.limits import paused_monkeys, read_pauses
 from simian_army.app.monkeys import next_runs
 from simian_army.app.outlook import Outlook
 from simian_army.app.schedule_warnings import schedule_fixes
-from simian_army.cli.common.denied import denial_label, describe_denied, print_pauses, read_pauses
+from simian_army.cli.common.denied import denial_label, describe_denied, print_pauses
 from simian_army.core.printed_commands import simian
 from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.core.targets import describe_selectors
@@ -38,13 +39,14 @@ def print_summary(fleet: Fleet, outlooks: Mapping[str, Outlook], *, verbose: boo
     reaches = [outlook.reach for outlook in outlooks.values() if outlook.reach]
     denied = sum(len(reach.denied) for reach in reaches)
     is_folded = not verbose and denied > output.MAX_ROWS
+    paused = paused_monkeys(fleet.context.loaded.settings, pauses)
     for name, outlook in outlooks.items():
         monkey = fleet.monkeys_by_name[name]
-        is_paused = bool(outlook.reach) and any(pause.monkey in ("", name) for pause in pauses)
+        is_stopped = bool(halt) or name in paused
         output.say(f"{name}: {_describe_monkey(fleet, monkey)}", "bold")
-        _print_row("runs", _describe_runs(fleet, name, outlook, is_stopped=bool(halt) or is_paused))
+        _print_row("runs", _describe_runs(fleet, name, outlook, is_stopped=is_stopped))
         if outlook.reach and outlook.turn:
-            _print_turn(monkey, outlook.reach, outlook.turn, is_stopped=bool(halt) or is_paused)
+            _print_turn(monkey, outlook.reach, outlook.turn, is_stopped=is_stopped)
             _print_denied(outlook.reach, is_folded=is_folded, verbose=verbose)
             _print_warnings(outlook.reach, verbose=verbose)
     if denied:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from datetime import timedelta, tzinfo
 from itertools import groupby
 from typing import TYPE_CHECKING, Annotated, Any
@@ -17,11 +17,12 @@ from simian_army.agent.config_in_force import other_configuration
 from simian_army.app.context import open_context, read_config_for_reading
 from simian_army.app.coverage import cluster_uid
 from simian_army.app.fleet import Fleet, build_fleet
+from simian_army.app.limits import paused_monkeys, read_pauses
 from simian_army.app.platforms import command_builder, describe_unsearched
 from simian_army.app.resilience.weaknesses import find_weaknesses
 from simian_army.app.schedule_warnings import schedule_fixes
 from simian_army.app.tested_workloads import find_tested
-from simian_army.cli.common.denied import describe_denied, print_pauses, read_pauses
+from simian_army.cli.common.denied import describe_denied, print_pauses
 from simian_army.cli.common.self_reports import SelfReports, find_by_self_report
 from simian_army.cli.why_by_hand import check_by_hand, find_by_hand, print_by_hand
 from simian_army.core.attempts import Pause
@@ -96,6 +97,7 @@ def why(
         output.working("checking all guards ..."),
         build_fleet(with_health_check(context)) as fleet,
     ):
+        pauses = read_pauses(fleet.context)
         report = why_report(fleet.engine_context, fleet.monkeys, schedule_fixes(fleet.context))
         weaknesses = find_weaknesses(fleet.engine_context, fleet.platforms)
         found = _resolve(report, name, fleet, weaknesses)
@@ -110,7 +112,8 @@ def why(
             weaknesses,
             reported,
             ignored,
-            read_pauses(fleet.context),
+            pauses,
+            paused_monkeys(loaded.settings, pauses),
             _find_failures(fleet, found),
             verbose=verbose,
             as_json=as_json,
@@ -289,6 +292,7 @@ class _Printer(Value):
     reported: SelfReports
     ignored_annotations: Sequence[str]
     pauses: Sequence[Pause]
+    paused: Container[str]
     failures: Sequence[WorkloadFailure]
     verbose: bool
     as_json: bool
@@ -441,7 +445,7 @@ class _Printer(Value):
 
     def _print_next_runs(self, answer: MonkeyAnswer) -> None:
         """Print whether the monkey's next runs could inject the fault. Unchanged denials need ``--verbose``."""
-        if any(pause.monkey in ("", answer.entry) for pause in self.pauses):
+        if answer.entry in self.paused:
             return
         if answer.entry in self.after_rollouts:
             output.say("  next run: after the target's workload is rolled out again")

@@ -15,7 +15,7 @@ from simian_army.actions.fleet_state import FleetState
 from simian_army.actions.report import events_of
 from simian_army.agent.findings import LOOK_BACK
 from simian_army.app.context import Context
-from simian_army.app.limits import budget_guard
+from simian_army.app.limits import paused_monkeys, read_pauses
 from simian_army.app.monkeys import next_runs
 from simian_army.config.five_whys import LEVELS
 from simian_army.console import inject
@@ -209,8 +209,9 @@ def _next_run(context: Context, workload: WorkloadCoverage, around: FleetState) 
         return NextRun(None, "No upcoming runs: no scheduled monkey selects this workload.")
     if around.fleet_halt or workload.namespace in around.halted_namespaces:
         return NextRun(None, "No upcoming runs while fault injection is halted.")
-    pauses = budget_guard(context.loaded.settings).pauses(context.ledger.attempts(context.clock.now()))
-    runs = [(at, monkey) for at, monkey in runs if not any(pause.monkey in ("", monkey) for pause in pauses)]
+    pauses = read_pauses(context)
+    paused = paused_monkeys(context.loaded.settings, pauses)
+    runs = [(at, monkey) for at, monkey in runs if monkey not in paused]
     if not runs:
         return NextRun(None, f"No upcoming runs while fault injection is paused: {pauses[0]}.")
     at, monkey = min(runs)

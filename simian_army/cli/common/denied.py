@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
-from simian_army.app.context import Context
-from simian_army.app.limits import budget_guard
 from simian_army.core.attempts import Pause
 from simian_army.core.denial_keys import explain, key_of
 from simian_army.core.model import Decision
@@ -18,11 +16,6 @@ from simian_army.terminal import output
 
 LABELS = {OPT_IN: "not opted in", RecoveryGuard.name: "blocked by a failure"}
 NEVER_FOLDED = ("halt", "stuck", "platform")
-
-
-def read_pauses(context: Context) -> list[Pause]:
-    """Return the pauses of the fleet and its monkeys."""
-    return budget_guard(context.loaded.settings).pauses(context.ledger.attempts(context.clock.now()))
 
 
 def print_pauses(pauses: Sequence[Pause]) -> None:

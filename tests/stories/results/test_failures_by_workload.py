@@ -17,7 +17,7 @@ from simian_army.monitoring.open_faults import OpenFaultCounts
 from simian_army.results.failures import WorkloadFailure, read_failures
 from tests.console.visitor import visiting
 from tests.stories.failures import drain_that_fails_two, repair, run_that_fails_two, simian
-from tests.stories.shop import Json, Shop, events, finish, result, run_monkey
+from tests.stories.shop import EVICT_PODS, Json, Shop, events, finish, result, run_monkey
 from tools.cluster.waiting import BUSY
 from tools.command import run_in_terminal, run_simian
 
@@ -237,3 +237,14 @@ def test_eviction_that_a_new_leader_finds_recovered_in_time_passes_without_a_dur
 
     assert outcome["outcome"] == "clean"
     assert outcome["recovered"] is None
+
+
+def test_pause_does_not_stop_resilience_tests(shop: Shop, run: str) -> None:
+    tests = "{name: tests, use: resilience, on: kubernetes, schedule: {every: 2h}}"
+    shop.configure(EVICT_PODS, tests, budget="concurrent: 2")
+
+    of_pods, of_tests = simian(shop, "plan").stdout.split("\ntests: ")
+
+    assert "is paused" in of_pods
+    assert "next on" not in of_pods
+    assert "next on" in of_tests
