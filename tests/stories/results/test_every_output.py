@@ -87,24 +87,24 @@ def schedule(fleet: Fleet) -> str:
 
 
 def once(fleet: Fleet) -> str:
-    (fleet.simian("once", "pods"))
+    fleet.simian("once", "pods")
     return OPERATOR
 
 
 def inject(fleet: Fleet) -> str:
-    (fleet.simian("inject", "pod-evict", "shop/web"))
+    fleet.simian("inject", "pod-evict", "shop/web")
     return OPERATOR
 
 
 def retest(fleet: Fleet) -> str:
     eviction = Fault("pod-evict", find_targets(fleet.app, "pod", "web-*")[0])
     earlier = record_failure(fleet.app, "pods", eviction, run_id="earlier")
-    (fleet.simian("inject", "--retest", earlier))
+    fleet.simian("inject", "--retest", earlier)
     return OPERATOR
 
 
 def game_day_file(fleet: Fleet) -> str:
-    (fleet.simian("gameday", "day.yaml", day="name: a day\nsteps: [{monkey: pods, target: shop/web}]"))
+    fleet.simian("gameday", "day.yaml", day="name: a day\nsteps: [{monkey: pods, target: shop/web}]")
     return OPERATOR
 
 
