@@ -137,7 +137,7 @@ def labels(context: Context, run: str) -> dict[str, str]:
         "history": re.search(r"</span>(.*?)</strong>", history_row(context, run))[1],
     }
     if intent := next((event for event in view.events if event.phase is Phase.INTENDED), None):
-        found["why"] = re.search(f"Run {run}: (.*?) To see", printed_by(_print_last_fault, intent, view))[1]
+        found["why"] = re.search(f"Run {run}: (.*?)[.] To see", printed_by(_print_last_fault, intent, view))[1]
     step = view.related.step
     if step and step.progress.run == step.day.step(step.progress.number).run:
         rows = time_line_of(read_day(context, step.day.id, is_led=context.is_led())).rows
