@@ -97,7 +97,7 @@ docs: .venv/.ready ## regenerate the tables in docs/ and the chart's data files 
 site: .venv/.ready ## build the manual as a static site in build/site; any warning, such as a broken link, fails
 	@$(BIN)/sphinx-build --quiet --fresh-env --fail-on-warning --nitpicky --conf-dir tools/docs --doctree-dir build/doctrees . build/site
 
-screenshot: .venv/.ready ## take new pictures of a failure report and the console (needs chromium, poppler-utils, fonts-inter)
+screenshot: .venv/.ready ## generate the README's sample log, and the pictures of two reports and the console (needs chromium, poppler-utils, fonts-inter)
 	@$(BIN)/python -m tools.docs.screenshot
 
 clean: ## remove all generated files, except the cache of built test components

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from simian_army.app.context import read_config
 from tests.docs import guides
 from tests.real.e2e.sandbox import started
 from tests.stories.shop import EVICT_PODS, Shop, open_shop
@@ -22,6 +23,7 @@ from tools.cluster.fleet import FleetOptions, fleet
 from tools.cluster.plane import Cluster
 from tools.command import run_simian
 from tools.docs import install, tables
+from tools.docs.sample_fleet import write_configuration
 from tools.packaging import project
 
 pytestmark = pytest.mark.slow
@@ -106,6 +108,15 @@ def test_the_configuration_plans_evictions_and_checks_conformity(shop: Shop) -> 
     typed("simian check", shop.folder, **env)
     assert "shop/web about " in typed("simian plan --days 7", shop.folder, **env)
     assert "blocked-drain" in typed("simian conform", shop.folder, **env)
+
+
+def test_the_sample_fleet_has_three_monkeys_and_a_blackout(shop: Shop) -> None:
+    env = {"KUBECONFIG": str(guides.name_contexts(shop.folder, {CONTEXT: shop}))}
+    write_configuration(shop.folder, shop.get("Namespace", "kube-system")["metadata"]["uid"])
+    settings = read_config(shop.config).settings
+    assert [monkey.use for monkey in settings.monkeys] == ["chaos", "latency", "conformity"]
+    assert settings.safety.blackouts
+    assert "pods" in typed("simian plan --days 7", shop.folder, **env)
 
 
 def test_the_local_test_needs_no_configuration(tmp_path: Path) -> None:

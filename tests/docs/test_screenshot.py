@@ -9,7 +9,8 @@ import pytest
 
 
 @pytest.mark.parametrize(
-    ("name", "most"), [("failure.svg", 250_000), ("game-day.svg", 250_000), ("report.svg", 300_000)]
+    ("name", "most"),
+    [("failure.svg", 250_000), ("game-day.svg", 250_000), ("period.svg", 250_000), ("report.svg", 300_000)],
 )
 def test_it_has_only_shapes_and_loads_nothing(name: str, most: int) -> None:
     file = Path(__file__).parents[2] / "docs" / name

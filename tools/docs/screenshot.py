@@ -1,14 +1,13 @@
 """Generate the pictures in the README and the manual. Chromium prints a page, and poppler converts it to SVG.
 
 - ``make screenshot`` writes docs/failure.svg, the report of a failed eviction, and docs/game-day.svg, the console
-  during a game day. Both run on the demo's cluster, and take a minute or two in all.
+  during a game day. It also runs the README's configuration, for that page's log and for docs/period.svg. All run on
+  embedded clusters, and take about five minutes.
 - ``python -m tools.docs.screenshot REPORT.html`` writes docs/report.svg from the HTML report of a real `simian test`.
 """
 
 from __future__ import annotations
 
-import json
-import os
 import re
 import shutil
 import subprocess
@@ -27,10 +26,12 @@ from simian_army.embedded.demo_proxies import OPTED_IN, demo_proxies
 from simian_army.embedded.kube.server import KubeServer
 from tools.cluster.waiting import BUSY
 from tools.command import run_simian
+from tools.docs.sample_fleet import README, sample_fleet, use_cluster
 
 FILE = Path(__file__).parents[2] / "docs/game-day.svg"
 REPORT_FILE = FILE.with_name("report.svg")
 FAILURE_FILE = FILE.with_name("failure.svg")
+PERIOD_FILE = FILE.with_name("period.svg")
 WIDTH = 1088
 PACKAGES = "chromium poppler-utils fonts-inter"
 OFFLINE = "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost"
@@ -72,7 +73,7 @@ steps:
 
 
 def main() -> None:
-    """Picture the report that the command line names, or else a failure and the console."""
+    """Picture the report that the command line names, or else a fleet, a failure and the console."""
     reports = [Path(name) for name in sys.argv[1:]]
     if len(reports) > 1 or not all(map(Path.is_file, reports)):
         sys.exit("usage: python -m tools.docs.screenshot [REPORT.html]")
@@ -83,11 +84,25 @@ def main() -> None:
             _write(REPORT_FILE, report_picture(page, reports[0]))
         return
 
+    show_sample_fleet()
     with _new_page() as page:
         _write(FAILURE_FILE, failure_picture(page))
     # The browser closes first, because the proxies cannot stop their event loop while Playwright's is running.
     with tempfile.TemporaryDirectory() as name, _console(Path(name)) as url, _new_page() as page:
         _write(FILE, game_day_picture(page, url))
+
+
+def show_sample_fleet() -> None:
+    """Put the first day with a failure into the README, and picture the report of the whole month."""
+    with tempfile.TemporaryDirectory() as name, sample_fleet(Path(name)) as fleet, _new_page() as page:
+        day = next(day for day in fleet.days if "FAILED" in day)
+        _write(README, re.sub(r"(?s)(?<=```text\n).*?(?=```)", lambda _: day, README.read_text(), count=1))
+        done = run_simian("report", "--since", "30d", "-o", "report.html", cwd=fleet.folder)
+        assert done.returncode == 0, done.stdout + done.stderr
+        page.goto(_without_config(fleet.folder / "report.html").as_uri())
+        striped = ".weeks .inconclusive, .week.inconclusive::before"  # poppler would embed the stripes as a bitmap
+        page.add_style_tag(content=f"{striped} {{ background: var(--inconclusive); }}")
+        _write(PERIOD_FILE, as_svg(page, ".teams"))
 
 
 def failure_picture(page: Page) -> str:
@@ -96,12 +111,11 @@ def failure_picture(page: Page) -> str:
         folder = Path(name)
         add_workload_with_deleted_image(server, "orders")
         config = folder / "simian.yaml"
-        config.write_text(FAILURE_CONFIG.format(uid=_use_cluster(server, folder)))
+        config.write_text(FAILURE_CONFIG.format(uid=use_cluster(server, folder)))
         report = folder / "report.html"
         done = run_simian("inject", "pod-evict", "shop/orders", "--report", str(report), cwd=folder)
         assert done.returncode == 1, done.stdout + done.stderr
-        report.write_text(report.read_text().replace(f" -c {config}", ""))  # a temporary path means nothing to readers
-        page.goto(report.as_uri())
+        page.goto(_without_config(report).as_uri())
         return as_svg(page, "figure >> nth=0")
 
 
@@ -139,6 +153,12 @@ def as_svg(page: Page, last: str) -> str:
     return _shortened(drawn.stdout.decode())
 
 
+def _without_config(report: Path) -> Path:
+    """Remove the temporary path of the configuration from a report's commands, and return the report."""
+    report.write_text(report.read_text().replace(f" -c {report.with_name('simian.yaml')}", ""))
+    return report
+
+
 def _chromium() -> str | None:
     return shutil.which("chromium") or shutil.which("chromium-headless-shell")
 
@@ -159,26 +179,13 @@ def _console(folder: Path) -> Iterator[str]:
     """Start the demo's cluster and proxies, and yield the URL of a console that offers the game day."""
     with KubeServer(demo_objects(), startup=0.05) as server, demo_proxies() as proxies:
         server.settle(BUSY)
-        uid = _use_cluster(server, folder)
+        uid = use_cluster(server, folder)
         config = folder / "simian.yaml"
         day = folder / "day.yaml"
         config.write_text(CONFIG.format(uid=uid, toxiproxy=proxies.url, opt_in=OPTED_IN))
         day.write_text(DAY.replace("FRONT", proxies.front))
         with open_context(read_config(config)) as context, open_console(context, game_days=[day], port=0) as url:
             yield url
-
-
-def _use_cluster(server: KubeServer, folder: Path) -> str:
-    """Make the server the only cluster in the kubeconfig, as the context ``my-context``, and return its UID."""
-    kubeconfig = {
-        "clusters": [{"name": "my-context", "cluster": {"server": server.url}}],
-        "users": [{"name": "my-context", "user": {}}],
-        "contexts": [{"name": "my-context", "context": {"cluster": "my-context", "user": "my-context"}}],
-    }
-    (folder / "kubeconfig").write_text(json.dumps(kubeconfig))
-    os.environ["KUBECONFIG"] = str(folder / "kubeconfig")
-    uids = {each["metadata"]["name"]: each["metadata"]["uid"] for each in server.objects("Namespace")}
-    return str(uids["kube-system"])
 
 
 def _write(file: Path, picture: str) -> None:
