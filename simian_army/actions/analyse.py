@@ -11,7 +11,7 @@ from simian_army.app.notices import sending_notices
 from simian_army.core.analyses import WORKLOAD_ANALYSED
 from simian_army.core.attempts import Attempt
 from simian_army.core.errors import SimianError, UsageError
-from simian_army.core.events import AuditEvent, Phase, Run
+from simian_army.core.events import AuditEvent, Phase, Run, owners_by_workload
 from simian_army.core.payloads.findings import WriteOffData
 from simian_army.core.payloads.results import AnalysisData, CauseRow, OutcomeData
 from simian_army.core.printed_commands import simian
@@ -34,7 +34,7 @@ def record_analysis(
     waiting = {name for attempt in blocks for name in attempt.to_analyse} | _without_outcome(context, run)
     is_last = not workload or waiting <= {workload}
     unblocked = {name for attempt in blocks for name in attempt.blocked if is_last or name == workload}
-    bad = [OutcomeData.of(event) for event in context.ledger.query(run=run.id) if is_bad_outcome(event)]
+    bad = filter(is_bad_outcome, context.ledger.query(run=run.id))
     data = AnalysisData(
         author=context.event_factory.actor,
         causes=causes,
@@ -117,13 +117,9 @@ def _without_outcome(context: Context, run: Run) -> set[str]:
     return {name for wait in unjudged for name in wait.groups or [str(wait.target)]}
 
 
-def _owners_of(outcome: OutcomeData, workload: str) -> Sequence[str]:
+def _owners_of(outcome: AuditEvent, workload: str) -> Sequence[str]:
     """Return the owners to notify of an analysis. If it is for one workload, other teams must not receive it."""
-    if not workload:
-        return outcome.notified_owners
-    target = outcome.target
-    by_workload = {outcome.group or target.name: target.owners, **target.workload_owners, **target.caller_owners}
-    return by_workload.get(workload, ())
+    return owners_by_workload(outcome).get(workload, ()) if workload else OutcomeData.of(outcome).notified_owners
 
 
 def _notifying(context: Context, note: Callable[[str], None]) -> AbstractContextManager[None]:

@@ -11,10 +11,9 @@ from simian_army.app.context import Context
 from simian_army.app.halt_sources import CLUSTER_TIMEOUT
 from simian_army.app.platforms import connect
 from simian_army.core.errors import Forbidden, SimianError, WrongPlace
-from simian_army.core.events import Phase
+from simian_army.core.events import Phase, owners_by_workload
 from simian_army.core.model import Selector, Target
 from simian_army.core.patterns import Scopes
-from simian_army.core.payloads.faults import IntentData
 from simian_army.core.printed_commands import simian
 from simian_army.core.protocols import Platform
 from simian_army.core.targets import WORKLOAD_KINDS, group_as_target, owners_of
@@ -120,9 +119,8 @@ def _check_identity(cluster: Platform, expected: str) -> None:
 def _recorded_owners(context: Context, failures: Sequence[WorkloadFailure]) -> Mapping[str, Sequence[str]]:
     """Return the owners that the workloads had when they failed."""
     owners = dict[str, Sequence[str]]()
-    for intent in map(IntentData.of, context.ledger.read_runs({failure.run for failure in failures}, Phase.INTENDED)):
-        target = intent.target
-        owners |= {intent.group or target.name: target.owners, **target.caller_owners, **target.workload_owners}
+    for intent in context.ledger.read_runs({failure.run for failure in failures}, Phase.INTENDED):
+        owners |= owners_by_workload(intent)
     return owners
 
 

@@ -16,7 +16,7 @@ from simian_army.core.callers import callers_of
 from simian_army.core.clock import Clock
 from simian_army.core.measure_options import MeasureOptions
 from simian_army.core.model import Fault, Json, Mark, Target
-from simian_army.core.payloads.base import EventData, TargetRow
+from simian_army.core.payloads.base import AnyData, EventData, TargetRow
 from simian_army.core.probe_limits import RequiredLimits
 from simian_army.core.targets import WORKLOAD_OWNERS, owners_of
 from simian_army.core.values import RenamedValue, Value, replace
@@ -215,6 +215,14 @@ def with_caller_owners(event: AuditEvent, owners: Mapping[str, Sequence[str]]) -
     data = EventData.of(event)
     target = data.target | TargetRow(caller_owners={**owners, **data.target.caller_owners})
     return replace(event, data=(data | EventData(target=target)).data) if owners else event
+
+
+def owners_by_workload(event: AuditEvent) -> Mapping[str, Sequence[str]]:
+    """Return the owners of the event's target, of each workload in its blast radius, and of each known caller."""
+    data = AnyData.of(event)
+    target = data.target
+    affected = target.workload_owners or {data.group or target.name: target.owners}
+    return {**affected, **target.caller_owners}
 
 
 def target_name(event: AuditEvent) -> str:

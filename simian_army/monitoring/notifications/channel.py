@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from queue import SimpleQueue
 from typing import NamedTuple
 
@@ -12,10 +12,10 @@ from msgspec import Struct, field
 
 from simian_army.core.analyses import is_analysis
 from simian_army.core.clock import Clock
-from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.events import AuditEvent, Phase, owners_by_workload
 from simian_army.core.log import warn
 from simian_army.core.patterns import is_any_of
-from simian_army.core.payloads.base import AnyData, EventData
+from simian_army.core.payloads.base import EventData
 from simian_army.core.payloads.faults import EndData, IntentData
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.protocols import Notice, Notifier
@@ -65,7 +65,7 @@ class Subscription(Value):
             callers = list(target.caller_owners)
             return notice_of(event, fleet, callers, has_other_faults=has_other_faults) if is_included else None
 
-        reached = _owners_by_workload(event)
+        reached = owners_by_workload(event)
         own = [workload for workload, owners in reached.items() if self.hears(event.phase, owners)]
         own_callers = [caller for caller in target.caller_owners if caller in own]
         event = self._without_other_owners(event)
@@ -100,14 +100,6 @@ def _concerns_owner(judged: AuditEvent, own: Sequence[str], *, is_included: bool
     if is_clean_outcome(judged) and (outages or reports_preemption(judged)):  # that harm may be another tenant's
         return False
     return is_included or any(caller in own for caller in OutcomeData.of(judged).failed_callers)
-
-
-def _owners_by_workload(event: AuditEvent) -> Mapping[str, Sequence[str]]:
-    """Return the owners of the event's target, of each workload in its blast radius, and of each known caller."""
-    data = AnyData.of(event)
-    target = data.target
-    affected = target.workload_owners or {data.group or target.name: target.owners}
-    return {**affected, **target.caller_owners}
 
 
 class Notifications(Value):
