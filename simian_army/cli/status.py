@@ -49,10 +49,7 @@ from simian_army.terminal.output import TITLE_WIDTH, section
 from simian_army.terminal.pending_runs import print_pending_facts
 from simian_army.terminal.personal import NoContext
 from simian_army.terminal.result import LastRun, read_last_rollout, read_last_run
-from simian_army.terminal.stops import (
-    halts_json,
-    stopped_groups_json,
-)
+from simian_army.terminal.stops import halts_json, stopped_groups_json
 
 Verbose = Annotated[
     bool, typer.Option("--verbose", help="Explain every failure and the last run, and show the agent's configuration.")

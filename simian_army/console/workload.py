@@ -35,11 +35,12 @@ from simian_army.core.payloads.results import CauseRow
 from simian_army.core.payloads.runs import RunData
 from simian_army.core.plugins import CONFORMITY
 from simian_army.core.printed_commands import for_this_machine
+from simian_army.core.targets import group_as_target
 from simian_army.core.text import one_line, quoted
 from simian_army.core.values import Value, replace
 from simian_army.features.resilience.report.page import HELPERS
 from simian_army.report import coverage as text
-from simian_army.report.findings.recorded import is_settled, problems_in, target_of
+from simian_army.report.findings.recorded import is_settled, problems_in
 from simian_army.report.runs import read_section
 from simian_army.report.web_page import Figure, time_line_of
 from simian_army.results.coverage import TESTED, TESTS, Cell, WorkloadCoverage
@@ -77,7 +78,7 @@ class WorkloadFindings:
         if version != self._cached[0]:
             self._cached = version, list(self._read())
 
-        target = target_of(workload)
+        target = str(group_as_target(workload.id))
         runs = []
         for run in self._cached[1]:
             own = (each for each in run.findings if each.target.name == target or each.group == workload.id)

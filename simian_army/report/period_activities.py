@@ -8,8 +8,9 @@ from datetime import datetime
 from simian_army.core.events import AuditEvent, Phase, target_name
 from simian_army.core.payloads.findings import FindingData
 from simian_army.core.payloads.runs import RunData
+from simian_army.core.targets import group_as_target
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.report.findings.recorded import is_settled, problems_in, target_of
+from simian_army.report.findings.recorded import is_settled, problems_in
 from simian_army.report.model import STATUS_OF_KIND, BrokenRule, Conformity, PastGameDay
 from simian_army.results.coverage import WorkloadCoverage
 from simian_army.results.game_day_progress import read_progress
@@ -29,7 +30,7 @@ def read_conformity(ledger: SqlLedger, since: datetime, rows: Mapping[str, Workl
     if not latest:
         return None
 
-    by_target = {target_of(row): row for row in rows.values()}
+    by_target = {str(group_as_target(row.id)): row for row in rows.values()}
     found = (event for fired in latest.values() for event in _current_findings(ledger, fired, by_target))
     targets: dict[tuple[str, str], dict[str, None]] = {}
     for problems in problems_in(found):  # the most severe come first

@@ -44,6 +44,11 @@ class Explanation(Value):
         return " ".join((self.headline, *(text for _, text in self.rows())))
 
     @property
+    def short_cause(self) -> str:
+        """The recognised cause in a word or two, such as ``no room``; empty if there is none."""
+        return "" if self.cause_code == CauseCode.UNKNOWN else self.cause_code.replace("-", " ")
+
+    @property
     def with_cause(self) -> str:
         """The headline and the labelled cause, for an output that has only one line."""
         if self.cause in ("", UNKNOWN):

@@ -11,7 +11,6 @@ from msgspec import Struct, field
 from simian_army.core.analyses import WORKLOAD_ANALYSED, is_analysed
 from simian_army.core.attempts import Attempt
 from simian_army.core.backends import Ledger
-from simian_army.core.causes import CauseCode
 from simian_army.core.errors import UsageError
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.fault_evidence import WorkloadResult
@@ -75,8 +74,7 @@ class WorkloadFailure(Value):
     @property
     def cause(self) -> str:
         """The recognised cause in a word or two, such as ``no room``; empty if there is none."""
-        code = self.explanation.cause_code
-        return "" if code == CauseCode.UNKNOWN else code.replace("-", " ")
+        return self.explanation.short_cause
 
     @property
     def retest_command(self) -> str:

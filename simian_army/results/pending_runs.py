@@ -7,6 +7,7 @@ from datetime import datetime
 
 from simian_army.core.approvals import PendingApproval, pending_approvals, read_approvers
 from simian_army.core.backends import Ledger
+from simian_army.core.grouping import group_by
 from simian_army.core.model import Fault
 from simian_army.core.params import declared_params, describe_params, find_admin_values
 from simian_army.core.plugins import installed
@@ -78,9 +79,7 @@ def pending_runs(ledger: Ledger, now: datetime) -> list[PendingRun]:
     Raises:
         LedgerError: the ledger cannot be read.
     """
-    faults = dict[str, list[PendingApproval]]()
-    for pending in pending_approvals(ledger, now):
-        faults.setdefault(pending.run.id, []).append(pending)
+    faults = group_by(pending_approvals(ledger, now), lambda pending: pending.run.id)
     return [PendingRun(waiting, read_approvers(ledger, run)) for run, waiting in faults.items()]
 
 

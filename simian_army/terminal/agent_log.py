@@ -6,7 +6,6 @@ import threading
 
 from msgspec import Struct, field
 
-from simian_army.core.causes import CauseCode
 from simian_army.core.events import AuditEvent, Phase, target_name
 from simian_army.core.payloads.base import AnyData
 from simian_army.core.payloads.faults import CheckedData, PendingData
@@ -94,9 +93,8 @@ def _print_outcome(run: str, label: str, text: str) -> None:
 
 
 def _with_cause(explanation: Explanation) -> str:
-    if explanation.cause_code in ("", CauseCode.UNKNOWN):
-        return explanation.with_cause
-    return f"{explanation.headline} Cause: {explanation.cause_code.replace('-', ' ')}."
+    cause = explanation.short_cause
+    return f"{explanation.headline} Cause: {cause}." if cause else explanation.with_cause
 
 
 def _print_event(event: AuditEvent, record: RunRecord | None) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from simian_army.config.schema import Settings
+from simian_army.core.plugins import CONFORMITY
 from simian_army.core.text import join_first
 
 NAMED = 5
@@ -12,7 +13,7 @@ def describe_mode(settings: Settings, *, is_dry_run: bool) -> str:
     """Return the fleet's mode, such as ``live for pods and for faults injected by hand; dry run for nodes``."""
     if is_dry_run:
         return "dry run, nothing is changed"
-    monkeys = [monkey for monkey in settings.monkeys if monkey.use != "conformity"]
+    monkeys = [monkey for monkey in settings.monkeys if monkey.use != CONFORMITY]
     live = join_first([monkey.name for monkey in monkeys if not monkey.dry_run], NAMED)
     dry = join_first([monkey.name for monkey in monkeys if monkey.dry_run], NAMED)
     real = f"live for {live} and for faults injected by hand" if live else "only faults injected by hand are real"

@@ -30,13 +30,6 @@ def problems_in(events: Iterable[AuditEvent]) -> tuple[TargetProblems, ...]:
     return tuple(TargetProblems(target, tuple(findings)) for target, findings in by_target.items())
 
 
-def target_of(workload: WorkloadCoverage) -> str:
-    """Return what findings call a workload, such as ``deployment shop/web``."""
-    scope, _, rest = workload.id.partition("/")
-    kind, _, name = rest.partition("/")
-    return f"{kind.lower()} {scope}/{name}"
-
-
 def is_settled(finding: FindingData, found_at: datetime, workload: WorkloadCoverage) -> bool:
     """Return True if a finding about a workload's fault history has been overtaken by a later result."""
     faults = {kind: cell for kind, cell in workload.cells.items() if kind not in TESTS}
