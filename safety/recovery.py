@@ -13,7 +13,7 @@ from simian_army.core.reasons import Code
 from simian_army.core.text import join_first
 from simian_army.core.times import format_time
 from simian_army.core.values import Value, replace
-from simian_army.results.phrases import short_names
+from simian_army.results.phrases import workload_names
 from simian_army.safety.blast_radius import harmed_targets
 
 LISTED = 5
@@ -78,10 +78,11 @@ def _blocks(attempt: Attempt, stopped: StoppedGroup, kind: str, groups: set[str]
 def _analyse_command(attempt: Attempt, failures: Sequence[Attempt], groups: set[str]) -> str:
     """Return the command that analyses a failure, preferably that of one of these groups."""
     of_run = {name for other in failures if other.run == attempt.run for name in other.to_analyse}
-    if len(of_run) == 1 and not (attempt.stopped and attempt.stopped.analysed):
+    of_run.update(attempt.stopped.analysed if attempt.stopped else ())
+    if len(of_run) == 1:
         return simian("analyse {}", attempt.run)
     workload = next((name for name in attempt.to_analyse if name in groups), attempt.to_analyse[0])
-    return simian("analyse {} --target {}", attempt.run, short_names(workload))
+    return simian("analyse {} --target {}", attempt.run, workload_names(of_run)[workload])
 
 
 def _describe_runs(failures: Sequence[tuple[Attempt, StoppedGroup]]) -> str:

@@ -24,3 +24,11 @@ def test_dependency_gets_every_fault_but_the_one_that_broke_its_caller(kind, gro
     failed = Attempt("run", "scale", "scale-down", "1", REDIS, "shop", NOW, Phase.REVERTED, False, stopped=stopped)
     scene = Scene(NOW, "test", "chaos", "monkey", Fault(kind, group_as_target(group)), recent=[failed])
     assert RecoveryGuard()(scene).allowed is allowed
+
+
+def test_analysis_command_adds_the_kind_if_two_failed_workloads_share_a_name():
+    twin = "shop/Deployment/redis"
+    stopped = StoppedGroup(NOW, "both failed", callers=(twin,), to_analyse=(REDIS, twin))
+    failed = Attempt("run", "scale", "scale-down", "1", REDIS, "shop", NOW, Phase.REVERTED, False, stopped=stopped)
+    scene = Scene(NOW, "test", "chaos", "monkey", Fault("pod-evict", group_as_target(twin)), recent=[failed])
+    assert f"--target {twin}" in RecoveryGuard()(scene).fix.value
