@@ -158,7 +158,9 @@ def test_coverage(shop: Shop) -> None:
     simian(["simian", "once", "pods", "--target", "shop/web"], shop.folder)
     label(shop, set_owner)
 
-    assert simian(table, shop.folder).stdout.split() == blocks(guide, "text")[0].split()
+    printed = [line.split() for line in simian(table, shop.folder).stdout.splitlines()]
+    for line in blocks(guide, "text")[0].removesuffix("...\n").splitlines():
+        assert line.split() in printed
     assert "shop/checkout" not in simian(by_owner, shop.folder).stdout
     simian(share, shop.folder)
     assert "Not tested: shop/checkout." in (shop.folder / "coverage.html").read_text()
