@@ -1,18 +1,14 @@
 """Every source of evidence meets the criteria on generated histories. `make soak` runs a hundred times as many."""
 
 import importlib
-import os
-import random
 import sys
 
 import pytest
 
 from tests.histories import requests
 from tests.histories.criteria import describe_miss, format_table, score
+from tests.histories.seeds import FIRST_SEED, HISTORIES
 from tests.histories.truth import draw_smooth_history
-
-HISTORIES = int(os.environ.get("SIMIAN_HISTORIES", "200"))
-FIRST_SEED = random.Random(seed).randrange(10**9) if (seed := os.environ.get("SIMIAN_SEED")) else 0
 
 SOURCES = (
     ("balancer", HISTORIES),

@@ -7,7 +7,7 @@ from simian_army.results.outcomes import outcome_kind
 from tests.histories.holder.criteria import find_violations
 from tests.histories.holder.driver import simulate
 from tests.histories.holder.truth import History, PlannedFault, draw_history
-from tests.histories.test_histories import FIRST_SEED, HISTORIES
+from tests.histories.seeds import FIRST_SEED, HISTORIES
 
 PARTS = 20
 

@@ -1,7 +1,5 @@
 """Verdicts on generated pod histories meet the criteria, and need every rule. `make soak` runs many more histories."""
 
-import os
-import random
 import sys
 
 import pytest
@@ -13,9 +11,7 @@ from tests.histories.criteria import format_table
 from tests.histories.pods import driver
 from tests.histories.pods.criteria import Trial, is_clearly_broken, score
 from tests.histories.pods.truth import History, draw_history
-
-HISTORIES = int(os.environ.get("SIMIAN_HISTORIES", "200"))
-FIRST_SEED = random.Random(seed).randrange(10**9) if (seed := os.environ.get("SIMIAN_SEED")) else 0
+from tests.histories.seeds import FIRST_SEED, HISTORIES
 
 
 def test_verdicts_meet_the_criteria():
