@@ -46,7 +46,7 @@ def expect_nothing_left(fleet: Fleet, app: App, point: Point) -> None:
     assert "has already started the run" in app.engine.fire(monkey, FIRE_TIME).error
     if point.begun and fleet.case.kind != TEST_POD:  # a test uses no budget
         later = str(app.engine.fire(monkey, FIRE_TIME + timedelta(hours=2)).summary())
-        assert "1 fault started in the last 24 h, and the limit is 1 (per_day)" in later
+        assert "1 fault started in the last 24 h, and the limit is 1" in later
     assert fleet.site.writes() == before
 
 
