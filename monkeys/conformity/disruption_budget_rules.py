@@ -48,7 +48,11 @@ def check_drain(target: Target) -> Problem | None:
         return _check_only_pod(target, budgets)
     if len(budgets) > 1:
         return _several_budgets(target, budgets)
-    return next((_blocking_budget(target, budget) for budget in budgets if _allows_no_eviction(budget)), None)
+    for budget in filter(_allows_no_eviction, budgets):
+        # With a number as minAvailable, the status omits the pods that the workload wants but could not create.
+        if not isinstance(budget.min_available, int) or budget.min_available >= (least_pods(target) or 0):
+            return _blocking_budget(target, budget)
+    return None
 
 
 def _check_only_pod(pod: Target, budgets: Sequence[BudgetStatus]) -> Problem | None:

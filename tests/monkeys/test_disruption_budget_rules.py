@@ -26,7 +26,7 @@ def find(*budgets: BudgetStatus, rule: str = "blocked-drain") -> list[Finding]:
     ("changes", "found"),
     [
         ({}, ""),
-        ({"disruptions_allowed": 0}, "(spec.minAvailable: 2) allows no evictions"),
+        ({"disruptions_allowed": 0, "min_available": 3}, "(spec.minAvailable: 3) allows no evictions"),
         ({"disruptions_allowed": 0, "min_available": None, "max_unavailable": 0}, "(spec.maxUnavailable: 0)"),
         ({"disruptions_allowed": 0, "current_healthy": 2}, ""),
         ({"disruptions_allowed": None}, ""),
@@ -37,6 +37,12 @@ def test_a_budget_that_lets_nobody_go_blocks_drains(changes: dict[str, Any], fou
     details = [finding.detail for finding in find(budget)]
     assert len(details) == bool(found)
     assert found in "".join(details)
+
+
+@pytest.mark.parametrize(("needed", "is_reported"), [(2, False), (3, True)])
+def test_budget_is_judged_by_the_wanted_pods_while_a_quota_prevents_one(needed: int, is_reported: bool) -> None:
+    two_pods = BudgetStatus("web", min_available=needed, disruptions_allowed=0, current_healthy=2, expected_pods=2)
+    assert bool(find(two_pods)) is is_reported
 
 
 def test_of_two_budgets_the_one_for_these_pods_alone_is_deleted() -> None:
