@@ -7,7 +7,7 @@ import socket
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import partial
 from importlib.metadata import version
 from pathlib import Path
@@ -74,6 +74,7 @@ class Monitoring:
     """Logs and counts events, sends notifications, and serves metrics and health checks while an agent runs.
 
     ``mask`` removes secrets from a string. ``url`` is the server's address, and is empty until the server starts.
+    ``logs_hash`` is False in a terminal, which does not store the ledger's hashes.
     """
 
     loaded: LoadedConfig
@@ -83,6 +84,7 @@ class Monitoring:
     notifications: Notifications
     mask: Callable[[str], str]
     url: str = ""
+    logs_hash: bool = True
     _once: OncePerEvent = field(init=False)
 
     def __post_init__(self) -> None:
@@ -145,13 +147,14 @@ class Monitoring:
         )
         agent.make_trigger = trigger = ObservedTrigger(agent.make_trigger)
         agent.audience = self.notifications
+        hash_interval = self.loaded.settings.observe.ledger_hash if self.logs_hash else timedelta()
         reader = LedgerReader(
             ledger,
             self.clock,
             on_attempts=self.metrics.open_counts.correct,
             on_event=partial(self._handle_others, event_writers),
             is_leader=lambda: lease.seconds_left() > 0,
-            head_log=HeadLog(ledger, self.clock, self.loaded.settings.observe.ledger_hash),
+            head_log=HeadLog(ledger, self.clock, hash_interval),
         )
         status = self.metrics.agent_status = AgentStatus(
             lease_left=lease.seconds_left,

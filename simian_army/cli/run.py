@@ -108,6 +108,7 @@ class AgentProcess(Struct):
             open_context(self.loaded, listener=monitoring.handle) as context,
             build_app(context, dry_run=self.dry_run, start_watchdog=self.start_watchdog) as app,
         ):
+            monitoring.logs_hash = not self.is_in_terminal
             check_identities(app, wait=True)
             if not app.engine.context.dry_run:
                 refuse_to_forget(context)
