@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import timedelta
 
 from simian_army.actions.check.earlier_ledgers import ForgottenLedger
@@ -110,7 +110,8 @@ def read_summary(
     recent = context.ledger.attempts(budget.looks_back_to(now))
     short = {(each.run, name) for each in recent if each.is_unrecovered for name in (each.group, *each.groups)}
     rows = [replace(row, is_unrecovered=(row.failure.run, row.failure.workload) in short) for row in failing.rows]
-    gaps = (f"monkey {name} could not read {gap}" for name, missing in read_gaps(context).items() for gap in missing)
+    unread = read_gaps(context, (monkey.name for monkey in settings.monkeys))
+    gaps = (f"monkey {name} could not read {gap}" for name, missing in unread.items() for gap in missing)
     config = state.leader.config if state.leader else None
     has_agent = state.leader is not None and not (config and config.by_command)
 
@@ -147,16 +148,16 @@ def read_summary(
     return summarise(facts)
 
 
-def read_gaps(context: Context) -> dict[str, list[str]]:
+def read_gaps(context: Context, monkeys: Iterable[str]) -> dict[str, list[str]]:
     """Return the namespaces, regions or servers that each monkey could not read in its latest run.
 
     Only runs from the past 24 hours are considered.
     """
     since = context.clock.now() - timedelta(days=1)
     gaps = {}
-    for monkey in context.loaded.settings.monkeys:
-        runs = context.ledger.read({"entry": monkey.name, "phase": Phase.FIRED}, since=since, newest_first=True)
+    for monkey in monkeys:
+        runs = context.ledger.read({"entry": monkey, "phase": Phase.FIRED}, since=since, newest_first=True)
         latest = next((run for run in map(RunData.of, runs) if not run.is_rehearsal), None)
         if latest and latest.gaps:
-            gaps[monkey.name] = list(latest.gaps)
+            gaps[monkey] = list(latest.gaps)
     return gaps

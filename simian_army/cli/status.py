@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, suppress
-from datetime import datetime, tzinfo
+from datetime import datetime, timedelta, tzinfo
 from functools import partial
 from pathlib import Path
 from typing import Annotated, Any, Literal
@@ -148,6 +148,7 @@ def _as_json(context: Context, found: _Status) -> dict[str, Any]:
     now = context.clock.now()
     state = found.state
     agent = state.leader
+    runs = context.ledger.query(phase=Phase.FIRED, since=now - timedelta(days=1))
     fields = {
         "fleet": context.loaded.settings.fleet,
         "agent": agent.holder if agent else {},
@@ -158,7 +159,7 @@ def _as_json(context: Context, found: _Status) -> dict[str, Any]:
         "forgotten": [{"ledger": each.place, "in_force": each.in_force} for each in state.forgotten],
         "halts": list(halts_json(state.halts)),
         "stopped": list(stopped_groups_json(context.ledger.attempts(now))),
-        "gaps": read_gaps(context),
+        "gaps": read_gaps(context, dict.fromkeys(event.entry for event in runs)),
         "last": found.last_run and found.last_run.as_json(),
         "rollout": found.last_rollout and found.last_rollout.as_json(),
         "left": {event.run: failure.reason.text for event, failure in _stuck_faults(context)},

@@ -42,3 +42,9 @@ def test_game_day_report_names_it(shop, simian, step):
     (shop.folder / "day.yaml").write_text(f"name: web\nsteps: [{step}]")
     simian("gameday day.yaml --report day.md")
     assert "payments: " in (shop.folder / "day.md").read_text()
+
+
+def test_status_json_names_it_for_a_monkey_that_this_file_lacks(shop, simian):
+    simian("once pods --target shop/web")
+    shop.configure(EVICT_PODS.replace("name: pods", "name: other"))
+    assert list(json.loads(simian("status --json").stdout)["gaps"]) == ["pods"]
