@@ -46,7 +46,8 @@ def _print_counts(found: Coverage) -> None:
     # The owners with the most failures, and then those with the most untested workloads, keep their rows.
     totals = by_owner(found.workloads)
     worst = sorted(totals, key=lambda owner: (-totals[owner].failed, totals[owner].tested - totals[owner].opted_in))
-    shown = {owner or text.NO_OWNER for owner in worst[: output.MAX_ROWS]}
+    most = output.MAX_ROWS + (len(totals) == output.MAX_ROWS + 1)  # counting one owner would save no line
+    shown = {owner or text.NO_OWNER for owner in worst[:most]}
     _print_owners([row for row in text.owner_rows(found.workloads) if row[0] in shown])
     if len(totals) > len(shown):
         output.say(f"and {counted(len(totals) - len(shown), 'more owner')}")

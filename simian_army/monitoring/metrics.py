@@ -195,7 +195,7 @@ class Metrics:
         counts = Count[FaultLabels]()
         for labels, number in self.open_counts.by_target().items():
             counts[self._bounded(labels)] += number
-        yield _gauge("simian_open_faults", "Number of active faults", FaultLabels._fields, counts.items())
+        yield _gauge("simian_open_faults", "Faults active or awaiting recovery", FaultLabels._fields, counts.items())
         yield _gauge(
             "simian_affected_workloads",
             f"1 while a fault affects the workload, and for {SHOWN_AFTER / 60:g} minutes afterwards",
