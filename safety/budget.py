@@ -15,12 +15,13 @@ from simian_army.core.fixes import AT_LEAST_ONE, join_fixes, more_members
 from simian_army.core.model import Decision, Fix, Health, Target
 from simian_army.core.printed_commands import simian
 from simian_army.core.protocols import Scene
+from simian_army.core.reasons import Code
 from simian_army.core.targets import FAIL_OVER, is_whole_group, places_of
 from simian_army.core.text import counted, join_first, plural, span
 from simian_army.core.times import TimeForm, format_time
 from simian_army.core.values import Value, replace
 from simian_army.core.waivers import COOLDOWN
-from simian_army.safety.quorum import OTHERS_OPEN, SMALLER, Refusal, goes, shifted_by_us
+from simian_army.safety.quorum import MISSING, OTHERS_OPEN, SMALLER, Refusal, goes, shifted_by_us
 from simian_army.scheduler.working_days import Gap, Rate, WholeDays, WorkingWeek
 
 HOUR = timedelta(hours=1)
@@ -95,7 +96,9 @@ class BudgetGuard(Value):
         final = any(count.final for count in reached)
         decision = Decision(self.name, allowed=not reached, reason=reason, final=final, fix=fix, key=", ".join(keys))
         only_cooldowns = {count.name for count in reached} == {"cooldown"}
-        return replace(decision, lifted_by=COOLDOWN if self.is_waivable and only_cooldowns else "", waived=waived)
+        lifted_by = COOLDOWN if self.is_waivable and only_cooldowns else ""
+        code = next((count.code for count in reached if count.code), None)
+        return replace(decision, code=code, lifted_by=lifted_by, waived=waived)
 
     def looks_back_to(self, now: datetime) -> datetime:
         """Return how far back the fault history must go for this guard to check its limits."""
@@ -251,6 +254,7 @@ class Count(NamedTuple):
     fix: Fix | None = None
     name: str = ""
     key: str = ""
+    code: Code | None = None
 
 
 class BudgetCounter(Value):
@@ -312,7 +316,8 @@ class BudgetCounter(Value):
         if own_run := self.scene.fault.restart_for:  # the run has its slot, so the limit only caps one batch
             return self._count_open("concurrent", "", [each for each in self._open if each.run == own_run], limit)
         if pause := _find_pause("", self.limits, self.spent):
-            return self._result("concurrent", f"paused: {pause}", room=False)._replace(fix=_to_repair())
+            count = self._result("concurrent", f"paused: {pause}", room=False)
+            return count._replace(fix=_to_repair(), code=Code.PAUSED)
         return self._count_open("concurrent", "", _slot_holders(self.spent), limit)
 
     def _result(self, name: str, text: str, *, room: bool, fix: str = "", final: bool = False) -> Count:
@@ -520,6 +525,9 @@ class BudgetCounter(Value):
             text = f"{name} allows no faults (it rounds down to 0) when there are fewer than {needed} {noun}"
             return Fix("other", text)
 
+        health = self.scene.health
+        if health and health.ready <= size and needed <= health.wanted:  # it is too small only while pods are missing
+            return MISSING
         setting = f"set {AT_LEAST_ONE}: true"
         if size != self._replicas:
             return Fix("other", f"{setting}, or let the monkey select at least {needed} {noun} {in_place(target)}")

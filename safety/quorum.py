@@ -402,7 +402,8 @@ class QuorumGuard(Value):
             return Decision(self.name, allowed=True, reason=allowed_reason)
         reasons = list(dict.fromkeys(refusal.reason for refusal in refusals))
         fix = join_fixes([refusal.fix for refusal in refusals])
-        code = next((refusal.code for refusal in refusals if refusal.code is not Code.DENIED), Code.DENIED)
+        general = Code.UNSETTLED if fix and fix.change == "wait" else Code.DENIED
+        code = next((refusal.code for refusal in refusals if refusal.code is not Code.DENIED), general)
         return Decision(self.name, allowed=False, reason=join_first(reasons, LISTED, "; "), fix=fix, code=code)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 from simian_army.core.model import Decision
+from simian_army.core.reasons import Code
 
 
 def key_of(decision: Decision) -> str:
@@ -16,9 +17,9 @@ def key_of(decision: Decision) -> str:
 
 
 def explain(decision: Decision) -> str:
-    """Return a decision's reason. For a denial, append the configuration key that caused it."""
+    """Return a decision's reason. Append the key that caused a denial, unless the workload only has to settle."""
     keys = key_of(decision)
-    return with_key(decision.reason, keys) if keys else decision.reason
+    return with_key(decision.reason, keys) if keys and decision.code is not Code.UNSETTLED else decision.reason
 
 
 def with_key(reason: str, keys: str) -> str:

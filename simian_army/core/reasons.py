@@ -83,6 +83,8 @@ class Code(StrEnum):
 
     # Runs, recovery and game days
     FAULT_BEGINNING = "fault-beginning"  # the text names a fault that may be anywhere in the fleet
+    PAUSED = "paused"  # failed workloads that have not recovered hold all the slots of a budget
+    UNSETTLED = "unsettled"  # a quorum denial that waiting lifts, such as during a rollout or a zonal shift
     ROLLOUT_GIVEN_UP = "rollout-given-up"  # the run planned after a rollout was cancelled
     UNKNOWN_EVENT = "unknown-event"  # a later release recorded a type of event that this one does not know
     UNREADABLE = "unreadable"

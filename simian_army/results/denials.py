@@ -12,7 +12,7 @@ from typing import NamedTuple
 from simian_army.core.events import Phase
 from simian_army.core.payloads.runs import IneligibleRow, SummaryData
 from simian_army.core.printed_commands import simian
-from simian_army.core.reasons import Reason
+from simian_army.core.reasons import Code, Reason
 from simian_army.core.text import counted, join_first, tally
 from simian_army.core.values import replace
 from simian_army.core.waivers import needed_waivers
@@ -121,6 +121,8 @@ def ineligible_counts(rows: Iterable[IneligibleRow]) -> str:
 
 def brief_denial_text(run: RunRecord) -> str:
     """Say in one line why a run injected no fault. Guards are only named, because their reasons are long."""
+    if any(decision.coded_reason.code is Code.PAUSED for _, decision in run.summary.denials()):
+        return f"paused by unrecovered failures; see `{simian('status')}`"
     denied = run.summary.denied
     names = {short_names(fault.group or fault.name) for fault in denied}
     if len(names) == 1:

@@ -31,6 +31,9 @@ from simian_army.results.requests import NO_REQUESTS
 from simian_army.results.resilience.history import WorkloadTests, summarize_tests
 from simian_army.results.user_impact import describe_losses, describe_unmeasured_callers
 
+_BRIEF = (Code.UNSETTLED, Code.FAULT_BEGINNING)
+"""The quorum denials that waiting lifts."""
+
 SEARCHED_DENIALS = 500
 """How many of the most recent DENIED events, and partial drains, are searched for why a workload's faults were denied.
 
@@ -169,9 +172,11 @@ def read_denials(
             keys = {(name, event.entry, fault.fault) for name in (fault.group or fault.name, *fault.reached)}
             new_keys = [key for key in keys if key not in found]
             if new_keys and (denials := [decision for decision in fault.decisions if not decision.allowed]):
-                decision = min(denials, key=lambda denial: denial.guard in temporary)
+                lasting = [each for each in denials if each.guard not in temporary]
+                lasting = [each for each in lasting if each.coded_reason.code not in _BRIEF]
+                decision = (lasting or denials)[0]
                 reason = f"{decision.guard}: {decision.reason}"
-                found |= dict.fromkeys(new_keys, Denial(event.at, reason, decision.guard in temporary, decision.guard))
+                found |= dict.fromkeys(new_keys, Denial(event.at, reason, not lasting, decision.guard))
 
     for key, refusal in _read_left_running(ledger, since, cluster, embedded=embedded):
         if key not in found or found[key].at < refusal.at:

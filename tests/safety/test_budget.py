@@ -272,3 +272,11 @@ def test_max_percent_does_not_count_a_group_on_aws_as_its_own_only_member() -> N
         check(Limits(max_percent=34), target=group, peers=(group,))
     )
     assert "34% of 1 instance" in denied(check(Limits(max_percent=34), target=member, peers=(member,)))
+
+
+@pytest.mark.parametrize(("ready", "change"), [(2, "wait"), (3, "other")], ids=["a pod short", "partly selected"])
+def test_workload_that_is_a_pod_short_needs_no_other_setting(ready: int, change: str) -> None:
+    health = Health(whole=ready == 3, ready=ready, wanted=3, detail="")
+    verdict = check(Limits(max_percent=34), peers=TEN_PODS[:2], health=health)
+    assert verdict.fix
+    assert verdict.fix.change == change

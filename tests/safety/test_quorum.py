@@ -11,6 +11,7 @@ import pytest
 
 from simian_army.core.amounts import Amount
 from simian_army.core.attempts import Attempt
+from simian_army.core.denial_keys import explain
 from simian_army.core.events import Phase
 from simian_army.core.fault_options import BLAST_RADIUS, NOBODY, TARGET
 from simian_army.core.model import Decision, Fault, Floor, Health, Level
@@ -63,6 +64,13 @@ def test_a_group_is_denied_with_the_rule_that_it_would_break(
     verdict = evict(state, *(open_fault(name) for name in recent))
     assert reason in denied(verdict)
     assert verdict.fix
+
+
+def test_denial_names_the_setting_only_if_waiting_does_not_lift_it() -> None:
+    shifted = replace(evict(health(shifted=frozenset({"uid-web-2"}))), setting=GUARD.setting)
+    unknown_size = replace(evict(Health(None, 0, 0, "a Rollout has no known size")), setting=GUARD.setting)
+    assert explain(shifted) == denied(shifted)
+    assert GUARD.setting in explain(unknown_size)
 
 
 def test_all_broken_rules_are_named() -> None:

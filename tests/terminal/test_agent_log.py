@@ -20,6 +20,7 @@ from simian_army.terminal.agent_log import AgentLog
 from simian_army.testing.fakes import FakeClock
 from tests.results.evidence import WEB, evidence, workload
 from tests.results.outcomes import NOW, POD, judged
+from tests.stories.large_fleet import open_large_fleet
 from tests.stories.shop import monkey, open_shop, result, revert_all, skip_time
 from tools.cluster.waiting import BUSY, until
 
@@ -144,3 +145,15 @@ def test_lines_show_the_time_in_the_fleets_zone(screen, monkeypatch):
         warn("no metrics", why="the port\nis in use")
     (line,) = screen.getvalue().splitlines()
     assert line.startswith("04:03:30")
+
+
+def test_denial_by_a_pause_points_to_status(tmp_path, screen):
+    with open_large_fleet(tmp_path, 20) as fleet:
+        fleet.configure(is_paused=True)
+        with fleet.shop.app() as app:
+            lines = AgentLog()
+            app.context.listeners.append(lines.handle)
+            build_agent(app, feature_tasks).fire("pods", app.context.clock.now())
+            screen.wait_for_lines(1)
+    assert screen.statuses == ["denied"]
+    assert "simian status" in screen.getvalue()

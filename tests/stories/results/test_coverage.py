@@ -320,6 +320,16 @@ def test_past_blackout_is_not_the_current_state(shop: Shop) -> None:
     assert (cell["state"], cell["detail"]) == ("never run", "")
 
 
+def test_denial_for_a_missing_pod_is_not_the_current_state(shop: Shop) -> None:
+    shop.configure(EVICT_PODS)
+    for node in ("node-a", "node-b", "node-c"):
+        shop.change("Node", node, {"spec": {"unschedulable": True}})
+    shop.change("Deployment", "web", {"spec": {"replicas": 9}})
+
+    assert "by quorum" in simian(shop, "once", "pods", "--target", "shop/web").stdout
+    assert rows(shop)["shop/web"]["cells"]["pod-evict"]["state"] == "never run"
+
+
 @pytest.mark.slow
 def test_large_fleet_is_folded_only_in_a_terminal(tmp_path: Path) -> None:
     with open_large_fleet(tmp_path, 20) as fleet:
