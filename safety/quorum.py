@@ -27,7 +27,6 @@ INDEX = "apps.kubernetes.io/pod-index"
 """The label that holds a StatefulSet pod's ordinal."""
 
 STATEFUL = "StatefulSet"
-ZONE_SHIFT = "zone-shift"
 LISTED = 10
 """The maximum number of reasons listed in a denial. The rest appear as a count."""
 
@@ -428,7 +427,7 @@ def shifted_by_us(scene: Scene, health: Health | None) -> frozenset[str]:
 def _is_shifting(scene: Scene) -> bool:
     """Return whether a zonal shift in the target's region is ours. Any other shift there would end our fault."""
     scope = scene.fault.target.scope
-    return any(attempt.open and attempt.kind == ZONE_SHIFT and attempt.scope == scope for attempt in scene.recent)
+    return any(each.open and each.kind in scene.zone_shifts and each.scope == scope for each in scene.recent)
 
 
 def _foreign_shift(scene: Scene, group: str, health: Health) -> Iterator[Refusal]:

@@ -88,6 +88,7 @@ class FaultOptions(Value):
     - ``is_partial``: a method that returns whether a drain evicts only the pods that the guards allow. Ignored unless
       the fault kind is built in.
     - ``drained_area``: a method that returns the nodes of such a drain.
+    - ``shifts_zone``: True if the fault shifts traffic away from a zone, whose members then count as stopped by it.
     - ``degrades``: True if the fault impairs the workloads in its blast radius without making them unavailable. Their
       recovery is still checked.
     - ``affects_daemonset_pod``: a method that returns whether the fault also affects a given DaemonSet pod in its blast
@@ -230,6 +231,7 @@ class FaultOptions(Value):
     milder_params: Callable[[Fault], Json] | None = None
     replaces_pods: bool = False
     killed_container: Callable[[Fault], str] | None = None
+    shifts_zone: bool = False
 
     @classmethod
     def of(cls, kind: object, *, is_built_in: bool = False) -> FaultOptions:

@@ -70,6 +70,7 @@ class Scene(RenamedValue):
     - ``waived``: the limits that a person has waived, such as ``cooldown``.
     - ``injected_at``: when an active fault was injected; None for a proposed fault.
     - ``by_hand``: True if a person requested the fault without a configured monkey.
+    - ``zone_shifts``: the kinds of active fault that shift traffic away from a zone.
     """
 
     now: datetime
@@ -97,6 +98,7 @@ class Scene(RenamedValue):
     injected_at: datetime | None = None
     replacements: Replacements | None = None
     by_hand: bool = False
+    zone_shifts: Sequence[str] = ()
 
 
 class Guard(Protocol):

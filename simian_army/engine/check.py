@@ -163,6 +163,7 @@ def scene_of(
     halts = context.halts.read_now(monkey.platform.name, scopes_of(fault, reach, callers))
     recent = context.ledger.attempts(history_start(context, now), with_tests=options.is_test)
     identity = monkey.platform.identity(fault.target)
+    active = {attempt.kind: context.kinds.options.get(attempt.kind) for attempt in recent if attempt.open}
     scene = Scene(
         now=now,
         fleet=context.fleet,
@@ -183,6 +184,7 @@ def scene_of(
         callers=callers,
         waived=monkey.waiver.what if monkey.waiver else (),
         by_hand=monkey.by_hand,
+        zone_shifts=[kind for kind, declared in active.items() if declared and declared.shifts_zone],
     )
     scene = with_capacity(monkey, scene, options, partial(allows_fault, context, monkey, scene.fault))
     if options.leaves_pods(fault) and options.drained_area:

@@ -76,12 +76,13 @@ def test_number_to_keep_still_counts_instances():
 @pytest.mark.parametrize("fault", [terminating, stopping_one_of])
 @pytest.mark.parametrize("recent", [(), (replace(OUR_SHIFT, open=False),), (replace(OUR_SHIFT, scope="elsewhere"),)])
 def test_other_users_shift_denies_whatever_whole_says(fault, recent):
-    assert not QuorumGuard(STOPS, whole=False)(fault("c", SHIFTED, *recent)).allowed
+    during_shift = replace(fault("c", SHIFTED, *recent), zone_shifts=["zone-shift"])
+    assert not QuorumGuard(STOPS, whole=False)(during_shift).allowed
 
 
 @pytest.mark.parametrize("fault", [terminating, stopping_one_of])
 def test_members_count_as_stopped_during_our_own_shift(fault):
-    during_shift = fault("c", SHIFTED, OUR_SHIFT)
+    during_shift = replace(fault("c", SHIFTED, OUR_SHIFT), zone_shifts=["zone-shift"])
     assert QuorumGuard(STOPS, Amount(1))(during_shift).allowed
     assert not QuorumGuard(STOPS, Amount(2))(during_shift).allowed
     assert budget(75)(during_shift).allowed

@@ -18,6 +18,7 @@ from simian_army.core.errors import ConfigError
 from simian_army.core.events import Phase
 from simian_army.embedded.aws import CloudServer
 from simian_army.embedded.aws_additions.auto_scaling import AutoScaling
+from simian_army.engine.check import scene_of
 from simian_army.features.gameday.build import known_names
 from simian_army.features.gameday.start import check_targets
 from simian_army.platforms.aws.refreshes import READ_REFRESHES
@@ -65,6 +66,13 @@ def agent(config: Path, clock: Clock | None = None) -> Iterator[App]:
         app.fault_holder.watchdog = FakeWatchdog()
         context.lease.acquire()
         yield app
+
+
+def test_guards_learn_of_our_active_shift(world: ZonalWorld, tmp_path: Path) -> None:
+    with agent(configure(tmp_path, world.server.url)) as app:
+        (shift,) = run_monkey(app, "zones").taken
+        scene = scene_of(app.engine.context, app.monkeys_by_name["zones"], shift.fault, None)
+    assert scene.zone_shifts == ["zone-shift"]
 
 
 def test_a_zone_is_left_until_the_deadline(world: ZonalWorld, tmp_path: Path) -> None:

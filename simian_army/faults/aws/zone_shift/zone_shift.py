@@ -61,6 +61,7 @@ class ZoneShift(AwsFault):
     other_target_kinds: ClassVar[tuple[str, ...]] = ("asg", EksClusters.kind)
     other_marked_kinds: ClassVar[tuple[str, ...]] = (SHIFTS,)
     unavailable: ClassVar[str] = NOBODY
+    shifts_zone: ClassVar[bool] = True
     shortest_hold: ClassVar[timedelta] = MINUTE
     without_agent: ClassVar[str] = "AWS ends the shift about a minute after the fault's deadline"
     params: ClassVar[Params] = {
