@@ -27,10 +27,10 @@ def print_coverage(found: Coverage, namespace: str | None, *, expand: bool) -> N
     else:
         _print_counts(found)
     if is_folded:
-        command = f"coverage -n {quote(namespace)}" if namespace else "coverage"
+        options = f" -n {quote(namespace)}" if namespace else ""
         if any(workload.owners for workload in found.workloads):
-            output.say(f"To list one team's workloads: {simian(f'{command} --owner TEAM')}")
-        output.say(f"To list all workloads: {simian(f'{command} --verbose')}")
+            output.say(f"To list one team's workloads: {simian(f'coverage{options} --owner TEAM')}")
+        output.say(f"To list all workloads: {simian(f'coverage{options} --verbose')}")
     for gap in found.gaps:
         output.note(f"could not read {gap}")
 

@@ -7,6 +7,9 @@ import re
 from simian_army.core.model import Decision
 from simian_army.core.reasons import Code
 
+_LIMIT = re.compile(r"\((?P<monkey>[^\s():]+: )?(?P<name>\w+)\)")
+"""A limit's name in a reason, such as ``(cooldown)``, or ``(pods: cooldown)`` if it is a monkey's."""
+
 
 def key_of(decision: Decision) -> str:
     """Return the configuration keys that caused a denial, separated by commas, or an empty string if there are none."""
@@ -26,8 +29,10 @@ def with_key(reason: str, keys: str) -> str:
     """Add a denial's configuration keys to its reason, each once. A key replaces a limit's name in parentheses."""
     missing = []
     for key in keys.split(", "):
-        monkey = r"[^\s():]+: " if key.startswith("monkeys[]") else ""
-        reason = re.sub(rf"\({monkey}{re.escape(key.rpartition('.')[2])}\)", f"(see {key})", reason)
+        limit = (key.startswith("monkeys[]"), key.rpartition(".")[2])
+        for found in _LIMIT.finditer(reason):
+            if (bool(found["monkey"]), found["name"]) == limit:
+                reason = reason.replace(found[0], f"(see {key})")
         if key not in reason:
             missing.append(key)
     return f"{reason} (see {', '.join(missing)})" if missing else reason

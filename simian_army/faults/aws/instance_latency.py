@@ -56,7 +56,7 @@ _ON_TIME = timedelta(seconds=15)
 _CLOCK_SKEW = timedelta(minutes=15)  # AWS rejects requests from a clock that is further off
 _SMALLEST_SHARE = 0.1  # a smaller share of slow requests could be noise
 _DOMAIN_NAME = re.compile(r"([a-z0-9][a-z0-9-]*\.)+[a-z][a-z0-9-]*")
-_NAMED_SOURCE = re.compile(f"ALL|DYNAMODB|S3|{_DOMAIN_NAME.pattern}")
+_NAMED_SOURCES = ("ALL", "DYNAMODB", "S3")
 
 
 class InstanceLatency(AwsFault):
@@ -111,7 +111,7 @@ class InstanceLatency(AwsFault):
         if not sources:
             raise Refused(f"{cls.name}: `sources` is empty; {advice}")
         for source in sources:
-            if not (_NAMED_SOURCE.fullmatch(source) or _is_network(source)):
+            if not (source in _NAMED_SOURCES or _DOMAIN_NAME.fullmatch(source) or _is_network(source)):
                 raise Refused(f"{cls.name}: {quoted(source)} in `sources` is not valid; {advice}")
 
     def unavailable_for(self, fault: Fault) -> str:
