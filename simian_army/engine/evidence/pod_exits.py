@@ -83,7 +83,7 @@ class Exit(Value):
     - ``is_dated``: it clearly followed the injection.
     - ``earlier``: the times of the container's earlier exits since the injection.
     - ``past``: how the container behaved before the injection.
-    - ``pattern``: how long its runs lasted, if it was restarting regularly. ``is_regular``: this run was like those.
+    - ``usual_run``: how long its runs lasted, if it was restarting regularly. ``is_regular``: this run was alike.
     - ``longest_run``: the longest of its runs that have ended since the injection.
     - ``is_updated``: its image or size had changed. ``may_be_updated``: that may have happened before it was seen.
     """
@@ -94,7 +94,7 @@ class Exit(Value):
     is_dated: bool
     earlier: tuple[datetime, ...]
     past: Past
-    pattern: timedelta | None
+    usual_run: timedelta | None
     is_regular: bool
     longest_run: timedelta
     is_updated: bool
@@ -138,7 +138,7 @@ def find_exits(pod: PodHistory, injection: Injection, siblings: Collection[PodHi
                 is_dated=not is_undated,
                 earlier=tuple(each.at for each in earlier),
                 past=past,
-                pattern=pattern,
+                usual_run=pattern,
                 is_regular=any(_is_alike(length, usual) for usual in patterns),
                 longest_run=longest_run,
                 is_updated=is_updated and not may_precede_update,

@@ -374,7 +374,7 @@ def _keeps_restarting(pod: PodHistory, history: WorkloadHistory, fault: Circumst
     """Return True if only containers that were restarting before the fault can be why a pod is unready."""
     restarting = set[str]()
     for ended in find_exits(pod, fault.injection, history.pods.values()):
-        if ended.is_regular or ended.pattern is not None or ended.past == "unknown":
+        if ended.is_regular or ended.usual_run is not None or ended.past == "unknown":
             restarting.add(ended.restart.container)
     down = {container.name for container in pod.latest.unready}
     return bool(restarting) and down <= restarting
