@@ -44,10 +44,11 @@ DEPENDENCIES = ("--locked", "--no-dev", *(f"--no-emit-package={name}" for name i
 DELETED = (
     "kubernetes/aio",
     *(f"cel_expr_python/ext/ext_{name}.*" for name in ("bindings", "encoders", "math", "proto")),
+    "apprise/**/*.po",
     "icalendar/tests",
     "recurring_ical_events/test",
 )
-"""Files that nothing here imports: half of the Kubernetes client, some extensions of CEL, and two libraries' tests."""
+"""Files that nothing here reads: half of the Kubernetes client, some CEL extensions, translation sources and tests."""
 
 
 def build(file: Path, name: str, wheel: Path, architectures: Sequence[str] = debian.ARCHITECTURES) -> None:
