@@ -114,7 +114,7 @@ def _print_turn(monkey: ConfiguredMonkey, reach: Reach, turn: Turn, *, is_stoppe
         weekly = groups * WEEK / turn.length
         rate = f"about {weekly:.0f} a week" if weekly >= 1 else "less than one a week"
         share = f"{each}{' each' if groups > 1 else ''} about {_how_often(turn.length)}"
-        _print_row("faults", f"{'once resumed, ' if is_stopped else ''}{rate}: {share}, limited by {turn.limit}")
+        _print_row("faults", f"{'once allowed again, ' if is_stopped else ''}{rate}: {share}, limited by {turn.limit}")
     if reach.selection.exposure.limit is not None:
         _print_row("stage", str(reach.selection.exposure))
 

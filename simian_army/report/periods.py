@@ -466,7 +466,7 @@ def _advice_for_failures(
         if failure.is_analysed:
             yield Advice(f"Retest {failure.name} after the fix", retest_command(failure.run, failure.target))
         else:
-            yield Advice(f"Record the cause for {failure.name}", failure.analyse_command)
+            yield Advice(f"Fix {failure.name}, and record the cause", failure.analyse_command)
     if len(failures) > NAMED:
         yield Advice(f"See all {len(failures)} failures", simian("status"))
 

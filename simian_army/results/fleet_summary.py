@@ -174,7 +174,7 @@ def _emergencies(facts: FleetFacts) -> Iterator[Condition]:
 
 def _pause(pause: Pause) -> Condition:
     limit = f"monkey {pause.monkey}'s budget.concurrent" if pause.monkey else "safety.budget.concurrent"
-    advice = Advice(f"To free a slot, repair {name_list(pause.workloads)}")
+    advice = Advice(f"Repair {name_list(pause.workloads)}; each one that recovers frees its slot automatically")
     return Condition(Hold.PAUSED, f"{pause} ({limit})", advice, _only(pause.monkey))
 
 

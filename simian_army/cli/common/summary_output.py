@@ -10,7 +10,9 @@ from simian_army.core.grouping import group_by
 from simian_army.core.printed_commands import simian
 from simian_army.core.text import join_first, tally
 from simian_army.core.times import TimeForm, fleet_zone, format_time
+from simian_army.results.denials import brief_denial_text
 from simian_army.results.fleet_summary import ALARMING, FailureRow, FleetSummary, Hold
+from simian_army.results.model import REFUSED
 from simian_army.terminal import output
 from simian_army.terminal.output import MAX_ROWS, TITLE_WIDTH, section
 from simian_army.terminal.result import LastRun, print_explanation
@@ -61,7 +63,9 @@ def print_last_run(title: str, run: LastRun, *, verbose: bool = False) -> None:
     if view.result is None:
         section(title, [f"{about} ({view.activity})"])
         return
-    section(title, [f"{about}. {view.result.explanation.headline}"])
+    is_denied = view.result.state == REFUSED and view.record.summary.denied
+    text = f"Denied: {brief_denial_text(view.record)}." if is_denied else view.result.explanation.headline
+    section(title, [f"{about}. {text}"])
     if verbose:
         print_explanation(view.result.explanation, TITLE_WIDTH)
 
