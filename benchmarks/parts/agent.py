@@ -25,8 +25,8 @@ from simian_army.core.reasons import NO_REASON, Reason
 from simian_army.engine.context import EngineContext
 from simian_army.engine.due_after import DueAfter, OptInHistory
 from simian_army.engine.engine import InFlight
-from simian_army.engine.evidence.collectors import EvidenceSources
 from simian_army.engine.hold import FaultHolder
+from simian_army.engine.tracker import EvidenceSources
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.recovery.ledger_warnings import WarningWriter
 from simian_army.recovery.mark_scan import MarkScan

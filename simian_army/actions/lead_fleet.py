@@ -122,9 +122,9 @@ def wait_until_settled(
 def is_open(app: App, run_id: str) -> bool:
     """Return whether the run has a fault that is still active, or whose target's recovery is not yet known."""
     holder = app.fault_holder
-    if holder.evidence.group_recovery.pending(run_id):
+    targets = {held.fault.target.id for held in holder.active.open(run_id)}  # first: they are pending once they end
+    if holder.evidence.pending(run_id):
         return True
-    targets = {held.fault.target.id for held in holder.active.open(run_id)}
     # a group that missed its recovery time, or a stuck fault, may never finish, so report it without waiting
     phases = (Phase.JUDGED, Phase.TESTED)
     return not targets <= {

@@ -23,10 +23,10 @@ from simian_army.core.protocols import ConfiguredMonkey, Platform
 from simian_army.engine.context import CheckContext
 from simian_army.engine.early_end import has_opted_in, objection_to
 from simian_army.engine.engine import Engine
-from simian_army.engine.evidence.collectors import EvidenceSources
 from simian_army.engine.hold import FaultHolder
 from simian_army.engine.in_flight import InFlight
 from simian_army.engine.model import CheckedFault, Neighbours
+from simian_army.engine.tracker import EvidenceSources
 from simian_army.extensions.choice import Extensions
 from simian_army.extensions.restarts.plan import with_restarts
 from simian_army.platforms.kubernetes.annotations import ApprovalAnnotations
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from simian_army.core.events import Listener, Run
     from simian_army.core.kubernetes.pods import PodSource, PodState
     from simian_army.core.reasons import Reason
-    from simian_army.engine.evidence.verdicts import RealWorkSource
+    from simian_army.engine.evidence.real_work import RealWorkWatch
     from simian_army.measuring.request_stream import RequestSource
     from simian_army.platforms.kubernetes.platform import Kubernetes
     from simian_army.recovery.watchdog.store import RecordStore
@@ -167,7 +167,7 @@ def _caller_traffic(
         yield from caller_traffic(fleet, kubernetes, sources[KUBERNETES](), run, fault)
 
 
-def _real_work(fleet: Fleet, sources: Mapping[str, Callable[[], PodSource]]) -> RealWorkSource | None:
+def _real_work(fleet: Fleet, sources: Mapping[str, Callable[[], PodSource]]) -> RealWorkWatch | None:
     settings = fleet.context.loaded.settings
     if not settings.has_counters:
         return None

@@ -1,4 +1,4 @@
-"""The faults that this process is holding, and the runs that have been stopped."""
+"""The table of this process's faults, and the runs that have been stopped."""
 
 from __future__ import annotations
 
@@ -8,42 +8,82 @@ from datetime import timedelta
 
 from msgspec import Struct, field
 
-from simian_army.core.events import HeldFault
+from simian_army.core.events import HeldFault, Run
+from simian_army.core.model import Fault
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.engine.context import EngineContext
 from simian_army.engine.extension import Hooks
 from simian_army.engine.open_fault import OpenFault, TwoStepRevert
+from simian_army.engine.tracked_fault import TrackedFault
 
 
 class ActiveFaults(Struct):
-    """The faults that have not ended yet, by run ID and target ID. Thread-safe, and no method blocks.
+    """The faults' ``records``, by run ID and target ID. Thread-safe, and no method blocks.
 
     ``stop_reason`` is set once the process is stopping, and also ends the faults that are still being injected.
     """
 
     context: EngineContext
-    faults: dict[tuple[str, str], OpenFault] = field(default_factory=dict)
+    records: dict[tuple[str, str], TrackedFault] = field(default_factory=dict)
     lock: threading.RLock = field(default_factory=threading.RLock)
     stop_reason: Reason = NO_REASON
     _ended_runs: dict[str, Reason] = field(default_factory=dict)
 
-    def add(self, held: HeldFault, end_reason: Reason, *, is_adopted: bool = False) -> OpenFault:
-        """Start tracking a fault. It ends immediately if its run or this process has been stopped."""
+    @property
+    def faults(self) -> dict[tuple[str, str], OpenFault]:
+        """A snapshot of the faults that have not ended yet."""
         with self.lock:
-            open_fault = self.faults.setdefault(held.key, OpenFault(held, end_reason, is_adopted=is_adopted))
+            return {key: tracked.open for key, tracked in self.records.items() if tracked.open}
+
+    def find(self, held: HeldFault) -> OpenFault | None:
+        """Return a fault's state, unless it has ended."""
+        tracked = self.records.get(held.key)
+        return tracked.open if tracked else None
+
+    def tracked(self) -> list[TrackedFault]:
+        """Return a snapshot of all records."""
+        with self.lock:
+            return list(self.records.values())
+
+    def track(self, run: Run, fault: Fault) -> TrackedFault:
+        """Return a fault's record, and create it if necessary."""
+        with self.lock:
+            return self.records.setdefault((run.id, fault.target.id), TrackedFault(run, fault))
+
+    def add(self, held: HeldFault, end_reason: Reason, *, is_adopted: bool = False) -> OpenFault:
+        """Make a fault active. It ends immediately if its run or this process has been stopped."""
+        with self.lock:
+            tracked = self.track(held.run, held.fault)
+            open_fault = tracked.open = tracked.open or OpenFault(held, end_reason, is_adopted=is_adopted)
             if self.is_reversible(held):
                 open_fault.end(self.stop_reason or self.why_ended(held.run.id))
             if held.fault.is_test:  # the tests follow the pod themselves, and replace it several times
-                open_fault.judged = True
+                tracked.stage = "judged"
                 open_fault.next_look = math.inf
+            elif tracked.stage == "injecting":
+                tracked.stage = "active"
         return open_fault
 
-    def remove(self, held: HeldFault) -> None:
-        """Stop tracking a fault."""
+    def mark_ended(self, held: HeldFault) -> None:
+        """Record that a fault has ended. Its record stays until it has also been judged."""
         with self.lock:
-            open_fault = self.faults.pop(held.key, None)
-        if open_fault and open_fault.steps:
-            open_fault.steps.release()
+            tracked = self.records.get(held.key)
+            if tracked is None or tracked.open is None:
+                return
+            if tracked.open.steps:
+                tracked.open.steps.release()
+            tracked.open = None
+            self._remove_if_done(tracked)
+
+    def mark_judged(self, tracked: TrackedFault) -> None:
+        """Record that a fault needs no further outcome. Its record stays until it has also ended."""
+        with self.lock:
+            tracked.stage = "judged"
+            self._remove_if_done(tracked)
+
+    def _remove_if_done(self, tracked: TrackedFault) -> None:
+        if tracked.stage == "judged" and tracked.open is None and self.records.get(tracked.key) is tracked:
+            del self.records[tracked.key]
 
     def end(self, run: str, reason: Reason, target: str) -> list[OpenFault]:
         """Mark faults for an immediate revert, and return them. See ``FaultHolder.end`` for the arguments."""
@@ -72,13 +112,13 @@ class ActiveFaults(Struct):
 
     def hooks_of(self, held: HeldFault) -> Hooks | None:
         """Return the hooks of an active fault's extension, if it has one."""
-        open_fault = self.faults.get(held.key)
+        open_fault = self.find(held)
         return open_fault.hooks if open_fault else None
 
     def expect_effect(self, held: HeldFault) -> None:
         """Treat a reversible fault as inconclusive until its effect has been observed."""
         with self.lock:
-            if (open_fault := self.faults.get(held.key)) and self.is_reversible(held):
+            if (open_fault := self.find(held)) and self.is_reversible(held):
                 open_fault.deviation = Reason(Code.EFFECT_UNSEEN, "the fault ended before its effect was observed")
 
     def open(self, run: str = "") -> list[HeldFault]:
@@ -127,7 +167,7 @@ class ActiveFaults(Struct):
         if not self.is_reversible(held):
             return bool(self.why_ended(held.run.id))
         with self.lock:
-            open_fault = self.faults.get(held.key)
+            open_fault = self.find(held)
             # A fault whose effect was already missing counts as ineffective, not as stopped.
             is_over = open_fault is None or bool(open_fault.end_reason and not open_fault.looks_in_vain)
         return is_over and not self.is_past_deadline(held, self.context.clock.monotonic())
@@ -151,13 +191,8 @@ class ActiveFaults(Struct):
 
     def is_ending(self, held: HeldFault) -> bool:
         """Return True if the fault has ended, or its revert has been requested."""
-        open_fault = self.faults.get(held.key)
+        open_fault = self.find(held)
         return open_fault is None or bool(open_fault.end_reason)
-
-    def is_unjudged(self, run: str) -> bool:
-        """Return True if a run has an active fault that has no result yet."""
-        with self.lock:
-            return any(open_fault.held.run.id == run and not open_fault.judged for open_fault in self.faults.values())
 
     def is_reverting(self) -> bool:
         """Return True while any fault is being reverted."""

@@ -261,7 +261,7 @@ class Engine(Value):
         held, denials = record_intent(self.context, run, checked)
         if held is None:
             return replace(checked, decisions=denials, taken=False)
-        with self.fault_holder.evidence.verdicts.observing(held):
+        with self.fault_holder.evidence.injecting(held):
             return self._inject_and_observe(held, checked)
 
     def _inject_and_observe(self, held: HeldFault, checked: CheckedFault) -> CheckedFault:

@@ -1,4 +1,4 @@
-"""Keep each fault active until it is due to end, then revert it and check that the target's group recovers.
+"""Keep each fault active until it is due to end, then revert it. ``tracker.py`` follows it to its verdict.
 
 These are steps 9 and 10 of a monkey's run (see ``engine.py``).
 
@@ -15,7 +15,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Literal, TypeAlias
 
 from simian_army.core.backends import Watchdog
 from simian_army.core.errors import NOTHING_CHANGED
@@ -26,14 +25,14 @@ from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.severity import WITHOUT_EFFECT
 from simian_army.engine.active_faults import ActiveFaults
 from simian_army.engine.context import EngineContext
-from simian_army.engine.early_end import ConsentCheck, HaltCheck, SleepDetector
-from simian_army.engine.evidence.collectors import Collectors, EvidenceSources
+from simian_army.engine.early_end import ConsentCheck, SleepDetector
 from simian_army.engine.extension import Extension, Hooks
 from simian_army.engine.momentary import end_of_momentary
 from simian_army.engine.observe import EffectCheck, is_followed
 from simian_army.engine.open_fault import OpenFault
 from simian_army.engine.outbox import LedgerRetries, Outbox
 from simian_army.engine.revert import FaultUpdate, batches, restore_first, revert_batch, update_of
+from simian_army.engine.tracker import EvidenceSources, FaultTracker
 from simian_army.results.record import TIME_IS_OVER
 
 # Seconds between checks of faults and halts: ``TICK`` while any fault is active, and ``IDLE_TICK`` otherwise.
@@ -53,14 +52,16 @@ SLOWER = 5
 LAST_CHECK = 1.0
 """The seconds that a stopping agent waits for a final health check. Its own grace period is running out."""
 
-Pool: TypeAlias = Literal["reverts", "checks", "ledger", "results", "measurements", "pods", "extensions"]
-POOLS: Mapping[Pool, int] = {
+POOLS: Mapping[str, int] = {
     "reverts": 8,
     "checks": 8,
     "ledger": 1,
-    "results": 1,
+    "recovery": 1,
     "measurements": 4,
     "pods": 4,
+    "polls": 1,
+    "verdicts": 1,  # one at a time, so that a failure that two runs share reaches both outcomes
+    "stuck": 4,
     "extensions": 4,
 }
 """The number of threads for each kind of work. Separate pools ensure that no revert waits for a check."""
@@ -81,10 +82,9 @@ class FaultHolder:
     sources: EvidenceSources
     find_extension: Callable[[FaultHolder, OpenFault], Extension | None] = lambda _holder, _fault: None
     active: ActiveFaults = field(init=False)
-    evidence: Collectors = field(init=False)
+    evidence: FaultTracker = field(init=False)
     _stop: threading.Event = field(default_factory=threading.Event, init=False)
     _outbox: Outbox = field(init=False)
-    _halts: HaltCheck = field(init=False)
     _retries: LedgerRetries = field(init=False)
     _consent: ConsentCheck = field(init=False)
     _effects: EffectCheck = field(init=False)
@@ -96,11 +96,10 @@ class FaultHolder:
         context = self.context
         self.active = ActiveFaults(context)
         self._outbox = Outbox(context.ledger, context.spool)
-        self._halts = HaltCheck(context.halts)
         self._retries = LedgerRetries(context.ledger, context.halts, self._outbox)
         self._consent = ConsentCheck(context, self.active.lock)
         self._effects = EffectCheck(context, self.active.lock, self._outbox.write)
-        self.evidence = Collectors(self.active, self.sources, self._outbox, self.end)
+        self.evidence = FaultTracker(self.active, self.sources, self._outbox, self.end)
 
     def start(self) -> None:
         """Start the thread that monitors the active faults."""
@@ -158,7 +157,7 @@ class FaultHolder:
         try:
             yield
         except NOTHING_CHANGED:
-            self.evidence.pods.forget(held)
+            self.evidence.pods.forget(held.key)
             raise
         except BaseException as error:  # including Ctrl-C: the target may have been changed
             self.hold(held, Reason(Code.INJECTION_UNKNOWN, f"cannot determine whether the fault was injected: {error}"))
@@ -168,19 +167,16 @@ class FaultHolder:
 
     def hold(self, held: HeldFault, end_reason: Reason = NO_REASON, *, is_adopted: bool = False) -> None:
         """Track an injected fault and revert it by its deadline, or immediately if ``end_reason`` is set."""
-        with self.active.lock:  # so that no revert is recorded without the extension's part
+        with self.active.lock:  # so that no revert is recorded without the extension's part, or the probes
             open_fault = self.active.add(held, end_reason, is_adopted=is_adopted)
             hooks = self._attach(open_fault)
+            self.evidence.follow(held, hooks)
         if held.fault.is_test:
             return
-        happened_at = None if self.active.is_reversible(held) else held.until
-        self.evidence.measurements.follow(held.run.id, held.fault.target, happened_at)
         if hooks:
             hooks.follow()
-        if not open_fault.judged:
-            self.evidence.pods.start(held)
         if self._thread and not self._stop.is_set():  # read now: an evicted pod may be gone by the next tick
-            self._read_pods(held)
+            self.evidence.read_pods(held)
 
     def _attach(self, open_fault: OpenFault) -> Hooks | None:
         """Give a fault the extension that it needs. Return None if it needs none, or already has it."""
@@ -188,17 +184,14 @@ class FaultHolder:
         if extension is None:
             return None
         open_fault.hooks = Hooks(extension, self.context.stopping)
-        if not open_fault.judged:
-            self.evidence.verdicts.expect(open_fault.held, open_fault.hooks)
         return open_fault.hooks
 
     def note_effect(self, held: HeldFault, evidence: Evidence) -> None:
         """Record whether a newly injected fault had its intended effect. If not, its outcome is inconclusive."""
         if evidence.holds:
-            self.evidence.verdicts.note_effect(held)
-            self.evidence.measurements.note(held, "observed")
+            self.evidence.note_effect(held)
         with self.active.lock:
-            open_fault = self.active.faults.get(held.key)
+            open_fault = self.active.find(held)
             if open_fault is None:
                 return
             open_fault.note_effect(evidence)
@@ -218,21 +211,16 @@ class FaultHolder:
     def tick(self) -> None:
         """Make one pass over the active faults, and start any reverts, checks and measurements that are due."""
         now = self.context.clock.monotonic()
-        self._watchdog_problem = self.watchdog.problem() if self.active.faults else ""
-        self._halts.update([*(held.fault.target for held in self.active.open()), *self.evidence.measurements.targets()])
+        count = len(self.active.faults)
+        self._watchdog_problem = self.watchdog.problem() if count else ""
+        self.evidence.halts.update(tracked.fault.target for tracked in self.active.tracked())
         if self._retries.start(now):
             self._run("ledger", self._retries.write_waiting)
         to_revert, to_check = self._take_due(now)
         self._start_reverts(to_revert)
         for open_fault in to_check:
-            self._run("checks", partial(self._check, open_fault))
-        if self.evidence.pods.start_check():
-            self._run("checks", self.evidence.pods.check)
-        self._read_pods()
-        if self.evidence.group_recovery.start_check():
-            self._run("results", self.evidence.group_recovery.check)
-        for run in self.evidence.measurements.start_due(now, self._halts.reason):
-            self._run("measurements", partial(self.evidence.measurements.measure, run))
+            self._run("checks", partial(self._check, open_fault, count))
+        self.evidence.tick()
 
     def _take_due(self, now: float) -> tuple[list[OpenFault], list[OpenFault]]:
         """Return the faults to revert and the faults to check, marking them so that no other thread picks them up."""
@@ -276,10 +264,10 @@ class FaultHolder:
 
     def _interruption(self, held: HeldFault) -> Reason:
         """Return the loss of the watchdog, or else the halt that applies to a fault, or else an empty reason."""
-        return Reason(Code.WATCHDOG_LOST, self._watchdog_problem) or self._halts.reason(held.fault.target)
+        return Reason(Code.WATCHDOG_LOST, self._watchdog_problem) or self.evidence.halts.reason(held.fault.target)
 
-    def _check(self, open_fault: OpenFault) -> None:
-        """Run the periodic check of one active fault.
+    def _check(self, open_fault: OpenFault, count: int) -> None:
+        """Run the periodic check of one of the ``count`` active faults.
 
         For a reversible fault, check that it is still allowed and still in effect. For an irreversible one, such as an
         eviction, check whether the target's group has recovered.
@@ -294,13 +282,13 @@ class FaultHolder:
             if reversible:
                 was_seen = open_fault.effect_seen
                 if self._consent.may_go_on(open_fault, partial(self._objection, open_fault.hooks)):
-                    self._effects.check(open_fault, len(self.active.faults))
+                    self._effects.check(open_fault, count)
                 if open_fault.effect_seen and not was_seen:  # the first look for the effect may have failed
                     self.evidence.measurements.note(open_fault.held, "observed")
             elif update := end_of_momentary(self.context, open_fault, health, self._outbox.write):
                 self._record([update])
-            else:  # not recovered yet: record the outcome if the time limit has passed
-                self.write(*self.evidence.group_recovery.overdue(open_fault))
+            else:  # not recovered yet: it is judged once the time limit has passed
+                self.evidence.check_overdue(open_fault)
         finally:
             interval = CONSENT_EVERY if reversible else RECOVERY_EVERY
             if is_followed(self.context, open_fault.held.fault):  # it takes minutes, as a database failover does
@@ -325,7 +313,7 @@ class FaultHolder:
             # If the run has several faults, it is not known which one is the cause.
             if len(chosen) == 1 and chosen[0].hooks:
                 chosen[0].hooks.note_violation(reason)
-            self.evidence.verdicts.note_violation(self.active.open(run))
+            self.evidence.note_violation(self.active.open(run))
         return len(chosen)
 
     # Step 10: revert
@@ -380,7 +368,7 @@ class FaultHolder:
             updates = [
                 (open_fault, phase, data)
                 for open_fault, phase, data in updates
-                if self.active.faults.get(open_fault.held.key) is open_fault
+                if self.active.find(open_fault.held) is open_fault
             ]
 
         create = self.context.event_factory.create
@@ -391,21 +379,21 @@ class FaultHolder:
         final_events = list[AuditEvent]()
         for open_fault, _, _ in updates:
             final_events += open_fault.hooks.final_events() if open_fault.hooks else ()
-        outcomes = self.evidence.group_recovery.ended(updates)
-        self.write(*final_events, *events, *outcomes)
+        with self.evidence.ending(updates):
+            self.write(*final_events, *events)
+            for open_fault, _, _ in updates:
+                self.evidence.measurements.note(open_fault.held, "ended")
 
         for open_fault, phase, _ in updates:
-            self.evidence.measurements.note(open_fault.held, "ended")
             if phase in ENDS:
                 self.release(open_fault.held)
-                self.active.remove(open_fault.held)
+                self.active.mark_ended(open_fault.held)
 
     def drop(self, held: HeldFault) -> None:
         """Stop tracking a fault that an operator has force-closed, so that its revert is not retried."""
-        self.active.remove(held)
+        self.active.mark_ended(held)
         self.release(held)
-        self.evidence.verdicts.forget(held)
-        self.evidence.pods.forget(held)
+        self.evidence.drop(held)
 
     # Stopping
 
@@ -422,24 +410,22 @@ class FaultHolder:
         while (self._injections or self.active.can_revert()) and self._thread and clock.monotonic() < deadline:
             clock.wait(threading.Event(), TICK)
         deadline = min(deadline, clock.monotonic() + LAST_CHECK)
-        while self.evidence.group_recovery.unchecked() and self._thread and clock.monotonic() < deadline:
+        while self.evidence.awaits_first_check() and self._thread and clock.monotonic() < deadline:
             clock.wait(threading.Event(), TICK)
         self.close()
         return self.active.held()
 
     def close(self) -> None:
         """Stop the background threads. Faults that are still active are left for the next Simian Army process."""
-        self.evidence.group_recovery.close()
+        self.evidence.recovery.close()
         self._stop.set()
-        for open_fault in list(self.active.faults.values()):
+        for open_fault in self.active.faults.values():
             if open_fault.steps:
                 open_fault.steps.release()
         if self._thread:
             self._thread.join()
         self.context.executor.close()
-        self.evidence.verdicts.release(is_closing=True)
-        self.evidence.measurements.close(self.active.stop_reason.text)
-        self.evidence.pods.close()
+        self.evidence.close(self.active.stop_reason.text)
         self._outbox.retry()
 
     @property
@@ -453,9 +439,5 @@ class FaultHolder:
         """Write events to the ledger, or buffer them while it is unavailable."""
         self._outbox.write(*events)
 
-    def _run(self, pool: Pool, work: Callable[[], None]) -> None:
+    def _run(self, pool: str, work: Callable[[], None]) -> None:
         self.context.executor.submit(pool, work)
-
-    def _read_pods(self, held: HeldFault | None = None) -> None:
-        for read in self.evidence.pods.due_reads(held):
-            self._run("pods", read)

@@ -16,7 +16,7 @@ SLOW_READ = 1.0
 
 def find_counted_outage(holder: FaultHolder, run: Run, fault: Fault) -> str:
     """Describe an outage that the newest counts of real requests show; empty if they show none, or are unreadable."""
-    real_work = holder.evidence.verdicts.real_work
+    real_work = holder.evidence.counters
     if real_work is None or fault.is_test or fault.restart_for:
         return ""
     outage = real_work.find_outage(run, fault, holder.evidence.pods.callers)

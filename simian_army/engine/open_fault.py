@@ -84,7 +84,6 @@ class OpenFault(Struct):
     - ``problem``: the problem that the last check found. ``reads``: the health checks after an irreversible fault.
     - ``elsewhere``: an error message, set if the last revert was attempted on the wrong cluster, account or server. It
       names both the actual and the expected location.
-    - ``judged``: True if the fault's result has been or will be recorded.
     - ``is_adopted``: True if another process injected the fault.
     - ``effect_seen``: True if the fault's effect was observed.
     - ``effect_facts``: the ``facts`` of the last check of its effect before it began to end.
@@ -108,7 +107,6 @@ class OpenFault(Struct):
     problem: str = ""
     reads: HealthReads = field(default_factory=HealthReads)
     elsewhere: str = ""
-    judged: bool = False
     effect_seen: bool = False
     effect_facts: Json = field(default_factory=dict)
     looks_in_vain: int = 0

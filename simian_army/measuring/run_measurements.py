@@ -77,6 +77,9 @@ SMALLEST_SHARE = 0.1
 
 FindCallerTraffic: TypeAlias = Callable[[Run, Fault], Iterable[RequestSource | Reason]]
 
+Outage: TypeAlias = tuple[Target, str, str]
+"""A fault's target, a probe that has failed, and that probe's workload, if any."""
+
 
 class Measured(Value):
     """One fault's evidence from probes and test requests. ``gap`` is why they did not cover the whole fault."""
@@ -87,29 +90,40 @@ class Measured(Value):
     exposures: tuple[CallerExposure, ...] = ()
 
 
-Judge: TypeAlias = Callable[[Measured], AuditEvent]
-"""Returns a fault's outcome (a JUDGED event), given its measurements."""
+class RunProgress(Value):
+    """How far a run's faults have come, and what the other evidence says.
+
+    - ``is_open``: one of them is active.
+    - ``has_recovered``: their workloads have recovered or run out of time, so the wait for delayed harm begins.
+    - ``is_complete``: their verdicts wait only for the measurements.
+    - ``has_failed``: other evidence has failed one of them. ``halt``: describes a halt of one of their targets.
+    """
+
+    is_open: bool = False
+    has_recovered: bool = False
+    is_complete: bool = False
+    has_failed: bool = False
+    halt: str = ""
 
 
-class MeasuredRun(Struct):
+class MeasuredRun(Struct, eq=False):
     """A run whose steady state is being measured. Times are monotonic seconds.
 
     - ``targets``: the targets of the run's faults, by ID.
-    - ``judges``: the ``Judge`` of each fault that awaits only the measurements, by target ID.
     - ``ended``: when the run's last fault ended; None while a fault is active.
     - ``struck``: when the last fault was injected. It is set only if all of the run's faults are momentary, such as
       evictions. The post-fault measurement is then timed from ``struck`` instead of ``ended``.
     - ``recovered``: when the affected workloads were first seen to have recovered, or to have run out of time.
     - ``taken_over``: true if an earlier process measured the first part of the run.
-    - ``has_failed``: other evidence has failed one of its faults. ``halt``: describes a halt of one of its targets.
     - ``blamed``: the probes of callers or pods whose failure has been attributed to this run.
     - ``draining``: the ended faults whose proxy pods may still exist, by target ID. ``drained``: when the last of those
       pods was seen.
+    - ``may_end``: the latest sample was the last one needed. ``gap``: why the measuring ends early, if it does.
+    - ``evidence``, by target ID, and ``conclusion``: set once the measuring has ended.
     """
 
     record: SteadyStateRecord
     targets: dict[str, Target] = field(default_factory=dict)
-    judges: dict[str, Judge] = field(default_factory=dict)
     next_sample: float = 0.0
     ended: float | None = None
     struck: float | None = None
@@ -118,11 +132,18 @@ class MeasuredRun(Struct):
     taken_over: bool = False
     is_injecting: bool = False
     next_opt_in_check: float = 0.0
-    has_failed: bool = False
-    halt: str = ""
     blamed: set[str] = field(default_factory=set)
     draining: dict[str, Fault] = field(default_factory=dict)
     drained: float = -math.inf
+    may_end: bool = False
+    gap: str = ""
+    evidence: dict[str, Measured] = field(default_factory=dict)
+    conclusion: Conclusion | None = None
+
+    def final_events(self, outcomes: Sequence[AuditEvent]) -> list[AuditEvent]:
+        """Return the faults' outcomes followed by the run's steady-state result, which depends on them."""
+        conclusion = _with_outcomes(cast("Conclusion", self.conclusion), outcomes)
+        return [*outcomes, self.record.conclusion_event(conclusion)]
 
 
 @dataclass(frozen=True, init=False, eq=False, repr=False, kw_only=True)
@@ -155,23 +176,15 @@ class MeasureContext:
 class RunMeasurements(Struct):
     """Measures the steady state of each run that uses probes, a metric comparison (``judge``) or test ``traffic``.
 
-    The caller supplies these callbacks:
-
     - ``write`` writes events to the ledger.
     - ``revert_faults`` reverts a run's faults for the given reason.
-    - ``is_open`` returns whether a run has an active fault.
-    - ``is_judged`` returns whether every fault in a run has an outcome.
     - ``caller_traffic`` is like ``find_traffic``, for the callers of a fault's target.
-    - ``note_outage`` takes a run, a fault's target, a probe that has failed, and that probe's workload, if any.
     """
 
     context: MeasureContext
     write: Callable[..., None]
     revert_faults: Callable[[str, Reason, str], object]
-    is_open: Callable[[str], bool]
-    is_judged: Callable[[str], bool]
     caller_traffic: FindCallerTraffic
-    note_outage: Callable[[Run, Target, str, str], None]
     _runs: dict[str, MeasuredRun] = field(default_factory=dict)
     _lock: threading.RLock = field(default_factory=threading.RLock)
 
@@ -192,7 +205,7 @@ class RunMeasurements(Struct):
         target = fault.target
         measure = self._steady_state(run, target)
         compare = self.context.comparisons.get(run.entry)
-        begun = self._runs.get(run.id)
+        begun = self._keep_open(run.id)
         problem = NO_REASON
         if not (begun or measure or compare or run.measures.sends_requests):
             yield ""
@@ -223,6 +236,13 @@ class RunMeasurements(Struct):
             yield problem.text
         finally:
             self._end_injection(measured, target)
+
+    def _keep_open(self, run_id: str) -> MeasuredRun | None:
+        """Return a run if it is being measured, and keep it from being concluded during its next injection."""
+        with self._lock:
+            if run := self._runs.get(run_id):
+                run.is_injecting = True
+            return run
 
     def _add_timeline(self, record: SteadyStateRecord, fault: Fault) -> None:
         criteria = self.context.kinds.criteria(fault)
@@ -328,16 +348,6 @@ class RunMeasurements(Struct):
             run.draining[target] = held.fault
         run.record.note(target, milestone, at or self.context.clock.now().timestamp())
 
-    def note_failure(self, run_id: str) -> None:
-        """Record that other evidence has failed a run, so that it need not wait for an outage to end."""
-        if run := self._runs.get(run_id):
-            run.has_failed = True
-
-    def has_failed(self, run_id: str) -> bool:
-        """Return True if a measured run can no longer pass."""
-        run = self._runs.get(run_id)
-        return run is not None and run.record.has_failed
-
     def note_share(self, held: HeldFault, share: float) -> None:
         """Expect at most this share of requests to slow down, because some backends have escaped a fault's delay."""
 
@@ -389,10 +399,11 @@ class RunMeasurements(Struct):
             return UNCOMPARED
         return UNSENT if any(measured.is_test_traffic for measured in unconcluded) else NO_REASON
 
-    def follow(self, run_id: str, target: Target, happened: float | None = None) -> None:
+    def follow(self, run_id: str, target: Target, happened: float | None = None) -> MeasuredRun | None:
         """Register an injected fault, so that its run is measured during the fault and for a while afterwards.
 
         For a momentary fault such as an eviction, ``happened`` is when the fault occurred, in monotonic seconds.
+        Return None if the run is not measured.
         """
         with self._lock:
             if run := self._runs.get(run_id):
@@ -401,9 +412,10 @@ class RunMeasurements(Struct):
                 run.ended = None
                 run.recovered = None
                 run.record.note(target.id, "injected", self.context.clock.now().timestamp())
+            return run
 
-    def take_over(self, run: Run, target: Target, ended: float) -> None:
-        """Register a fault that ended before this process took over the run.
+    def take_over(self, run: Run, target: Target, ended: float) -> MeasuredRun | None:
+        """Register a fault that ended before this process took over the run, and return the run if it is measured.
 
         ``ended`` is when the fault ended, in monotonic seconds. The post-fault measurement is timed from then.
         """
@@ -411,99 +423,87 @@ class RunMeasurements(Struct):
             if measured := self._runs.get(run.id):
                 measured.targets.setdefault(target.id, target)
                 measured.ended = ended
-
-    def keep(self, key: tuple[str, str], judge: Judge) -> bool:
-        """Call ``judge`` and write its outcome once the measurements of the fault with this key are complete.
-
-        Return False if the run is not being measured, in which case the caller must do both.
-        """
-        run_id, target = key
-        with self._lock:
-            run = self._runs.get(run_id)
-            if run is None or not run.targets:
-                return False
-            run.judges[target] = judge
-            return True
-
-    def kept(self) -> set[tuple[str, str]]:
-        """Return the ``(run id, target id)`` of each fault whose outcome awaits the measurements."""
-        with self._lock:
-            return {(run_id, target) for run_id, run in self._runs.items() for target in run.judges}
+                measured.recovered = None
+            return measured
 
     def pending(self, run: str = "") -> int:
         """Return how many runs are still being measured. If ``run`` is given, count only that run."""
         with self._lock:
             return sum(run in ("", run_id) and bool(measured.targets) for run_id, measured in self._runs.items())
 
-    def targets(self) -> list[Target]:
-        """Return the targets of the faults that are being measured."""
+    def runs(self) -> list[MeasuredRun]:
+        """Return the runs that are being measured, including those that are still taking a baseline."""
         with self._lock:
-            return [target for run in self._runs.values() for target in run.targets.values()]
+            return list(self._runs.values())
 
-    def start_due(self, now: float, halt_of: Callable[[Target], Reason] = lambda _target: NO_REASON) -> list[str]:
-        """Return the IDs of the runs whose next measurement is due. The caller must call ``measure`` for each."""
+    def start_due(self) -> list[MeasuredRun]:
+        """Return the runs whose next sample is due. For each, the caller must call ``measure`` and ``end_sample``."""
+        now = self.context.clock.monotonic()
         with self._lock:
             due = [run for run in self._runs.values() if run.targets and not run.measuring and now >= run.next_sample]
             for run in due:
                 run.measuring = True
-                reasons = map(halt_of, run.targets.values())
-                run.halt = next((reason.text for reason in reasons if reason.code is Code.HALTED), "")
+                run.may_end = False
                 run.next_sample = now + sampling.EVERY
-            return [run.record.run.id for run in due]
+            return due
 
-    def measure(self, run_id: str) -> None:
-        """Take one sample from each of a run's probes.
+    def measure(self, run: MeasuredRun, progress: RunProgress) -> list[Outage]:
+        """Take one sample from each of a run's probes. If one fails, revert the run's faults. Return the outages."""
+        run_id = run.record.run.id
+        now = self.context.clock.monotonic()
+        is_open = progress.is_open
+        if not is_open:
+            self._note_recovery(run, progress, now)
+        over = run.ended if run.struck is None else run.struck
+        passed = 0.0 if over is None else now - over
+        problem = run.record.add_sample("during" if is_open else "after", list(run.targets.values()), passed)
+        if problem and is_open:  # first, because reviewing the callers waits for the API server
+            self.revert_faults(run_id, problem, "")
+        self._review_callers(run, now)
+        self._review_pods(run)
+        endings = {} if problem else run.record.broken_traffic() | run.record.failed_controls()
+        for target, reason in endings.items() if is_open else ():
+            self.revert_faults(run_id, reason, target)
+        run.record.follow_slow_routes()
+        self._check_end(run, progress, now, passed)
+        is_reverting = is_open and bool(problem or endings)
+        self.write(*run.record.events(now=is_reverting))  # the cause must survive a crash
+        return list(self._find_outages(run))
 
-        If a probe fails, revert the run's faults. If no more samples are needed, record whether the steady state held.
-        """
-        run = self._runs[run_id]
+    def end_sample(self, run: MeasuredRun) -> None:
+        """Conclude a run if its latest sample was the last one needed, or else allow the next sample."""
         try:
-            now = self.context.clock.monotonic()
-            is_open = self.is_open(run_id)
-            if not is_open:
-                self._note_recovery(run, now)
-            since_recovery = 0.0 if run.recovered is None else now - run.recovered
-            over = run.ended if run.struck is None else run.struck
-            passed = 0.0 if over is None else now - over
-            problem = run.record.add_sample("during" if is_open else "after", list(run.targets.values()), passed)
-            if problem and is_open:  # first, because reviewing the callers waits for the API server
-                self.revert_faults(run_id, problem, "")
-            self._review_callers(run, now)
-            self._review_pods(run)
-            endings = {} if problem else run.record.broken_traffic() | run.record.failed_controls()
-            for target, reason in endings.items() if is_open else ():
-                self.revert_faults(run_id, reason, target)
-            self._report_outages(run)
-            run.record.follow_slow_routes()
-            is_drained = self._is_drained(run, now)
-            is_long_over = run.ended is not None and now - run.ended >= sampling.AFTER
-            # A recovery during this sample is noted by the next one, which raises the request rate again.
-            may_end = is_drained and is_long_over and run.recovered is not None
-            is_measured = may_end and run.record.is_settled(passed, since_recovery)
-            must_stop = self._must_stop(run, now, is_drained=is_drained)
-            run.record.is_finishing = (is_measured or must_stop) and self.is_judged(run_id) and not run.is_injecting
-            if run.record.is_finishing and (must_stop or not run.record.has_open_requests()):
-                gap = CUT_SHORT if since_recovery < run.record.lag() else ""
-                self._conclude(run, f"the measuring was stopped: {run.halt}" if run.halt else gap)
-            else:
-                is_reverting = is_open and bool(problem or endings)
-                self.write(*run.record.events(now=is_reverting))  # the cause must survive a crash
+            if run.may_end:
+                self._conclude(run)
         finally:
             run.measuring = False
 
-    def _note_recovery(self, run: MeasuredRun, now: float) -> None:
+    def _note_recovery(self, run: MeasuredRun, progress: RunProgress, now: float) -> None:
         run.ended = now if run.ended is None else run.ended
-        if run.recovered is None and self.is_judged(run.record.run.id):
+        if run.recovered is None and progress.has_recovered:
             run.recovered = now
             if now > run.ended:  # pods that have just turned ready may fail their first requests
                 run.record.speed_up()
 
-    def _must_stop(self, run: MeasuredRun, now: float, *, is_drained: bool) -> bool:
+    def _check_end(self, run: MeasuredRun, progress: RunProgress, now: float, passed: float) -> None:
+        """Decide whether a run needs more samples. It always does while other evidence is incomplete."""
+        record = run.record
         since_recovery = -math.inf if run.recovered is None else now - run.recovered
-        must_stop = run.record.must_stop(since_recovery, has_failed=run.has_failed, is_halted=bool(run.halt))
+        is_drained = self._is_drained(run, now)
+        is_long_over = run.ended is not None and now - run.ended >= sampling.AFTER
+        # A recovery during this sample is noted by the next one, which raises the request rate again.
+        may_settle = is_drained and is_long_over and run.recovered is not None
+        is_measured = may_settle and record.is_settled(passed, since_recovery)
+
+        must_stop = record.must_stop(since_recovery, has_failed=progress.has_failed, is_halted=bool(progress.halt))
         # If a restarted caller recovers when the proxy pods exit, they caused its errors.
-        has_restarts = any(timeline.effect_source == "restarts" for timeline in list(run.record.timelines.values()))
-        return must_stop and (is_drained or bool(run.halt) or not has_restarts)
+        has_restarts = any(timeline.effect_source == "restarts" for timeline in list(record.timelines.values()))
+        must_stop = must_stop and (is_drained or bool(progress.halt) or not has_restarts)
+
+        record.is_finishing = (is_measured or must_stop) and progress.is_complete and not run.is_injecting
+        run.may_end = record.is_finishing and (must_stop or not record.has_open_requests())
+        cut_short = CUT_SHORT if since_recovery < record.lag() else ""
+        run.gap = f"the measuring was stopped: {progress.halt}" if progress.halt else cut_short
 
     def _is_drained(self, run: MeasuredRun, now: float) -> bool:
         """Return True once the run's proxy pods are gone, and their callers have had time to notice.
@@ -558,7 +558,7 @@ class RunMeasurements(Struct):
                 record.discard(name)
                 self.write(record.unmeasured_event(Reason(Code.NO_SERVICE, f"{name}: the pod was deleted")))
 
-    def _report_outages(self, run: MeasuredRun) -> None:
+    def _find_outages(self, run: MeasuredRun) -> Iterator[Outage]:
         record = run.record
         for name, probe in list(record.probes.items()):
             if not probe.broken or probe.latest.tolerated:
@@ -567,7 +567,7 @@ class RunMeasurements(Struct):
             workload = stream.source.group if stream else ""
             for target in list(run.targets.values()):
                 if name not in record.causes or target.id in record.decided_by(name):
-                    self.note_outage(record.run, target, name, workload)
+                    yield target, name, workload
 
     def others_measured_by(self, probe: str, run_id: str) -> list[tuple[Run, Target]]:
         """Return the other runs' faults whose steady state has this HTTP probe."""
@@ -579,44 +579,42 @@ class RunMeasurements(Struct):
                     faults += [(other.record.run, target) for target in other.targets.values()]
         return faults
 
-    def close(self, why: str = "") -> None:
-        """Save all samples to the ledger before the process exits, or stops measuring for the reason ``why``.
+    def stop(self, run: MeasuredRun, why: str, *, is_over: bool) -> None:
+        """Stop measuring a run, because the process exits, or for the reason ``why``.
 
-        If all of a run's faults have an outcome, also record the run's steady-state result. Other runs are left for the
-        next process to finish.
+        Unless the run ``is_over``, only save its samples, and leave it for the next process to finish.
         """
-        for run_id, run in list(self._runs.items()):
-            run.record.close()
-            if run.targets and not self.is_open(run_id) and self.is_judged(run_id):
-                self._conclude(run, f"{why or 'the process exited'} before the measurements were complete")
-            else:
-                self.write(*run.record.events(now=True))
+        run.record.close()
+        if run.targets and is_over:
+            run.gap = f"{why or 'the process exited'} before the measurements were complete"
+            self._conclude(run, is_forced=True)
+        else:
+            self.write(*run.record.events(now=True))
 
-    def _conclude(self, run: MeasuredRun, unfinished: str = "") -> None:
-        """Finish measuring a run: write its faults' buffered outcomes to the ledger, then its steady-state result."""
+    def _conclude(self, run: MeasuredRun, *, is_forced: bool = False) -> None:
+        """Stop measuring a run, and set its ``conclusion``. A later fault of that run takes a new baseline."""
         record = run.record
-        record.close()
-        earlier = list[Measurement]()
-        if run.taken_over:
-            try:
-                events = list(self.context.ledger.query(run=record.run.id, phase=Phase.MEASURED))
-            except LedgerError:
-                return  # the next sample tries again
-            earlier = list(measurements_in(event.data for event in events))
-        conclusion = record.conclude(unfinished)
-        if run.taken_over:
-            unfinished = _takeover_gap(conclusion, earlier)
-            conclusion = _with_earlier(conclusion, earlier, unfinished)
-
-        outcomes = list[AuditEvent]()
-        for target, judge in run.judges.items():
-            has_own_probes = record.causes and not run.taken_over
-            own = record.conclude(unfinished, target) if has_own_probes else conclusion
-            outcomes.append(judge(_measured(record, target, own, unfinished)))
-        conclusion = _with_outcomes(conclusion, outcomes)
-        self.write(*record.events(now=True), *outcomes, record.conclusion_event(conclusion))
+        try:
+            events = self.context.ledger.query(run=record.run.id, phase=Phase.MEASURED) if run.taken_over else ()
+        except LedgerError:
+            return  # the next sample tries again
         with self._lock:
-            self._runs.pop(record.run.id, None)
+            has_new_fault = run.is_injecting or run.recovered is None
+            if has_new_fault and not is_forced:
+                return
+            del self._runs[record.run.id]
+        record.close()
+        conclusion = record.conclude(run.gap)
+        if run.taken_over:
+            earlier = list(measurements_in(event.data for event in events))
+            run.gap = _takeover_gap(conclusion, earlier)
+            conclusion = _with_earlier(conclusion, earlier, run.gap)
+        has_own_probes = record.causes and not run.taken_over
+        for target in run.targets:
+            own = record.conclude(run.gap, target) if has_own_probes else conclusion
+            run.evidence[target] = _measured(record, target, own, run.gap)
+        self.write(*record.events(now=True))
+        run.conclusion = conclusion
 
 
 def seconds_to_recover(context: MeasureContext, fault: Fault) -> float:

@@ -147,7 +147,7 @@ class Recovery(Struct):
 
         known = attended | {_key(event) for event, _ in open_faults}
         count = len(unattended) + self.record_scan.revert_orphans(records, known, last_seq)
-        self.fault_holder.evidence.group_recovery.catch_up()
+        self.fault_holder.evidence.catch_up()
         if scan_marks:
             scopes = self._scopes(open_faults, records)
             count += self.mark_scan.revert_orphans(ScanStart(last_seq, known | self._attended(), scopes))

@@ -14,8 +14,8 @@ from simian_army.core.events import AuditEvent, EventFactory, HeldFault, Phase, 
 from simian_army.core.model import Fault, Halt, Health, Mark, Target
 from simian_army.core.protocols import FaultKind
 from simian_army.core.reasons import NO_REASON, Reason
-from simian_army.engine.evidence.collectors import EvidenceSources
 from simian_army.engine.hold import FaultHolder
+from simian_army.engine.tracker import EvidenceSources
 from simian_army.safety.halts.reader import HaltReader
 from simian_army.safety.halts.sources import LedgerSource
 from simian_army.testing.fakes import NOW, FakeClock

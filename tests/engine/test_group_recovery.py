@@ -14,10 +14,11 @@ from simian_army.core.events import AuditEvent, EventFactory, HeldFault, Phase, 
 from simian_army.core.fault_events import fault_json
 from simian_army.core.model import Fault, Health, Target
 from simian_army.core.reasons import Code, Reason
+from simian_army.core.threads import Executor
 from simian_army.core.values import replace
-from simian_army.engine.evidence.collectors import EvidenceSources
 from simian_army.engine.evidence.group_recovery import CHECK_EVERY, MAX_GROUPS, MAX_REVERT_WAIT
 from simian_army.engine.hold import LAST_CHECK, TICK, FaultHolder
+from simian_army.engine.tracker import EvidenceSources
 from tests.engine.fakes import FakeClock, FakeLedger, HolderSetup, Lever
 
 LIMIT_SECONDS = 300.0
@@ -47,8 +48,8 @@ class Groups(HolderSetup):
     def fault_holder(self) -> FaultHolder:
         fault_holder = super().fault_holder()
         fault_holder.sources = EvidenceSources(self.health_of)
-        fault_holder.evidence.group_recovery.health = self.health_of
-        fault_holder.evidence.group_recovery.groups_health = self.health_of_all
+        fault_holder.evidence.recovery.health = self.health_of
+        fault_holder.evidence.recovery.groups_health = self.health_of_all
         return fault_holder
 
     def health_of(self, target: Target) -> Health:
@@ -97,11 +98,11 @@ def test_a_fault_is_clean_once_its_group_has_recovered() -> None:
     groups = Groups(health={"web": False})
     fault_holder = end_fault(groups, 60)
     assert groups.outcomes() == []
-    assert fault_holder.evidence.group_recovery.pending() == fault_holder.evidence.group_recovery.pending("run-a") == 1
+    assert fault_holder.evidence.pending() == fault_holder.evidence.pending("run-a") == 1
     groups.health["web"] = True
     watch(groups, fault_holder, CHECK_EVERY[1] + 1)
     assert groups.outcomes() == [("a", "clean", pytest.approx(60, abs=CHECK_EVERY[1]))]
-    assert fault_holder.evidence.group_recovery.pending() == 0
+    assert fault_holder.evidence.pending() == 0
 
 
 def test_a_fault_is_bad_if_its_group_has_not_recovered_in_time() -> None:
@@ -190,7 +191,7 @@ def test_each_group_is_read_once_for_all_its_faults_and_not_too_many_at_a_time()
 def test_reverts_come_before_checks_but_not_for_ever() -> None:
     groups = Groups()
     fault_holder = groups.fault_holder()
-    fault_holder.evidence.group_recovery.is_reverting = lambda: True
+    fault_holder.evidence.recovery.is_reverting = lambda: True
     fault_holder.hold(groups.inject_into("web"))
     watch(groups, fault_holder, MAX_REVERT_WAIT - 1)
     assert groups.asked == []
@@ -201,10 +202,10 @@ def test_reverts_come_before_checks_but_not_for_ever() -> None:
 def test_a_check_that_hangs_delays_neither_reverts_nor_the_end_of_the_agent(monkeypatch: pytest.MonkeyPatch) -> None:
     hanging = list[Callable[[], None]]()
 
-    def run(_: FaultHolder, pool: str, work: Callable[[], None]) -> None:
-        hanging.append(work) if pool == "results" else work()
+    def run(_: Executor, pool: str, work: Callable[[], None]) -> None:
+        hanging.append(work) if pool == "recovery" else work()
 
-    monkeypatch.setattr(FaultHolder, "_run", run)
+    monkeypatch.setattr(Executor, "submit", run)
     groups = Groups()
     fault_holder = end_fault(groups, 3)
     fault_holder.hold(groups.inject_into("cart", "b"))
@@ -240,7 +241,7 @@ def restart(*left: Any, healthy: bool | None = True) -> Groups:
     groups = Groups(health={"web": healthy})
     groups.ledger.left = list(left)
     fault_holder = groups.fault_holder()
-    fault_holder.evidence.group_recovery.catch_up()
+    fault_holder.evidence.catch_up()
     watch(groups, fault_holder, 1)
     return groups
 

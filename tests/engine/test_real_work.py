@@ -17,8 +17,8 @@ from simian_army.core.real_work import UserRequests
 from simian_army.core.values import replace
 from simian_army.counters.waiting import ScrapePending
 from simian_army.engine.evidence import real_work
+from simian_army.engine.evidence.findings import EndedFault
 from simian_army.engine.evidence.real_work import LAST_READ, Plan, Reading, RealWorkWatch
-from simian_army.engine.evidence.verdicts import EndedFault
 from tests.engine.fakes import NOW, FakeLedger, HolderSetup
 from tests.safety.scenes import instance, pod
 from tools.cluster.waiting import BUSY

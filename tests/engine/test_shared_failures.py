@@ -6,8 +6,9 @@ from types import SimpleNamespace
 import pytest
 
 from simian_army.core.events import Run
-from simian_army.core.model import Target
+from simian_army.core.model import Fault, Target
 from simian_army.engine.evidence.shared_failures import SharedFailures, Suspect
+from simian_army.engine.tracked_fault import TrackedFault
 from tests.stories.shop import NOON
 
 CART = "shop/Deployment/cart"
@@ -23,11 +24,12 @@ def suspect(name, seconds):
 def test_late_suspect_counts_only_if_it_began_before_the_failure(is_seen_by_eviction, evicted_at, expected):
     empty_ledger = SimpleNamespace(query=lambda **_: (), read=lambda *_, **__: ())
     context = SimpleNamespace(ledger=empty_ledger, clock=SimpleNamespace(now=lambda: NOON))
-    failures = SharedFailures(context, write=lambda *_: None, end_run=lambda *_: None)
     dns = suspect("dns", -30)
     eviction = suspect("eviction", evicted_at)
+    records = {each.key: TrackedFault(each.run, Fault("lever", each.target)) for each in (dns, eviction)}
+    failures = SharedFailures(context, write=lambda *_: None, end_run=lambda *_: None, records=records)
 
     failures.note(CART, [dns])
     failures.note(CART, [eviction, dns] if is_seen_by_eviction else [dns, eviction])
 
-    assert [failure.name for failure in failures.take_evidence(dns.key)] == expected
+    assert [failure.name for failure in failures.evidence(dns.key)] == expected

@@ -13,18 +13,18 @@ from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from types import SimpleNamespace
 
-from simian_army.core.events import EventFactory, Phase, Run
+from simian_army.core.events import EventFactory, Run
 from simian_army.core.fault_options import FaultOptions
 from simian_army.core.measure_options import MeasureOptions
 from simian_army.core.model import Fault, Target
 from simian_army.core.pass_criteria import PassCriteria
-from simian_army.core.reasons import NO_REASON, Code, Reason
+from simian_army.core.reasons import NO_REASON
 from simian_army.core.retests import EarlierFailure
 from simian_army.core.values import replace
 from simian_army.measuring.owner_limits import DEFAULT_TIMEOUT, OwnerLimits
 from simian_army.measuring.partial_outage import HANG
 from simian_army.measuring.request_stream import MIN_RATE, RequestSource, Response
-from simian_army.measuring.run_measurements import Measured, RunMeasurements
+from simian_army.measuring.run_measurements import Measured, MeasuredRun, RunMeasurements, RunProgress
 from simian_army.results.measurements import Answer, Sample
 from simian_army.testing import FakeClock
 from tests.histories.criteria import ABOUT_HARM, FALSE_FAILURE, INJECTED
@@ -177,7 +177,6 @@ class Simulation:
         measurements = self.measurements
         if not measurements.pending():
             self.measured = Measured()
-        is_kept = False
         while self.measured is None:
             if self.now > self.history.seconds + LONGEST_RUN:
                 return "endless"
@@ -185,12 +184,17 @@ class Simulation:
                 self._observe()
             if self.is_open and self.now >= self.ends_at:
                 self._end()
-            if not (self.is_open or is_kept) and self.now >= self.recovered_at:
-                is_kept = measurements.keep((self.run.id, TARGET.id), self._take_evidence)
-            for run_id in measurements.start_due(self.clock.monotonic(), self._find_halt):
-                measurements.measure(run_id)
+            for measured_run in measurements.start_due():
+                self._sample(measured_run)
             self.clock.advance(TICK)
         return ""
+
+    def _sample(self, run: MeasuredRun) -> None:
+        if self.measurements.measure(run, self._find_progress()):
+            self.failed_at = min(self.failed_at, self.now)
+        self.measurements.end_sample(run)
+        if run.conclusion:
+            self._take_evidence(run.evidence[TARGET.id])
 
     def _observe(self) -> None:
         if self.has_injectors or self.is_delay:
@@ -208,21 +212,19 @@ class Simulation:
             exit_at = self.now + self.drain_seconds
             self.service.outages.append(Outage(exit_at, exit_at + self.reconnect_seconds))
 
-    def _find_halt(self, _target: Target) -> Reason:
-        return Reason(Code.HALTED, "halted") if self.halt_at is not None and self.now >= self.halt_at else NO_REASON
+    def _find_progress(self) -> RunProgress:
+        has_recovered = not self.is_open and self.now - TICK >= self.recovered_at
+        is_halted = self.halt_at is not None and self.now >= self.halt_at
+        return RunProgress(self.is_open, has_recovered, has_recovered, halt="halted" if is_halted else "")
 
     def _end_early(self, *_reason: object) -> None:
         if self.is_delay or self.has_injectors:
             self.ends_at = self.now
 
-    def _note_outage(self, *_failure: object) -> None:
-        self.failed_at = min(self.failed_at, self.now)
-
     def _take_evidence(self, measured: Measured):
         late = self.service.effect - EPOCH
         probes = [replace(each, harm_began=each.harm_began and each.harm_began - late) for each in measured.probes]
         self.measured = replace(measured, probes=tuple(probes))
-        return self.measurements.context.event_factory.create(Phase.JUDGED, self.run, TARGET)
 
     def _build(self) -> RunMeasurements:
         history = self.history
@@ -252,10 +254,7 @@ class Simulation:
             context,
             write=lambda *_events: None,
             revert_faults=self._end_early,
-            is_open=lambda _run: self.is_open,
-            is_judged=lambda _run: not self.is_open and self.now - TICK >= self.recovered_at,
             caller_traffic=lambda _run, _fault: [source],
-            note_outage=self._note_outage,
         )
 
 

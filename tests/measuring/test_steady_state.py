@@ -48,6 +48,12 @@ class FakeProbe:
         return [Answer("page", sample, detail=words, grace=self.grace, tolerated=self.tolerated, lag=self.lag)]
 
 
+def sample(fault_holder: FaultHolder) -> None:
+    """Take the only run's next sample now."""
+    (run,) = fault_holder.evidence.measurements.runs()
+    fault_holder.evidence._sample(run)
+
+
 @dataclass
 class ReadableLedger(FakeLedger):
     """A ledger that remembers faults without an outcome in ``left``."""
@@ -271,7 +277,7 @@ def test_a_run_that_another_process_began_to_measure_has_not_held(fine: bool, re
     killed, held = setup.begin(hold=200)
     setup.watch(killed, 5)
     setup.probe.fine = fine
-    killed.evidence.measurements.measure(held.run.id)
+    sample(killed)
     setup.watch(killed, SAVE_EVERY + 5 if fine else 0)  # a bad answer is saved at once
     setup.probe.fine = True
     successor = setup.fault_holder()
@@ -290,7 +296,7 @@ def test_another_process_names_the_bad_answer_and_not_a_missing_one_that_followe
     (reverted,) = (event for event in setup.ledger.events if event.phase is Phase.REVERTED)
     setup.ledger.left = [(setup.intent(held), reverted)]
     successor = setup.fault_holder()
-    successor.evidence.group_recovery.catch_up()
+    successor.evidence.catch_up()
     setup.watch(successor, AFTER + 5)
     assert setup.conclusion().reason == "the page is False"
 
@@ -307,7 +313,7 @@ def test_a_run_whose_groups_another_process_began_to_compare_is_never_clean(ende
     if ended:
         (reverted,) = (event for event in setup.ledger.events if event.phase is Phase.REVERTED)
         setup.ledger.left = [(setup.intent(held), reverted)]
-        successor.evidence.group_recovery.catch_up()
+        successor.evidence.catch_up()
     else:
         successor.hold(held, successor.evidence.measurements.resume(held.run))
         setup.watch(successor, 3)
@@ -359,12 +365,12 @@ def test_a_run_that_is_concluded_while_recovery_reads_the_ledger_is_not_taken_ov
     (reverted,) = (event for event in setup.ledger.events if event.phase is Phase.REVERTED)
 
     def read() -> Sequence[tuple[AuditEvent, AuditEvent | None]]:
-        fault_holder.evidence.measurements.close()
+        fault_holder.evidence.close("")
         return [(setup.intent(held), reverted)]
 
     monkeypatch.setattr(setup.ledger, "without_outcome", read)
-    fault_holder.evidence.group_recovery.catch_up()
-    assert fault_holder.evidence.group_recovery.pending() == 0
+    fault_holder.evidence.catch_up()
+    assert fault_holder.evidence.pending() == 0
 
 
 def test_revert_does_not_wait_for_a_callers_opt_in_check() -> None:
@@ -382,7 +388,7 @@ def test_revert_does_not_wait_for_a_callers_opt_in_check() -> None:
     caller = RequestSource(template, lambda: Response(fine=True), 1, objection=check_opt_in)
     measurements._runs[held.run.id].record.streams["caller"] = RequestStream(caller, setup.clock, lambda send: send())
     setup.probe.fine = False
-    measurements.measure(held.run.id)
+    sample(fault_holder)
     assert steps == ["revert", "check"]
 
 
@@ -401,7 +407,7 @@ def test_outage_ends_a_fault_within_two_samples(
     began = setup.clock.now().timestamp()
     stream.history += [SentRequest(began + number / RATE, 1.0, number % 100 == 0) for number in range(earlier)]
     setup.clock.advance(earlier / RATE)
-    measurements.measure(held.run.id)
+    sample(fault_holder)
 
     setup.ledger.away = is_ledger_down
     setup.probe.fine = False
@@ -410,7 +416,7 @@ def test_outage_ends_a_fault_within_two_samples(
     open_fault = fault_holder.active.faults[held.key]
     for _ in range(samples):
         assert not open_fault.end_reason
-        measurements.measure(held.run.id)
+        sample(fault_holder)
     assert open_fault.end_reason.code is Code.STEADY_STATE_BROKEN
     fault_holder.tick()
     assert not setup.kind.pulled

@@ -322,7 +322,7 @@ def finish(app: App) -> None:
         holder.tick()
         held = holder.active.held()
         ending = [fault for fault in holder.active.faults.values() if fault.end_reason or fault.held not in held]
-        return not ending and not holder.evidence.group_recovery.pending()
+        return not ending and not holder.evidence.pending()
 
     until("the faults to be over", is_finished, 60, 0.02)
 

@@ -14,7 +14,7 @@ from simian_army.core.values import replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.early_end import HaltCheck
 from simian_army.engine.evidence.diagnosis import MAX_PODS, TIME_LIMIT
-from simian_army.engine.evidence.verdicts import EndedFault, Key
+from simian_army.engine.evidence.findings import EndedFault, Key
 from simian_army.results.cloud_causes import describe_stop
 from simian_army.results.record import read_record
 

@@ -1,28 +1,27 @@
-"""Check whether the groups that a fault affected recover in time, and pass that evidence to ``verdicts.py``."""
+"""Check whether the groups that a fault affected recover in time."""
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
 
 from msgspec import Struct, field
 
+from simian_army.core.errors import LedgerError
 from simian_army.core.events import AuditEvent, Phase, Run
 from simian_army.core.fault_events import fault_of, run_of
 from simian_army.core.fault_evidence import Ending, FaultEvidence, Recovery, WorkloadEvidence
 from simian_army.core.model import Fault, Health, Target
-from simian_army.core.origin import was_injected_elsewhere
 from simian_army.core.payloads.faults import EndData, IntentData
 from simian_army.core.reasons import NO_REASON, Code, Reason
+from simian_army.core.severity import WITHOUT_EFFECT
 from simian_army.core.text import counted
 from simian_army.core.values import replace
+from simian_army.engine.evidence.findings import EndedFault, Findings, Key
 from simian_army.engine.evidence.pod_watch import GroupsHealth
-from simian_army.engine.evidence.verdicts import EndedFault, Key, PendingVerdicts
 from simian_army.engine.open_fault import HealthReads, OpenFault
-from simian_army.engine.revert import FaultUpdate
-from simian_army.measuring.run_measurements import MeasureContext, RunMeasurements, seconds_to_recover
-from simian_army.results.record import HARM, doubt
+from simian_army.engine.tracked_fault import Signals, TrackedFault
+from simian_army.measuring.run_measurements import MeasureContext, seconds_to_recover
+from simian_army.results.record import HARM, detail_of, doubt
 
 CHECK_EVERY = (1.0, 10.0)
 """The minimum and maximum interval between health checks of a recovering group, in seconds.
@@ -33,7 +32,7 @@ Within these limits, the interval is one fifth of the time since the fault ended
 MAX_GROUPS = 50
 """The maximum number of groups checked in one pass. Those with the earliest deadline come first.
 
-The groups are read one after another, and no outcome is written until the pass is over.
+The groups are read one after another, and a fault that ends meanwhile is not checked until the pass is over.
 """
 
 MAX_NAMED = 5
@@ -108,148 +107,98 @@ class RecoveringFault(Struct):
 
 
 class GroupRecoveryCheck(Struct):
-    """Polls the groups that each fault affected until they recover or ``recovery_limit`` expires.
+    """A ``Source`` that polls the groups that each fault affected until they recover or ``recovery_limit`` expires.
 
     Some targets, such as nodes, have no health check of their own, so only their affected groups are awaited.
 
-    - ``write``: writes events to the ledger.
+    - ``discount_restarting``: returns a group's health, without the pods that a fault's recovery need not wait for.
     - ``is_reverting``: returns True while reverts are running. Reverts take priority over health checks.
     """
 
     context: MeasureContext
     health: Callable[[Target], Health]
     groups_health: GroupsHealth
-    write: Callable[..., None]
+    discount_restarting: Callable[[Key, str, Health], Health]
     is_reverting: Callable[[], bool]
-    measurements: RunMeasurements
-    verdicts: PendingVerdicts
-    _pending: dict[Key, RecoveringFault] = field(default_factory=dict)
-    _handing_over: set[Key] = field(default_factory=set)
-    _lock: threading.Lock = field(default_factory=threading.Lock)
     _checking: bool = False
     _closed: bool = False
     _waiting_since: float | None = None
 
-    def ended(self, updates: Sequence[FaultUpdate]) -> list[AuditEvent]:
-        """Start monitoring recovery from the faults that have just ended.
+    def poll(self, tracked: TrackedFault, _signals: Signals) -> bool:
+        """Wait while the engine checks a fault's effect. A group also looks recovered if nothing happened."""
+        return tracked.is_observing and tracked.ended.went_as_planned
 
-        Return a JUDGED event for each fault whose outcome is already known.
-        """
-        unjudged = [(open_fault, phase, data) for open_fault, phase, data in updates if not open_fault.judged]
-        ended = list[EndedFault]()
-        with self._hand_over([open_fault for open_fault, _, _ in unjudged]):
-            for open_fault, phase, data in unjudged:
-                ended += self._start(open_fault, phase, data)
-            return self.verdicts.add(ended)
+    def add_evidence(self, tracked: TrackedFault, findings: Findings) -> Findings:
+        """Add a doubt if the groups recovered from a fault whose effect no process has observed."""
+        if tracked.has_effect or not tracked.ended.went_as_planned:
+            return findings
+        return replace(findings, unseen_effect=self._missing_effect(tracked.key))
 
-    def overdue(self, open_fault: OpenFault) -> list[AuditEvent]:
-        """Check whether a group has missed its deadline to recover from an irreversible fault, such as an eviction.
+    def release(self, tracked: TrackedFault) -> None:
+        """Do nothing, because the check is over."""
 
-        If so, return the JUDGED event that records the failure. This event is returned at most once for each fault.
-        """
+    def start(self, open_fault: OpenFault, phase: Phase, data: EndData) -> RecoveringFault | EndedFault:
+        """Return the recovery check for a fault that has just ended, or its result if that is already known."""
+        pending = self._recovering(open_fault, self.context.clock.monotonic())
+        return pending if phase is Phase.REVERTED else self._without_revert(pending, phase, data)
+
+    def find_overdue(self, open_fault: OpenFault) -> EndedFault | None:
+        """Return the result if a group has missed its deadline to recover from a momentary fault."""
         pending = self._recovering(open_fault, open_fault.held.until)
-        if open_fault.judged or self.context.clock.monotonic() - pending.since <= pending.limit:
-            return []
-        with self._hand_over([open_fault]):
-            return self.verdicts.add([self._late(pending, open_fault.problem)])
+        is_overdue = self.context.clock.monotonic() - pending.since > pending.limit
+        return self._late(pending, open_fault.problem) if is_overdue else None
 
-    @contextmanager
-    def _hand_over(self, faults: Sequence[OpenFault]) -> Iterator[None]:
-        """Count these faults as unjudged until another table has them, so that their run's probes keep measuring."""
-        keys = {open_fault.held.key for open_fault in faults}
-        with self._lock:
-            self._handing_over |= keys
-        for open_fault in faults:
-            open_fault.judged = True
-        try:
-            yield
-        finally:
-            with self._lock:
-                self._handing_over -= keys
-
-    def catch_up(self) -> None:
-        """Resume recovery checks for faults that have ended, but whose outcome an earlier process did not record.
+    def take_over(self, intent: AuditEvent, end: AuditEvent) -> tuple[RecoveringFault, EndedFault | None]:
+        """Return the recovery check for a fault that ended in another process, and its result if that is known.
 
         If the recovery limit has expired, even a healthy workload fails, because no check saw it recover in time.
-
-        Raises:
-            LedgerError: the ledger cannot be read.
         """
-        # Skip the faults that this process is still judging. Look them up both before and after reading the ledger,
-        # because in the meantime other threads may write outcomes and end more faults.
-        ours = self._unwritten()
-        unjudged = [(intent, end) for intent, end in self.context.ledger.without_outcome() if end]
-        ours |= self._unwritten()
-        abandoned = [(intent, end) for intent, end in unjudged if (intent.run, intent.target) not in ours]
+        run = run_of(intent)
+        limit = IntentData.of(intent).recovery_limit
+        seconds = self.context.recovery_limit.total_seconds() if limit is None else float(limit)
+        # Clamp to 0, so that a wall clock that was set back does not give the group extra time.
+        elapsed = max(0.0, (self.context.clock.now() - end.at).total_seconds())
+        since = self.context.clock.monotonic() - elapsed
+        try:
+            fault, deadline = fault_of(intent)
+        except (KeyError, TypeError, ValueError) as error:
+            unknown = Target("", "", intent.target, intent.target, "", "", None, {})
+            unreadable = Reason(Code.UNREADABLE, f"the fault's ledger entry cannot be read: {error!r}")
+            pending = RecoveringFault(run, Fault("", unknown), since, seconds)
+            return pending, self._unchecked(pending, "not reverted", unreadable)
+        data = EndData.of(end)
+        pending = RecoveringFault(run, fault, since, seconds, deviation=data.inconclusive)
+        if end.phase is not Phase.REVERTED:
+            return pending, self._without_revert(pending, end.phase, data)
+        if data.why and not pending.deviation:
+            pending.deviation = doubt(data.why, (deadline - end.at).total_seconds())
+        return pending, None
 
-        # A workload of the same name in this cluster says nothing about a fault in another cluster.
-        platforms = self.context.kinds.platforms
-        abandoned = [(intent, end) for intent, end in abandoned if not was_injected_elsewhere(platforms, intent)]
-
-        runs = {intent.run: run_of(intent) for intent, _ in abandoned}
-        for run in runs.values():
-            self.measurements.resume(run)
-
-        ended = list[EndedFault]()
-        for intent, end in abandoned:
-            ended += self._take_over(intent, end)
-        self.write(*self.verdicts.add(ended))
-
-    def _unwritten(self) -> set[Key]:
-        """Return the keys of the faults that have ended, but whose outcome this process has yet to record."""
-        with self._lock:
-            return self._pending.keys() | self.verdicts.waiting() | self.measurements.kept()
-
-    def pending(self, run: str = "") -> int:
-        """Return the number of pending results for ``run``, or for all runs if ``run`` is empty.
-
-        This is the number of faults that have ended but have no outcome yet, plus the number of runs whose steady-state
-        probes have not reached a verdict.
-        """
-        return self.unjudged(run) + self.measurements.pending(run)
-
-    def unjudged(self, run: str = "") -> int:
-        """Return how many ended faults have no outcome yet, in the given run or, by default, in all runs."""
-        with self._lock:
-            keys = self._handing_over | self._pending.keys() | self.verdicts.waiting()
-        return sum(run in ("", run_id) for run_id, _ in keys)
-
-    def unchecked(self) -> bool:
-        """Return True if any fault has ended but is still waiting for its first recovery check."""
-        with self._lock:
-            return any(not pending.checked for pending in self._pending.values())
-
-    def start_check(self) -> bool:
+    def start_check(self, recovering: Sequence[TrackedFault]) -> bool:
         """Claim the next round of health checks. If this returns True, the caller must call ``check``.
 
         Return False if no check is due, or if one is already running.
         """
         now = self.context.clock.monotonic()
-        with self._lock:
-            is_due = self.verdicts.waiting() or any(now >= pending.next_check for pending in self._pending.values())
-            if self._checking or not is_due:
-                return False
-            self._checking = True
-            return True
+        if self._checking or not any(now >= pending.next_check for pending in checks_of(recovering)):
+            return False
+        self._checking = True
+        return True
 
-    def check(self) -> None:
-        """Run the health checks that are due, and record any fault outcomes that are now known.
+    def check(self, recovering: Sequence[TrackedFault]) -> Iterator[TrackedFault]:
+        """Run the health checks that are due, and yield each fault whose record now has their result.
 
         Reverts take priority, so this method stops early if any are in progress.
         """
-        results: dict[Key, EndedFault] = {}
+        records = {tracked.key: tracked for tracked in recovering}
         try:
-            self.verdicts.release()
-            for faults in self._due_groups():
+            for faults in self._due_groups(checks_of(recovering)):
                 if self._closed or self._must_wait(self.context.clock.monotonic()):
                     break
-                results |= self._check_group(faults)
+                for key, ended in self._check_group(faults).items():
+                    records[key].recovery = ended
+                    yield records[key]
         finally:
-            self.write(*self.verdicts.add(list(results.values())))
-            with self._lock:
-                # Only after the write, so that catch_up never takes over a fault whose outcome is being written.
-                for key in results:
-                    self._pending.pop(key, None)
             self._checking = False
 
     def close(self) -> None:
@@ -265,16 +214,15 @@ class GroupRecoveryCheck(Struct):
             self._waiting_since = now
         return now - self._waiting_since < MAX_REVERT_WAIT
 
-    def _due_groups(self) -> list[list[RecoveringFault]]:
+    def _due_groups(self, checks: Sequence[RecoveringFault]) -> list[list[RecoveringFault]]:
         """Return the faults whose recovery is due to be checked, with one list per group of targets.
 
         At most ``MAX_GROUPS`` groups are returned, with the earliest recovery deadline first.
         """
         now = self.context.clock.monotonic()
         groups = dict[Key, list[RecoveringFault]]()
-        with self._lock:
-            for pending in sorted(self._pending.values(), key=lambda pending: pending.since + pending.limit):
-                groups.setdefault(pending.group, []).append(pending)
+        for pending in sorted(checks, key=lambda pending: pending.since + pending.limit):
+            groups.setdefault(pending.group, []).append(pending)
 
         def is_due(faults: Sequence[RecoveringFault]) -> bool:
             return any(now >= pending.next_check for pending in faults)
@@ -308,9 +256,8 @@ class GroupRecoveryCheck(Struct):
 
     def _check_target(self, pending: RecoveringFault, health: Health, reach: Mapping[str, Health]) -> EndedFault | None:
         """Call ``_check_fault``, after adding the fault kind's own check of its target to the group's ``health``."""
-        pods = self.verdicts.pods
-        health = pods.discount_restarting(pending.key, pending.fault.target.group, health)
-        reach = {name: pods.discount_restarting(pending.key, name, group) for name, group in reach.items()}
+        health = self.discount_restarting(pending.key, pending.fault.target.group, health)
+        reach = {name: self.discount_restarting(pending.key, name, group) for name, group in reach.items()}
         options = self.context.kinds.options.get(pending.fault.kind)
         if options is None or options.observe_recovery is None:
             return self._check_fault(pending, health, reach)
@@ -377,40 +324,6 @@ class GroupRecoveryCheck(Struct):
         pending.next_check = now + _check_interval(elapsed)
         return None
 
-    def _start(self, open_fault: OpenFault, phase: Phase, data: EndData) -> Iterator[EndedFault]:
-        pending = self._recovering(open_fault, self.context.clock.monotonic())
-        if phase is not Phase.REVERTED:
-            yield self._without_revert(pending, phase, data)
-            return
-        with self._lock:
-            self._pending[pending.key] = pending
-
-    def _take_over(self, intent: AuditEvent, end: AuditEvent) -> Iterator[EndedFault]:
-        run = run_of(intent)
-        limit = IntentData.of(intent).recovery_limit
-        seconds = self.context.recovery_limit.total_seconds() if limit is None else float(limit)
-        try:
-            fault, deadline = fault_of(intent)
-        except (KeyError, TypeError, ValueError) as error:
-            unknown = Target("", "", intent.target, intent.target, "", "", None, {})
-            unreadable = Reason(Code.UNREADABLE, f"the fault's ledger entry cannot be read: {error!r}")
-            pending = RecoveringFault(run, Fault("", unknown), 0.0, seconds)
-            yield self._unchecked(pending, "not reverted", unreadable)
-            return
-        # Clamp to 0, so that a wall clock that was set back does not give the group extra time.
-        elapsed = max(0.0, (self.context.clock.now() - end.at).total_seconds())
-        since = self.context.clock.monotonic() - elapsed
-        data = EndData.of(end)
-        pending = RecoveringFault(run, fault, since, seconds, deviation=data.inconclusive)
-        self.measurements.take_over(run, fault.target, since)
-        if end.phase is not Phase.REVERTED:
-            yield self._without_revert(pending, end.phase, data)
-            return
-        if data.why and not pending.deviation:
-            pending.deviation = doubt(data.why, (deadline - end.at).total_seconds())
-        with self._lock:
-            self._pending.setdefault(pending.key, pending)
-
     def _recovering(self, open_fault: OpenFault, since: float) -> RecoveringFault:
         held = open_fault.held
         limit = seconds_to_recover(self.context, held.fault)
@@ -419,6 +332,20 @@ class GroupRecoveryCheck(Struct):
         )
 
     # The evidence
+
+    def _missing_effect(self, key: Key) -> Reason:
+        """Return a reason if the ledger does not show the fault's effect, which another process may have observed."""
+        run, target = key
+        unseen = Reason(Code.EFFECT_UNSEEN, "the fault's effect was not observed")
+        try:
+            events = {event.phase: event for event in self.context.ledger.read({"run": run, "target": target})}
+        except LedgerError:
+            return unseen
+        if Phase.OBSERVED in events or Phase.INTENDED not in events:
+            return NO_REASON
+        if Phase.NO_EFFECT in events:
+            return Reason(Code.NO_EFFECT, f"{WITHOUT_EFFECT}: {detail_of(events[Phase.NO_EFFECT])}")
+        return unseen
 
     def _without_revert(self, pending: RecoveringFault, phase: Phase, data: EndData) -> EndedFault:
         """Return the evidence for a fault that ended without being reverted, such as a pod deletion."""
@@ -477,6 +404,11 @@ class GroupRecoveryCheck(Struct):
         evidence = FaultEvidence(tuple(workloads), _ending(deviation), ending_detail=deviation, recovery_detail=detail)
         now = self.context.clock.now()
         return EndedFault(pending.run, pending.fault, now, evidence, pending.limit, seconds, pending.recovered)
+
+
+def checks_of(faults: Sequence[TrackedFault]) -> list[RecoveringFault]:
+    """Return these faults' unfinished recovery checks."""
+    return [tracked.recovery for tracked in faults if isinstance(tracked.recovery, RecoveringFault)]
 
 
 def _ending(deviation: Reason) -> Ending:

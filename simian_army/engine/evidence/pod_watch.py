@@ -30,8 +30,9 @@ from simian_army.core.pass_criteria import PassCriteria
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.targets import endpoints_of, is_harmed
 from simian_army.core.text import join_first
-from simian_army.core.values import Value, replace
+from simian_army.core.values import replace
 from simian_army.engine.evidence.diagnosis import TIME_LIMIT, Diagnosis
+from simian_army.engine.evidence.findings import Findings, Key, PodEvidence
 from simian_army.engine.evidence.liveness import read_liveness_kills
 from simian_army.engine.evidence.other_changes import find_release, is_complete
 from simian_army.engine.evidence.pod_history import WorkloadHistory
@@ -45,10 +46,10 @@ from simian_army.engine.evidence.pod_rules import (
 )
 from simian_army.engine.evidence.shared_failures import Suspect
 from simian_army.engine.evidence.watched_fault import WatchedFault
+from simian_army.engine.tracked_fault import Signals, TrackedFault
 from simian_army.measuring.run_measurements import MeasureContext, seconds_to_recover
 from simian_army.results.causes import describe_obstacle
 from simian_army.results.pods import NAMED, crash_reason
-from simian_army.results.verdict import waited_too_long
 
 MAX_WAIT = timedelta(seconds=60)
 """How long an evicted pod may take to terminate before the outcome is recorded: twice the default grace period."""
@@ -75,50 +76,30 @@ SAMPLE = 20
 
 INTERRUPTED = "pods: a restart or a configuration reload interrupted their monitoring"
 
-Key: TypeAlias = tuple[str, str]
-
 GroupsHealth: TypeAlias = Callable[[str, Sequence[str]], Mapping[str, Health]]
 """A function that returns the health of groups, given the platform's name and the groups' names."""
 
 
-class PodEvidence(Value):
-    """The evidence from the watched pods. ``report`` is None on a platform without pods.
-
-    ``without_ready_pod`` has the workloads, including callers, that had no ready pod at some time.
-    ``reverted_at`` is the Unix time at which the fault's revert began, and ``since`` the second of its injection.
-    """
-
-    report: PodReport | None = None
-    workloads: Mapping[str, WorkloadEvidence] = {}
-    callers: frozenset[str] = frozenset()
-    crash_detail: Reason = NO_REASON
-    is_interrupted: bool = False
-    preemption: str = ""
-    without_ready_pod: frozenset[str] = frozenset()
-    reverted_at: float | None = None
-    refused_evictions: tuple[str, ...] = ()
-    caller_owners: Mapping[str, Sequence[str]] = {}
-    since: datetime | None = None
-
-
 class PodWatch(Struct):
-    """Watches the pods affected by faults. Pods are read in the background, so no injection or revert is delayed.
+    """A ``Source`` that watches the pods affected by faults, in the background, so no injection or revert is delayed.
+
+    To tell faults' effects apart, it also knows the evictions that restart callers, and faults that have just finished.
 
     - ``sources``: the objects that read pods, by platform.
     - ``has_opted_in``: returns whether a pod has opted in to a fault.
     - ``revert``: ends a fault; called as ``revert(run_id, reason, target_id)``.
-    - ``note_failure``: called with a fault's key and a workload whose pods crashed.
     - ``note_obstacle``: called with a fault, and a description of what blocks the recovery from it.
     - ``checked_pods``: returns the pods that the guards have just read, by UID. It sends no request.
+    - ``groups_health``: shows whether a workload that replaced no pod was scaled in.
     """
 
     context: MeasureContext
     sources: Mapping[str, Callable[[], PodSource]]
     has_opted_in: Callable[[HeldFault, Target], bool]
     revert: Callable[[str, Reason, str], object]
-    note_failure: Callable[[Key, str], object] = lambda _key, _workload: None
     note_obstacle: Callable[[HeldFault, str], object] = lambda _held, _obstacle: None
     checked_pods: Callable[[], Mapping[str, PodState]] = dict
+    groups_health: GroupsHealth = lambda _platform, _groups: {}
     _faults: dict[Key, WatchedFault] = field(default_factory=dict)
     _finished: list[WatchedFault] = field(default_factory=list)  # kept while they overlap with a watched fault
     _histories: dict[str, WorkloadHistory] = field(default_factory=dict)
@@ -126,6 +107,31 @@ class PodWatch(Struct):
     _unfollow: dict[int, Callable[[], None]] = field(default_factory=dict)
     _lock: threading.RLock = field(default_factory=threading.RLock)
     _checking: threading.Lock = field(default_factory=threading.Lock)
+
+    def poll(self, tracked: TrackedFault, _signals: Signals) -> bool:
+        """Wait for the pods of a fault that went as planned, and for the Events that may explain a failure."""
+        ended = tracked.ended
+        if ended.is_stuck:
+            return False
+        if self.has_crashes(ended.key):
+            tracked.has_failed = True
+        if ended.went_as_planned and self.must_wait(ended.key):
+            return True
+        is_measured = tracked.probes is not None
+        return (is_measured and self.is_settling(ended.key)) or self.is_diagnosing(ended.key, ended.late)
+
+    def add_evidence(self, tracked: TrackedFault, findings: Findings) -> Findings:
+        """List the pods once more, and add what happened to them."""
+        ended = tracked.ended
+        if ended.evidence.ending == "as planned":  # even if one workload recovered late, the others may pass
+            self.start_last_lists(ended.key)
+            self.await_last_lists(ended.key)
+        if ended.went_as_planned:
+            self.find_scale_ins(ended.key, self.groups_health)
+        return replace(findings, pods=self.read_evidence(ended.key, ended.fault.target.platform))
+
+    def release(self, tracked: TrackedFault) -> None:
+        self.forget(tracked.key)
 
     def expect(self, held: HeldFault, injected: datetime) -> None:
         """Register a fault before it is injected, so that its effects are not attributed to another fault."""
@@ -160,7 +166,7 @@ class PodWatch(Struct):
             )
             self._faults.setdefault(held.key, watched)
 
-    def start(self, held: HeldFault) -> None:
+    def start(self, held: HeldFault) -> WatchedFault | None:
         """Start watching the pods affected by a fault that this process or an earlier one injected."""
         overdue = (self.context.clock.now() - held.end).total_seconds()
         is_new = held.key not in self._faults
@@ -169,6 +175,7 @@ class PodWatch(Struct):
         if watched := self._faults.get(held.key):
             watched.is_injected = True
             watched.is_taken_over = watched.is_taken_over or is_new
+        return watched
 
     def note_end(self, held: HeldFault) -> None:
         """Record that a fault's revert begins. This method never blocks."""
@@ -211,8 +218,9 @@ class PodWatch(Struct):
         due = any(watched.has_new_restarts() for watched in list(self._faults.values()))
         return due and self._checking.acquire(blocking=False)
 
-    def check(self) -> None:
-        """Look for new crashes among the watched pods, and revert the faults that affect the crashed pods."""
+    def check(self) -> list[tuple[Key, str]]:
+        """Revert the faults whose pods have newly crashed. Return each such fault's key, with each failed workload."""
+        failures = list[tuple[Key, str]]()
         try:
             for watched in list(self._faults.values()):
                 with self._lock:
@@ -224,10 +232,10 @@ class PodWatch(Struct):
                         self._diagnose(watched, ())
                 if reason := crash_reason(crashes):
                     self.revert(watched.held.run.id, reason, watched.held.fault.target.id)
-                for group in {crash.group for crash in crashes if crash.fails}:
-                    self.note_failure(watched.held.key, group)
+                failures += {(watched.held.key, crash.group) for crash in crashes if crash.fails}
         finally:
             self._checking.release()
+        return failures
 
     def objection(self, held: HeldFault) -> Reason:
         """Return a reason to end a fault if one of its replacement pods has preempted another pod.
@@ -336,8 +344,8 @@ class PodWatch(Struct):
             complete = [group for group in short if is_complete(watched.histories[group], health.get(group))]
             watched.shrunk = frozenset(filter(watched.lacks_replacement, complete))
 
-    def take_evidence(self, key: Key, platform: str) -> PodEvidence:
-        """Return what happened to a fault's pods, and stop watching them."""
+    def read_evidence(self, key: Key, platform: str) -> PodEvidence:
+        """Return what happened to a fault's pods."""
         watched = self._faults.get(key)
         has_pods = platform in self.sources
         if watched is None:
@@ -354,12 +362,7 @@ class PodWatch(Struct):
             evidence = self._evidence(watched) if has_pods else PodEvidence()
         affected = evidence.workloads.keys() - evidence.callers
         workloads = {name: self._with_callers(watched, each, affected) for name, each in evidence.workloads.items()}
-        evidence = replace(evidence, workloads=workloads)
-        for workload in evidence.workloads.values():
-            if workload.crashed or waited_too_long(workload, seconds_to_recover(self.context, watched.held.fault)):
-                self.note_failure(key, workload.name)
-        self.forget(watched.held)
-        return evidence
+        return replace(evidence, workloads=workloads)
 
     def is_hit_by_own_run(self, key: Key, caller: str) -> bool:
         """Return True if another fault of the same run has affected a caller since this one was injected."""
@@ -400,11 +403,11 @@ class PodWatch(Struct):
             for other in suspects
         ]
 
-    def forget(self, held: HeldFault) -> None:
+    def forget(self, key: Key) -> None:
         """Stop watching the pods that a fault affects."""
         unused = list[WorkloadHistory]()
         with self._lock:
-            watched = self._faults.pop(held.key, None)
+            watched = self._faults.pop(key, None)
             if watched is None:
                 return
             watched.finished = self.context.clock.now()
@@ -412,7 +415,7 @@ class PodWatch(Struct):
             finished = [*self._finished, watched] if watched.is_injected else self._finished
             self._finished = [other for other in finished if other.finished and other.finished > oldest]
             for group in watched.histories:
-                self._users[group].discard(held.key)
+                self._users[group].discard(key)
                 if not self._users[group]:
                     del self._users[group]
                     unused.append(self._histories.pop(group))
@@ -422,8 +425,8 @@ class PodWatch(Struct):
 
     def close(self) -> None:
         """Stop watching all pods."""
-        for watched in list(self._faults.values()):
-            self.forget(watched.held)
+        for key in list(self._faults):
+            self.forget(key)
 
     def _source(self, watched: WatchedFault) -> PodSource:
         """Return the reader of the target's pods or, for a database, of its callers in the fleet's only cluster."""

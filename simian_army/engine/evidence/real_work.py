@@ -31,7 +31,7 @@ from simian_army.counters.samples import Period
 from simian_army.counters.waiting import AFTER_FAILURE, PROXY_TIMEOUT, READ_EVERY, Counted, ReadSchedule, ScrapePending
 from simian_army.engine.context import EngineContext
 from simian_army.engine.early_end import HaltCheck
-from simian_army.engine.evidence.verdicts import EndedFault, Key, KnownCallers, RealWork
+from simian_army.engine.evidence.findings import EndedFault, Key, RealWork
 from simian_army.measuring.stored_timelines import read_timeline
 from simian_army.measuring.timeline import CLOCK_SKEW, FaultTimeline
 from simian_army.results.real_work import failing_services
@@ -61,6 +61,9 @@ A read covers up to an hour of raw samples, so reading all of a zone's Services 
 
 UNREAD = "real requests and workers' progress: the run finished before they could be read"
 """Names no error, because a GameDay object's result must reveal nothing about other namespaces."""
+
+
+KnownCallers: TypeAlias = Callable[[Key], Collection[str] | None]
 
 
 class Reading(Value):

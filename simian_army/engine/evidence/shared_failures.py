@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import partial
@@ -22,6 +22,8 @@ from simian_army.core.payloads.runs import RunData
 from simian_army.core.reasons import Code, Reason
 from simian_army.core.severity import is_bad_outcome
 from simian_army.core.values import Value, replace
+from simian_army.engine.evidence.findings import Key
+from simian_army.engine.tracked_fault import TrackedFault
 from simian_army.measuring.run_measurements import MeasureContext
 from simian_army.results.outcomes import read_outcome, revise
 
@@ -37,7 +39,7 @@ class Suspect(Value):
     injected: datetime | None = None
 
     @property
-    def key(self) -> tuple[str, str]:
+    def key(self) -> Key:
         """The run ID and target ID, which identify the fault."""
         return self.run.id, self.target.id
 
@@ -54,12 +56,12 @@ class NoticedFailure(Struct):
 
 
 class SharedFailures(Struct):
-    """Holds, for each fault, its failures by workload or probe."""
+    """Notes each fault's failures in its record. A fault that has no record any more needs no note."""
 
     context: MeasureContext
     write: Callable[..., None]
     end_run: Callable[[str, Reason], object]
-    _failures: dict[tuple[str, str], dict[str, NoticedFailure]] = field(default_factory=dict)
+    records: Mapping[Key, TrackedFault]
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def note(self, name: str, suspects: Sequence[Suspect]) -> None:
@@ -70,14 +72,14 @@ class SharedFailures(Struct):
         if not suspects:
             return
         witness, *others = suspects
-        if noticed := self._failures.get(witness.key, {}).get(name):
+        if noticed := self._failures(witness.key).get(name):
             if noticed.shared:
                 return
             others = list(filter(noticed.follows, others))
         others = [other for other in others if not self._is_same_game_day(witness.run, other.run)]
         if not others:
             with self._lock:
-                self._failures.setdefault(witness.key, {}).setdefault(name, NoticedFailure(self.context.clock.now()))
+                self._failures(witness.key).setdefault(name, NoticedFailure(self.context.clock.now()))
             return
 
         self._share(witness, others[0], SharedFailure(name, _describe(others[0], witness.run)))
@@ -92,15 +94,19 @@ class SharedFailures(Struct):
             else:
                 self._share(other, witness, failure)
 
-    def take_evidence(self, key: tuple[str, str]) -> tuple[SharedFailure, ...]:
-        """Return a fault's shared failures, and forget the fault."""
+    def evidence(self, key: Key) -> tuple[SharedFailure, ...]:
+        """Return a fault's shared failures."""
         with self._lock:
-            return tuple(noticed.shared for noticed in self._failures.pop(key, {}).values() if noticed.shared)
+            return tuple(noticed.shared for noticed in self._failures(key).values() if noticed.shared)
+
+    def _failures(self, key: Key) -> dict[str, NoticedFailure]:
+        tracked = self.records.get(key)
+        return tracked.failures if tracked else {}
 
     def _share(self, suspect: Suspect, other: Suspect, failure: SharedFailure) -> None:
         """Add a shared failure to a suspect's evidence, unless it saw that failure before ``other`` began."""
         with self._lock:
-            failures = self._failures.setdefault(suspect.key, {})
+            failures = self._failures(suspect.key)
             noticed = failures.setdefault(failure.name, NoticedFailure(self.context.clock.now(), failure))
             if noticed.shared is None and noticed.follows(other):
                 noticed.shared = failure

@@ -70,7 +70,7 @@ class CallerHealth(Value):
             if clock.monotonic() >= deadline:
                 symptom = Symptom.UNCONFIRMED if health.whole is None else Symptom.NOT_READY
                 if symptom is Symptom.NOT_READY:
-                    self.holder.evidence.verdicts.note_failure(state.held.key, member.group)
+                    self.holder.evidence.note_failure(state.held.key, member.group)
                 return state.note_problem(member.group, symptom, f"after {limit:g} s, {health.detail}")
             wait_until(clock, lambda: bool(state.why_finished()), POLL_INTERVAL, POLL_INTERVAL / 5)
         return NO_REASON
@@ -129,8 +129,7 @@ class CallerHealth(Value):
         is_failing = caller and failed and failed >= FAILING_SHARE * len(requests)
         if not is_failing:
             return state.note_problem(caller or route.source.template.probe, Symptom.UNCONFIRMED, detail)
-        self.holder.evidence.verdicts.note_failure(state.held.key, caller)
-        self.holder.evidence.measurements.note_failure(state.held.run.id)
+        self.holder.evidence.note_failure(state.held.key, caller)
         if self.holder.evidence.pods.is_hit_by_own_run(state.held.key, caller):
             detail += "; another fault may have been the cause"
             return state.note_problem(caller, Symptom.FAILING, detail, is_disturbed=True)

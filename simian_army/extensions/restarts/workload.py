@@ -128,7 +128,7 @@ class WorkloadRestart(Struct):
 
         # Other runs must not be blamed for the errors of a caller that is being restarted.
         self.holder.evidence.pods.expect(held, context.clock.now())
-        tracking.callback(self.holder.evidence.pods.forget, held)
+        tracking.callback(self.holder.evidence.pods.forget, held.key)
         return self._send(held)
 
     def _send(self, held: HeldFault) -> Reason:

@@ -28,9 +28,9 @@ from simian_army.engine.context import EngineContext
 from simian_army.engine.due_after import DueAfter, OptInHistory
 from simian_army.engine.early_end import consent_objection
 from simian_army.engine.engine import Engine
-from simian_army.engine.evidence.collectors import EvidenceSources
 from simian_army.engine.hold import FaultHolder
 from simian_army.engine.model import FiredRun
+from simian_army.engine.tracker import EvidenceSources
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.spool import FileSpool
 from simian_army.monkeys.chaos import ChaosMonkey

@@ -15,10 +15,10 @@ from simian_army.core.model import Evidence, Fault, Halt, Mark
 from simian_army.core.payloads.faults import EndData, IntentData
 from simian_army.core.reasons import NO_REASON
 from simian_army.core.values import replace
-from simian_army.engine.evidence.collectors import EvidenceSources
 from simian_army.engine.evidence.real_work import RealWorkWatch
 from simian_army.engine.hold import POOLS, FaultHolder
 from simian_army.engine.inject import inject_fault
+from simian_army.engine.tracker import EvidenceSources
 from simian_army.testing.fakes import NOW
 from tests.engine.fakes import FakeWatchdog, context_of
 from tests.histories.holder.truth import RECOVERY_LIMIT, History, PlannedFault
@@ -72,7 +72,7 @@ class Process:
 
     def scan(self) -> None:
         if self.deposed == inf:
-            self.holder.evidence.group_recovery.catch_up()
+            self.holder.evidence.catch_up()
             self.call_in(SCAN_EVERY, self.scan)
 
     def fire(self, plans: list[PlannedFault]) -> None:
@@ -95,7 +95,7 @@ class Process:
             until = clock.time + (deadline - clock.now()).total_seconds()
             held = _held(run_of(intent), fault, deadline, until)
             self.holder.hold(held, reasons[intent.run], is_adopted=True)
-        self.holder.evidence.group_recovery.catch_up()
+        self.holder.evidence.catch_up()
 
     def stop(self) -> None:
         self.stopped = self.world.clock.time
@@ -122,7 +122,7 @@ class Process:
                 return
             held = _held(run, fault, clock.now() + fault.hold, clock.time + plan.hold)
             self._record(Phase.INTENDED, held, intent_data(fault, held.end) | IntentData(recovery_limit=RECOVERY_LIMIT))
-            with holder.evidence.verdicts.observing(held):
+            with holder.evidence.injecting(held):
                 if inject_fault(holder.context, holder, held).refused:
                     self._record(Phase.DENIED, held)
                     return
@@ -181,7 +181,7 @@ class Simulation:
         if self.firing or self.awaits_successor:
             return False
         leader = self.processes[-1]
-        if leader.holder.evidence.group_recovery.pending() or leader.ledger.without_outcome():
+        if leader.holder.evidence.pending() or leader.ledger.without_outcome():
             return False
         plans = [self.world.workloads[held.fault.target.id].plan for held in leader.holder.active.open()]
         return all(plan.recovers == inf and not plan.hold for plan in plans) or self._is_health_unreadable()

@@ -284,7 +284,7 @@ class Agent:
             self.watch.start_last_lists(self.held.key)
         if self._went_as_planned():
             self.watch.find_scale_ins(self.held.key, lambda *_: {group_of(API): self.cluster.health()})
-        pods = self.watch.take_evidence(self.held.key, "kubernetes")
+        pods = self.watch.read_evidence(self.held.key, "kubernetes")
         target = pods.workloads.get(group_of(API)) or WorkloadEvidence(group_of(API), "target")
         workloads = [replace(with_recovery(target, self.recovery), role="target")]
         workloads += [replace(pods.workloads[group], role="caller") for group in pods.callers]

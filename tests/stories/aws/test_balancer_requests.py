@@ -63,7 +63,7 @@ class Traffic:
             assert run_monkey(app, "web").taken
             for metric, count in (errors or {}).items():
                 self.publish(metric, count, range(1))
-            watch = app.fault_holder.evidence.verdicts.real_work
+            watch = app.fault_holder.evidence.counters
 
             def is_judged() -> bool:
                 for collection in list(watch._collections.values()):  # let time pass, but only while it is awaited

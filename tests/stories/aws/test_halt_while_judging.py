@@ -12,7 +12,7 @@ import pytest
 from simian_army.actions.halt import halt_fleet
 from simian_army.app.context import read_config
 from simian_army.engine.evidence.cloud_workloads import CloudWorkloads
-from simian_army.measuring.run_measurements import RunMeasurements
+from simian_army.measuring.run_measurements import MeasuredRun, RunMeasurements
 from tests.platforms.aws.ecs import OPTED_IN
 from tests.stories.aws.estate import Estate
 from tests.stories.shop import FAILED, monkey
@@ -28,14 +28,14 @@ SAMPLES = 4
 def halt_during_first_read(monkeypatch: pytest.MonkeyPatch) -> None:
     """Halt the fleet as the stopped tasks are first read, and let that read outlast the halted run's last samples."""
     must_wait = CloudWorkloads.must_wait
-    measure = RunMeasurements.measure
+    end_sample = RunMeasurements.end_sample
     is_halted = threading.Event()
     is_measuring = list[bool]()
 
-    def count_sample(measurements: RunMeasurements, run: str) -> None:
-        measure(measurements, run)
+    def count_sample(measurements: RunMeasurements, run: MeasuredRun) -> None:
+        end_sample(measurements, run)
         if is_halted.is_set():
-            is_measuring.append(bool(measurements.pending(run)))
+            is_measuring.append(run.conclusion is None)
 
     def read_slowly(*args: Any) -> bool:
         if not is_halted.is_set():
@@ -44,7 +44,7 @@ def halt_during_first_read(monkeypatch: pytest.MonkeyPatch) -> None:
             until("the last samples", lambda: len(is_measuring) >= SAMPLES or not all(is_measuring), BUSY)
         return must_wait(*args)
 
-    monkeypatch.setattr(RunMeasurements, "measure", count_sample)
+    monkeypatch.setattr(RunMeasurements, "end_sample", count_sample)
     monkeypatch.setattr(CloudWorkloads, "must_wait", read_slowly)
 
 

@@ -269,7 +269,7 @@ def test_a_crash_loop_fails_although_it_is_ready_for_a_moment(shop):
         run = inject(app)
         report(shop, restartCount=1, lastState=KILLED, state={"running": {"startedAt": shop.server.cluster.now()}})
         wait_for(app, "the revert", lambda: events(app, Phase.REVERTED))
-        wait_for(app, "a health check", lambda: not app.fault_holder.evidence.group_recovery.unchecked())
+        wait_for(app, "a health check", lambda: not app.fault_holder.evidence.awaits_first_check())
         failed = {"terminated": {"exitCode": 1, "reason": "Error"}}
         report(shop, restartCount=2, ready=False, lastState=failed, state={"waiting": {"reason": "CrashLoopBackOff"}})
         wait_for(app, "the watch to see the crash", lambda: seen_restarts(app) >= 2)

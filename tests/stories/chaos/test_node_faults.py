@@ -304,6 +304,6 @@ def test_zone_outage_is_inconclusive_if_pods_cannot_be_listed(shop: Shop) -> Non
             shop.clock.passed += 400
             raise PlatformError("list pods: timed out")
 
-        holder.evidence.group_recovery.groups_health = time_out
+        holder.evidence.recovery.groups_health = time_out
         revert_all(app)
         assert result_of(holder.context.ledger.query(run=run)).kind == "inconclusive"

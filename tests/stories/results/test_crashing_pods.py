@@ -483,7 +483,7 @@ def test_crash_during_a_fault_on_another_platform_is_a_shared_failure(shop):
         failover = replace(held, run=replace(held.run, id="other"), fault=replace(held.fault, target=database))
         with app.fault_holder.revert_if_unknown(failover):
             app.fault_holder.evidence.pods.start(failover)
-        app.fault_holder.drop(failover)
+        app.fault_holder.evidence.pods.forget(failover.key)
         watch_caller(app)
         crash(shop, "front", 2)
 
@@ -567,7 +567,7 @@ def test_verdict_waits_for_a_broken_watch(shop, monkeypatch):
         until("the watch to break", is_interrupted)
         monkeypatch.setattr(pod_feeds, "current_version", Mock(side_effect=pod_feeds.PlatformError("unavailable")))
         skip_time(shop, app, 3600)
-        until("the recovery", lambda: app.fault_holder.tick() or app.fault_holder.evidence.verdicts.waiting())
+        until("the recovery", lambda: app.fault_holder.tick() or app.fault_holder.evidence._in_stage("collecting"))
         skip_time(shop, app, 61)
 
         judged = outcome(app, run)

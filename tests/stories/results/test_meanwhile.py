@@ -254,6 +254,10 @@ def test_report_calls_a_run_inconclusive_only_once_no_process_continues_it(shop)
     assert "**Inconclusive.**" in run_simian("report", run, cwd=shop.folder).stdout
 
 
+def waits_for(app):
+    return [tracked.waits_for for tracked in app.fault_holder.active.tracked()]
+
+
 def test_halt_while_a_polled_probe_may_still_recover_cannot_pass(shop, monkeypatch):
     monkeypatch.setattr(sampling, "EVERY", 0.1)
     probe = "[{workload: shop/web, ready: 4, recovers_within: 5m}]"
@@ -261,7 +265,7 @@ def test_halt_while_a_polled_probe_may_still_recover_cannot_pass(shop, monkeypat
     with shop.app() as app:
         run = run_monkey(app, "evict").run.id
         shop.change("Deployment", "web", {"spec": {"replicas": 1}})
-        wait_for(app, "the recovery", app.fault_holder.evidence.measurements.kept)
+        wait_for(app, "the recovery", lambda: waits_for(app) == [{"probes"}])
         run_simian("halt", "--reason", "an incident", cwd=shop.folder)
 
         judged = outcome(app, run)

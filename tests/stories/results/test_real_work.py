@@ -173,7 +173,7 @@ def errors(outcome):
 
 
 def collections(app):
-    return list(app.fault_holder.evidence.verdicts.real_work._collections.values())
+    return list(app.fault_holder.evidence.counters._collections.values())
 
 
 def interim_gaps(app):
@@ -697,12 +697,12 @@ def test_other_evidence_decides_if_prometheus_is_down(shop, prometheus, hangs):
 
 def test_wait_ends_even_if_no_read_could_begin(shop, prometheus):
     with shop.app() as app:
-        app.fault_holder.evidence.verdicts.real_work._slots = threading.Semaphore(0)  # hanging queries occupy them all
+        app.fault_holder.evidence.counters._slots = threading.Semaphore(0)  # hanging queries occupy them all
         run, _ = inject(app)
         wait_for(app, "the plan", lambda: interim_gaps(app))
         skip_time(shop, app, real_work.FIRST_READS)
         assert errors(outcome_of(app, run)) == {"api": "prometheus down", "front": "prometheus down"}
-        app.fault_holder.evidence.verdicts.real_work._slots.release(2)
+        app.fault_holder.evidence.counters._slots.release(2)
 
 
 @pytest.mark.parametrize("ending", ["halt", "shutdown", "time limit"])

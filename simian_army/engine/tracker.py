@@ -1,0 +1,386 @@
+"""Follow each fault from its injection to its verdict. ``FaultTracker.advance`` is the centre of this file.
+
+``hold.py`` decides when a fault ends, and reverts it without waiting for anything here. Each fault has one record
+(``tracked_fault.py``), which passes through these stages:
+
+1. ``injecting``: its intent is stored.
+2. ``active``: it is held or, if it is momentary, its workload has yet to recover. Pods and probes watch for harm.
+3. ``recovering``: it has been reverted, and its workloads' health is checked until ``recovery_limit``.
+4. ``collecting``: ``advance`` polls the sources in ``evidence/`` until none of them is waiting.
+5. ``judging``: one last step takes each source's evidence, decides, and writes the outcome.
+6. ``judged``: the record is removed, as soon as the fault has also ended.
+
+A halt never discards a record. It reverts an active fault, and otherwise only shortens some sources' waits:
+
+- ``recovery`` and ``pods`` ignore it, and keep their own time limits.
+- ``cloud`` stops watching new ECS tasks immediately.
+- ``counters`` reads Prometheus or CloudWatch once more, and reports what it has then (``evidence/real_work.py``).
+- ``probes`` stop 4 s after the recovery, or once the other sources have finished. They can then no longer pass.
+
+The fault is then judged as usual. Harm that a source has seen still fails it, and missing evidence is reported as a
+gap. A shutdown judges the faults that are ``collecting`` immediately, and leaves the others to the next process.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from functools import partial
+from typing import TYPE_CHECKING
+
+from simian_army.core.events import HeldFault, Phase, Run
+from simian_army.core.fault_events import run_of
+from simian_army.core.fault_evidence import GAME_DAY_PROBE
+from simian_army.core.kubernetes.pods import PodSource, PodState
+from simian_army.core.model import Health, Target
+from simian_army.core.origin import was_injected_elsewhere
+from simian_army.core.payloads.faults import EffectData
+from simian_army.core.values import Value
+from simian_army.engine.active_faults import ActiveFaults
+from simian_army.engine.early_end import HaltCheck
+from simian_army.engine.evidence.findings import Findings, Key
+from simian_army.engine.evidence.group_recovery import GroupRecoveryCheck, RecoveringFault, checks_of
+from simian_army.engine.evidence.pod_watch import GroupsHealth, PodWatch
+from simian_army.engine.evidence.probes import Probes, find_progress
+from simian_army.engine.evidence.shared_failures import SharedFailures, Suspect
+from simian_army.engine.evidence.unmoved import UnmovedCloud, UnmovedCounters
+from simian_army.engine.evidence.verdicts import Verdicts
+from simian_army.engine.extension import Hooks
+from simian_army.engine.open_fault import OpenFault
+from simian_army.engine.outbox import Outbox
+from simian_army.engine.revert import FaultUpdate
+from simian_army.engine.tracked_fault import Signals, Source, SourceName, Stage, TrackedFault
+from simian_army.measuring.run_measurements import FindCallerTraffic, MeasuredRun, RunMeasurements
+
+if TYPE_CHECKING:  # only a fleet with counters imports it
+    from simian_army.engine.evidence.real_work import RealWorkWatch
+
+
+class EvidenceSources(Value):
+    """Where the evidence comes from.
+
+    - ``health`` returns the health of a target's group.
+    - ``groups_health`` returns the health of several groups, given their platform and names.
+    - ``pods`` maps each platform to the object that reads its pods.
+    - ``checked_pods`` returns the pods that the guards have just read, by UID.
+    - ``has_opted_in`` returns whether one of the target's client pods has opted in to the fault.
+    - ``caller_traffic`` finds the routes on which to measure a fault's callers.
+    - ``real_work`` reads real requests and workers' progress, if the configuration names a Prometheus server.
+    """
+
+    health: Callable[[Target], Health]
+    groups_health: GroupsHealth = lambda _platform, _groups: {}
+    pods: Mapping[str, Callable[[], PodSource]] = {}
+    has_opted_in: Callable[[HeldFault, Target], bool] = lambda _held, _pod: False
+    caller_traffic: FindCallerTraffic = lambda _run, _fault: ()
+    real_work: RealWorkWatch | None = None
+    checked_pods: Callable[[], Mapping[str, PodState]] = dict
+
+
+class FaultTracker:
+    """Owns the faults' records and the sources of evidence. A source that sees harm calls ``end`` for a revert."""
+
+    def __init__(self, active: ActiveFaults, readers: EvidenceSources, outbox: Outbox, end: Callable[..., int]) -> None:
+        context = self.context = active.context
+        self.active = active
+        self.halts = HaltCheck(context.halts)
+        self.pods = PodWatch(
+            context,
+            readers.pods,
+            readers.has_opted_in,
+            end,
+            self._note_obstacle,
+            readers.checked_pods,
+            readers.groups_health,
+        )
+        self.recovery = GroupRecoveryCheck(
+            context, readers.health, readers.groups_health, self.pods.discount_restarting, active.is_reverting
+        )
+        self.measurements = RunMeasurements(context, outbox.write, end, readers.caller_traffic)
+        self.counters = readers.real_work
+        self._sources: dict[SourceName, Source] = {
+            "recovery": self.recovery,
+            "pods": self.pods,
+            "cloud": UnmovedCloud(context),
+            "counters": UnmovedCounters(self.counters, active.records, outbox.write),
+            "probes": Probes(),
+        }
+        self._write = outbox.write
+        self._shared = SharedFailures(context, outbox.write, end, active.records)
+        self._verdicts = Verdicts(context, self.pods, self._shared, outbox.is_away)
+        self._is_advancing = False
+
+    def tick(self) -> None:
+        """Start the background work that is due. This runs in the thread that starts reverts, so it never blocks."""
+        submit = self.context.executor.submit
+        if self.pods.start_check():
+            submit("checks", self._check_pods)
+        self.read_pods()
+        if self.recovery.start_check(self._in_stage("recovering")):
+            submit("recovery", self._check_recovery)
+        if not self._is_advancing and self._in_stage("collecting"):
+            self._is_advancing = True
+            submit("polls", self._advance_all)
+        for run in self.measurements.start_due():
+            submit("measurements", partial(self._sample, run))
+
+    # Stages 4 to 6: from the recovery to the verdict
+
+    def advance(self, faults: Sequence[TrackedFault]) -> None:
+        """Poll the sources of some faults that are judged together, and start their last step once none is waiting."""
+        for tracked in faults:
+            if tracked.stage != "collecting":
+                continue
+            signals = self._read_signals(tracked)
+            for name, source in self._sources.items():
+                if source.poll(tracked, signals):
+                    tracked.waits_for.add(name)
+                else:
+                    tracked.waits_for.discard(name)
+
+        if all(tracked.stage == "collecting" and not tracked.waits_for for tracked in faults):
+            for tracked in faults:
+                tracked.stage = "judging"
+            # An operator must learn of a stuck fault immediately, so it does not queue behind other faults' last reads.
+            pool = "stuck" if any(tracked.ended.is_stuck for tracked in faults) else "verdicts"
+            self.context.executor.submit(pool, partial(self._judge, faults))
+
+    def _read_signals(self, tracked: TrackedFault) -> Signals:
+        has_run_failed = tracked.probes is not None and tracked.probes.record.has_failed
+        return Signals(
+            halt=self.halts.reason(tracked.fault.target),
+            is_stopping=self.context.stopping.is_set(),
+            has_failed=tracked.has_failed or has_run_failed,
+        )
+
+    def _judge(self, faults: Sequence[TrackedFault]) -> None:
+        """Collect the evidence, write the outcomes and their run's conclusion, and release the faults."""
+        try:
+            outcomes = [self._verdicts.judge(tracked, self._collect(tracked)) for tracked in faults]
+            probes = faults[0].probes
+            self._write(*(probes.final_events(outcomes) if probes else outcomes))
+        except Exception:
+            for tracked in faults:  # the next tick tries again
+                tracked.stage = "collecting"
+            raise
+        for tracked in faults:
+            self._release(tracked)
+
+    def _collect(self, tracked: TrackedFault) -> Findings:
+        findings = Findings()
+        for source in self._sources.values():
+            findings = source.add_evidence(tracked, findings)
+        return findings
+
+    def _release(self, tracked: TrackedFault) -> None:
+        for source in self._sources.values():
+            source.release(tracked)
+        self.active.mark_judged(tracked)
+
+    def _advance_all(self) -> None:
+        try:
+            for faults in self._batches():
+                self.advance(faults)
+        finally:
+            self._is_advancing = False
+
+    def _batches(self) -> list[list[TrackedFault]]:
+        """Group the unjudged faults: those that share probes are judged together, and the others one by one."""
+        batches = defaultdict[object, list[TrackedFault]](list)
+        for tracked in self._in_stage("active", "recovering", "collecting", "judging"):
+            batches[tracked.probes or tracked].append(tracked)
+        return list(batches.values())
+
+    def close(self, why: str) -> None:
+        """Judge the faults that wait only for evidence, and stop watching. Call this once the pools have stopped."""
+        for tracked in self._in_stage("judging"):  # their last step was cancelled
+            tracked.stage = "collecting"
+        for run in self.measurements.runs():
+            faults = self._of_run(run)
+            self.measurements.stop(run, why, is_over=all(tracked.stage == "collecting" for tracked in faults))
+            self._conclude_if_abandoned(run, faults)
+        for faults in self._batches():
+            is_measured = faults[0].probes is None or faults[0].probes.conclusion is not None
+            if is_measured and all(tracked.stage == "collecting" for tracked in faults):
+                self._judge(faults)
+        self.pods.close()
+
+    # Stages 1 to 3: from the injection to the recovery
+
+    @contextmanager
+    def injecting(self, held: HeldFault) -> Iterator[None]:
+        """Track a fault while it is injected and its effect is checked. Drop it if it was never held."""
+        tracked = self.active.track(held.run, held.fault)
+        tracked.is_observing = True
+        try:
+            yield
+        finally:
+            tracked.is_observing = False
+            if tracked.stage == "injecting":
+                self._release(tracked)
+
+    def follow(self, held: HeldFault, hooks: Hooks | None) -> None:
+        """Start measuring a fault that has just become active, and watching its pods. This never blocks."""
+        tracked = self.active.records[held.key]
+        if tracked.stage != "active":  # it is a test, or has reappeared after its end
+            return
+        tracked.hooks = tracked.hooks or hooks
+        happened_at = None if self.active.is_reversible(held) else held.until
+        tracked.probes = self.measurements.follow(held.run.id, held.fault.target, happened_at)
+        tracked.pods = self.pods.start(held)
+
+    def note_effect(self, held: HeldFault) -> None:
+        """Record that a fault's effect was observed, which saves a search of the ledger."""
+        if tracked := self.active.records.get(held.key):
+            tracked.has_effect = True
+        self.measurements.note(held, "observed")
+
+    @contextmanager
+    def ending(self, updates: Sequence[FaultUpdate]) -> Iterator[None]:
+        """Start these faults' recovery checks. Write their ends within the block, so that no outcome precedes them."""
+        ending = list[TrackedFault]()
+        for open_fault, phase, data in updates:
+            tracked = self.active.records.get(open_fault.held.key)
+            if tracked and tracked.stage == "active":
+                tracked.recovery = self.recovery.start(open_fault, phase, data)
+                ending.append(tracked)
+        try:
+            yield
+        finally:
+            for tracked in ending:
+                self._note_recovery(tracked)
+
+    def check_overdue(self, open_fault: OpenFault) -> None:
+        """Begin to judge a momentary fault whose group has missed its deadline. The fault stays open."""
+        tracked = self.active.records.get(open_fault.held.key)
+        if tracked and tracked.stage == "active" and (late := self.recovery.find_overdue(open_fault)):
+            tracked.recovery = late
+            self._note_recovery(tracked)
+
+    def catch_up(self) -> None:
+        """Take over the faults that have ended, but whose outcome an earlier process did not record.
+
+        Raises:
+            LedgerError: the ledger cannot be read.
+        """
+        ours = self._ended_here()
+        unjudged = self.context.ledger.without_outcome()
+        ours |= self._ended_here()  # meanwhile, other threads may have written outcomes and ended more faults
+        abandoned = [(intent, end) for intent, end in unjudged if end and (intent.run, intent.target) not in ours]
+
+        # A workload of the same name in this cluster says nothing about a fault in another cluster.
+        platforms = self.context.kinds.platforms
+        abandoned = [(intent, end) for intent, end in abandoned if not was_injected_elsewhere(platforms, intent)]
+
+        for run in {intent.run: run_of(intent) for intent, _ in abandoned}.values():
+            self.measurements.resume(run)
+        for intent, end in abandoned:
+            pending, result = self.recovery.take_over(intent, end)
+            tracked = self.active.track(pending.run, pending.fault)
+            tracked.recovery = result or pending
+            tracked.probes = self.measurements.take_over(pending.run, pending.fault.target, pending.since)
+            self._note_recovery(tracked)
+
+    def drop(self, held: HeldFault) -> None:
+        """Give up a force-closed fault, unless its verdict is under way. ``catch_up`` judges it from the ledger."""
+        tracked = self.active.records.get(held.key)
+        if tracked and tracked.recovery is None:
+            self._release(tracked)
+
+    def _check_recovery(self) -> None:
+        for tracked in self.recovery.check(self._in_stage("recovering")):
+            self._note_recovery(tracked)
+
+    def _note_recovery(self, tracked: TrackedFault) -> None:
+        """Move an ended fault to the stage that its recovery check has reached."""
+        if isinstance(tracked.recovery, RecoveringFault):
+            tracked.stage = "recovering"
+            return
+        if tracked.ended.evidence.ending == "for harm":
+            tracked.has_failed = True
+        try:
+            for workload in tracked.ended.late:
+                self.note_failure(tracked.key, workload)
+        finally:
+            tracked.waits_for = set(self._sources)
+            tracked.stage = "collecting"
+
+    # Watching for harm, in every stage
+
+    def read_pods(self, held: HeldFault | None = None) -> None:
+        """Start the reads that are due for the pods of this fault, or of all faults."""
+        for read in self.pods.due_reads(held):
+            self.context.executor.submit("pods", read)
+
+    def note_failure(self, key: Key, workload: str) -> None:
+        """Record that a workload has failed, and check whether another run may have been the cause."""
+        if tracked := self.active.records.get(key):
+            tracked.has_failed = True
+        self._shared.note(workload, self.pods.suspects(key, workload))
+
+    def note_violation(self, faults: Sequence[HeldFault]) -> None:
+        """Check whether another run may have violated the steady state of these faults' game day."""
+        for held in faults:
+            if held.run.measures.game_day_probe:  # in the background, because other reverts must not wait
+                self.context.executor.start(partial(self._note_outage, held.run, held.fault.target, GAME_DAY_PROBE, ""))
+
+    def _check_pods(self) -> None:
+        for key, workload in self.pods.check():
+            self.note_failure(key, workload)
+
+    def _sample(self, run: MeasuredRun) -> None:
+        try:
+            faults = self._of_run(run)
+            progress = find_progress(faults, [self._read_signals(tracked).halt for tracked in faults])
+            for target, probe, workload in self.measurements.measure(run, progress):
+                self._note_outage(run.record.run, target, probe, workload)
+        finally:
+            self.measurements.end_sample(run)
+        self._conclude_if_abandoned(run, faults)
+
+    def _conclude_if_abandoned(self, run: MeasuredRun, faults: Sequence[TrackedFault]) -> None:
+        """Write the conclusion of a run whose faults were all dropped, because no last step will."""
+        if run.conclusion and not any(tracked.probes is run for tracked in faults):
+            self._write(*run.final_events([]))
+
+    def _note_outage(self, run: Run, target: Target, probe: str, workload: str) -> None:
+        """Check whether another run may have caused a probe's failure. A configured probe has no ``workload``."""
+        key = run.id, target.id
+        if workload:
+            self._shared.note(workload, self.pods.suspects(key, workload))
+            return
+        nearby = self.pods.suspects(key, target.group)[1:]
+        for caller in self.pods.callers(key) or ():  # the probe may watch any of them
+            nearby += [suspect for suspect in self.pods.suspects(key, caller)[1:] if suspect not in nearby]
+        with_same_probe = [Suspect(*fault) for fault in self.measurements.others_measured_by(probe, run.id)]
+        self._shared.note(probe, [Suspect(run, target), *nearby, *with_same_probe])
+
+    def _note_obstacle(self, held: HeldFault, obstacle: str) -> None:
+        """Record what blocks the recovery from a fault, for the commands that show its progress."""
+        tracked = self.active.records.get(held.key)
+        if tracked and tracked.has_effect:  # earlier releases take every OBSERVED event for the fault's effect
+            data = EffectData(fault=held.fault.kind, detail=obstacle, is_obstacle=True)
+            self._write(self.context.event_factory.create(Phase.OBSERVED, held.run, held.fault.target, data))
+
+    # Queries
+
+    def pending(self, run: str = "") -> int:
+        """Return how many ended faults lack an outcome, plus how many runs are being measured, in one run or all."""
+        measured = self.measurements.pending(run)  # first, because a concluded run's faults are judged next
+        ended = self._in_stage("recovering", "collecting", "judging")
+        return measured + sum(run in ("", tracked.run.id) for tracked in ended)
+
+    def awaits_first_check(self) -> bool:
+        """Return True if a fault has been reverted, but its workloads' health has not been checked since."""
+        return any(not pending.checked for pending in checks_of(self._in_stage("recovering")))
+
+    def _in_stage(self, *stages: Stage) -> list[TrackedFault]:
+        return [tracked for tracked in self.active.tracked() if tracked.stage in stages]
+
+    def _of_run(self, run: MeasuredRun) -> list[TrackedFault]:
+        unjudged = self._in_stage("active", "recovering", "collecting")
+        return [tracked for tracked in unjudged if tracked.run.id == run.record.run.id]
+
+    def _ended_here(self) -> set[Key]:
+        return {tracked.key for tracked in self.active.tracked() if tracked.recovery}
