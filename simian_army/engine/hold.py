@@ -59,6 +59,7 @@ POOLS: Mapping[str, int] = {
     "recovery": 1,
     "measurements": 4,
     "pods": 4,
+    "cloud": 4,
     "polls": 1,
     "verdicts": 1,  # one at a time, so that a failure that two runs share reaches both outcomes
     "stuck": 4,

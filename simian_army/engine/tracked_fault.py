@@ -16,6 +16,7 @@ from simian_army.engine.open_fault import OpenFault
 from simian_army.measuring.run_measurements import MeasuredRun
 
 if TYPE_CHECKING:
+    from simian_army.engine.evidence.cloud_workloads import CloudWatch
     from simian_army.engine.evidence.group_recovery import RecoveringFault
     from simian_army.engine.evidence.shared_failures import NoticedFailure
     from simian_army.engine.evidence.watched_fault import WatchedFault
@@ -54,6 +55,7 @@ class TrackedFault(Struct, eq=False):
 
     recovery: RecoveringFault | EndedFault | None = None
     pods: WatchedFault | None = None
+    cloud: CloudWatch | None = None
     probes: MeasuredRun | None = None
 
     @property

@@ -39,12 +39,13 @@ from simian_army.core.payloads.faults import EffectData
 from simian_army.core.values import Value
 from simian_army.engine.active_faults import ActiveFaults
 from simian_army.engine.early_end import HaltCheck
+from simian_army.engine.evidence.cloud_workloads import CloudWorkloads
 from simian_army.engine.evidence.findings import Findings, Key
 from simian_army.engine.evidence.group_recovery import GroupRecoveryCheck, RecoveringFault, checks_of
 from simian_army.engine.evidence.pod_watch import GroupsHealth, PodWatch
 from simian_army.engine.evidence.probes import Probes, find_progress
 from simian_army.engine.evidence.shared_failures import SharedFailures, Suspect
-from simian_army.engine.evidence.unmoved import UnmovedCloud, UnmovedCounters
+from simian_army.engine.evidence.unmoved import UnmovedCounters
 from simian_army.engine.evidence.verdicts import Verdicts
 from simian_army.engine.extension import Hooks
 from simian_army.engine.open_fault import OpenFault
@@ -102,7 +103,7 @@ class FaultTracker:
         self._sources: dict[SourceName, Source] = {
             "recovery": self.recovery,
             "pods": self.pods,
-            "cloud": UnmovedCloud(context),
+            "cloud": CloudWorkloads(context),
             "counters": UnmovedCounters(self.counters, active.records, outbox.write),
             "probes": Probes(),
         }

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from msgspec import Struct, field
 
 from simian_army.core.cloud_problems import CloudProblems, StoppedTask
 from simian_army.core.errors import LedgerError
 from simian_army.core.events import Phase
-from simian_army.core.fault_evidence import FaultEvidence, Release, WorkloadEvidence
+from simian_army.core.fault_evidence import Release, WorkloadEvidence
 from simian_army.core.optional_methods import ReportsProblems
-from simian_army.core.reasons import Code, Reason
-from simian_army.core.values import replace
+from simian_army.core.reasons import NO_REASON, Code, Reason
+from simian_army.core.values import Value, replace
 from simian_army.engine.context import EngineContext
-from simian_army.engine.early_end import HaltCheck
 from simian_army.engine.evidence.diagnosis import MAX_PODS, TIME_LIMIT
-from simian_army.engine.evidence.findings import EndedFault, Key
+from simian_army.engine.evidence.findings import CloudEvidence, EndedFault, Findings
+from simian_army.engine.tracked_fault import Signals, TrackedFault
 from simian_army.results.cloud_causes import describe_stop
 from simian_army.results.record import read_record
 
@@ -30,8 +32,11 @@ MAX_AFTER_RECOVERY = 600.0
 """Seconds after the recovery from which a crash says nothing about the fault, even if its verdict is still open."""
 
 
-class _Watch(Struct):
-    """One ended fault's times, as Unix times, and its workloads' latest ``problems``."""
+class CloudWatch(Struct):
+    """One ended fault's times, as Unix times, and its workloads' latest ``problems``.
+
+    The times are estimates until the first read. ``unread`` is why the latest read failed.
+    """
 
     platform: ReportsProblems
     injected: float
@@ -39,6 +44,8 @@ class _Watch(Struct):
     problems: dict[str, CloudProblems] = field(default_factory=dict)
     unread: str = ""
     next_read: float = 0.0
+    has_times: bool = False
+    is_reading: bool = False
 
     def crashes(self, problems: CloudProblems) -> list[StoppedTask]:
         """Return the crashes of surviving tasks, and of new ones that had already been counted as recovered."""
@@ -49,9 +56,7 @@ class _Watch(Struct):
 
     def add_to(self, workload: WorkloadEvidence) -> WorkloadEvidence:
         """Return a workload's evidence with its first crashes, or else with its latest problems."""
-        problems = self.problems.get(workload.name)
-        if problems is None:
-            return workload
+        problems = self.problems[workload.name]
         crashes = [] if problems.was_crashing else self.crashes(problems)
         tasks = tuple(crashes[:MAX_PODS]) or problems.stopped_tasks[-MAX_PODS:]
         return replace(
@@ -72,47 +77,57 @@ class _Watch(Struct):
         return not has_failed and any(problems.has_unchecked_task for problems in found)
 
 
-class CloudWorkloads(Struct):
-    """Reads the problems of each ended fault's workloads. A call blocks for at most ``TIME_LIMIT`` seconds."""
+class CloudWorkloads(Value):
+    """A ``Source`` that reads the problems of each ended fault's workloads. Each read takes up to ``TIME_LIMIT``."""
 
     context: EngineContext
-    _watches: dict[Key, _Watch] = field(default_factory=dict)
 
-    def must_wait(self, ended: EndedFault) -> bool:
-        """Return True while a new task has yet to show that it stays up."""
-        platform = self.context.kinds.platforms.get(ended.fault.target.platform)
-        if not isinstance(platform, ReportsProblems):
+    def poll(self, tracked: TrackedFault, signals: Signals) -> bool:
+        """Wait while a new task has yet to show that it stays up, unless the fleet is halted or stopping."""
+        ended = tracked.ended
+        if signals.halt or signals.is_stopping or not (ended.went_as_planned and ended.fault.target.kind == "task"):
             return False
-        if ended.key not in self._watches:
-            self._watches[ended.key] = _Watch(platform, *self._read_times(ended))
-        watch = self._watches[ended.key]
+        watch = self._watch_of(tracked)
         now = self.context.clock.now().timestamp()
-        is_watching = ended.went_as_planned and ended.fault.target.kind == "task"
-        if not is_watching or now >= watch.recovered + NEW_TASK_WATCH or self._is_interrupted(ended):
+        if watch is None or now >= watch.recovered + NEW_TASK_WATCH:
             return False
-        if now >= watch.next_read:
+        is_first = not watch.next_read
+        is_needed = is_first or watch.is_reading or watch.has_unproven_task or bool(watch.unread)
+        if is_needed and not watch.is_reading and now >= watch.next_read:
             watch.next_read = now + READ_EVERY
-            self._read(ended, watch)
-        return watch.has_unproven_task or bool(watch.unread)
+            watch.is_reading = True
+            self.context.executor.submit("cloud", partial(self._read, ended, watch))
+        return is_needed
 
-    def add_evidence(self, ended: EndedFault, evidence: FaultEvidence) -> FaultEvidence:
-        """Return a fault's evidence with the problems. They are read again, as probes may have taken minutes."""
-        watch = self._watches.pop(ended.key, None)
+    def add_evidence(self, tracked: TrackedFault, findings: Findings) -> Findings:
+        """Read the problems again, as probes may have taken minutes, and add them."""
+        ended = tracked.ended
+        watch = None if ended.is_stuck else self._watch_of(tracked)
         if watch is None:
-            return evidence
+            return findings
+        watch = replace(watch)  # a copy, because an earlier read may still be running
         self._read(ended, watch)
 
-        workloads = tuple(map(watch.add_to, evidence.workloads))
-        crashed = [each.cloud_problems for each in workloads if each.cloud_problems and each.crashed]
+        workloads = {each.name: watch.add_to(each) for each in ended.evidence.workloads if each.name in watch.problems}
+        crashed = [each.cloud_problems for each in workloads.values() if each.cloud_problems and each.crashed]
         stops = [describe_stop(task) for problems in crashed for task in problems.stopped_tasks]
-        return replace(
-            evidence,
-            workloads=workloads,
-            crash_detail=Reason(Code.POD_CRASHED, "; ".join(stops)) if stops else evidence.crash_detail,
-            measurement_gap=evidence.measurement_gap or self._describe_gap(ended, watch),
-        )
+        crash_detail = Reason(Code.POD_CRASHED, "; ".join(stops)) if stops else NO_REASON
+        return replace(findings, cloud=CloudEvidence(workloads, crash_detail, self._describe_gap(ended, watch)))
 
-    def _describe_gap(self, ended: EndedFault, watch: _Watch) -> str:
+    def release(self, tracked: TrackedFault) -> None:
+        """Do nothing, because only ``poll`` starts reads."""
+
+    def _watch_of(self, tracked: TrackedFault) -> CloudWatch | None:
+        """Return a fault's watch, and create it if necessary. Return None if its platform reports no problems."""
+        ended = tracked.ended
+        platform = self.context.kinds.platforms.get(ended.fault.target.platform)
+        if tracked.cloud is None and isinstance(platform, ReportsProblems):
+            recovered = ended.at.timestamp()
+            injected = recovered - (ended.seconds or ended.limit) - ended.fault.hold.total_seconds()
+            tracked.cloud = CloudWatch(platform, injected, recovered)
+        return tracked.cloud
+
+    def _describe_gap(self, ended: EndedFault, watch: CloudWatch) -> str:
         """Return why a task's crash may have been missed; empty if none can have been."""
         if ended.fault.target.kind != "task":
             return ""
@@ -123,28 +138,22 @@ class CloudWorkloads(Struct):
             return f"the new task has no health check, and was not watched for {NEW_TASK_WATCH:g} s"
         return ""
 
-    def _is_interrupted(self, ended: EndedFault) -> bool:
-        halts = HaltCheck(self.context.halts)
-        halts.update([ended.fault.target])
-        return self.context.stopping.is_set() or bool(halts.reason(ended.fault.target))
-
-    def _read_times(self, ended: EndedFault) -> tuple[float, float]:
-        """Return when the fault was injected, and when its recovery check ended."""
-        recovered = ended.at.timestamp()
-        estimate = recovered - (ended.seconds or ended.limit) - ended.fault.hold.total_seconds(), recovered
+    def _read_times(self, ended: EndedFault, watch: CloudWatch) -> None:
+        """Replace the estimated times with those in the ledger, if it has them."""
         try:
             events = list(self.context.ledger.read({"run": ended.run.id, "target": ended.fault.target.id}))
         except LedgerError:
-            return estimate
+            return
         intent = next((event for event in events if event.phase is Phase.INTENDED), None)
         if intent is None:
-            return estimate
+            return
         (record,) = read_record(events).faults.values()
         if record.ended:  # a process that takes the fault over may do so much later
-            recovered = min(recovered, record.ended.timestamp())
-        return intent.at.timestamp(), recovered
+            watch.recovered = min(watch.recovered, record.ended.timestamp())
+        watch.injected = intent.at.timestamp()
+        watch.has_times = True
 
-    def _read(self, ended: EndedFault, watch: _Watch) -> None:
+    def _read(self, ended: EndedFault, watch: CloudWatch) -> None:
         found = dict[str, CloudProblems]()
 
         def read_all() -> None:
@@ -154,8 +163,11 @@ class CloudWorkloads(Struct):
                     found[workload.name] = problems
 
         try:
+            if not watch.has_times:
+                self._read_times(ended, watch)
             self.context.executor.call(read_all, TIME_LIMIT)
             watch.unread = ""
         except Exception as error:  # noqa: BLE001 - whatever fails, the fault needs an outcome
             watch.unread = str(error) or "no response in time"
-        watch.problems |= found
+        watch.problems = watch.problems | found
+        watch.is_reading = False

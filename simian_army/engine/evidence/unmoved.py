@@ -7,29 +7,9 @@ from collections.abc import Callable, Mapping
 from simian_army.core.events import Phase
 from simian_army.core.payloads.faults import EffectData
 from simian_army.core.values import Value, replace
-from simian_army.engine.context import EngineContext
-from simian_army.engine.evidence.cloud_workloads import CloudWorkloads
-from simian_army.engine.evidence.findings import CloudEvidence, Findings, Key
+from simian_army.engine.evidence.findings import Findings, Key
 from simian_army.engine.evidence.real_work import RealWorkWatch
 from simian_army.engine.tracked_fault import Signals, TrackedFault
-
-
-class UnmovedCloud:
-    """Presents ``CloudWorkloads`` as a ``Source``."""
-
-    def __init__(self, context: EngineContext) -> None:
-        self.cloud = CloudWorkloads(context)
-
-    def poll(self, tracked: TrackedFault, _signals: Signals) -> bool:
-        return not tracked.ended.is_stuck and self.cloud.must_wait(tracked.ended)
-
-    def add_evidence(self, tracked: TrackedFault, findings: Findings) -> Findings:
-        evidence = self.cloud.add_evidence(tracked.ended, tracked.ended.evidence)
-        workloads = {workload.name: workload for workload in evidence.workloads if workload.cloud_problems}
-        return replace(findings, cloud=CloudEvidence(workloads, evidence.crash_detail, evidence.measurement_gap))
-
-    def release(self, tracked: TrackedFault) -> None:
-        pass
 
 
 class UnmovedCounters(Value):

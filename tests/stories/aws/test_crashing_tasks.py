@@ -88,16 +88,16 @@ def test_new_task_without_a_health_check_must_stay_up(
     estate: Estate, tasks: list, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(cloud_workloads, "NEW_TASK_WATCH", 1.0)
-    must_wait = cloud_workloads.CloudWorkloads.must_wait
+    poll = cloud_workloads.CloudWorkloads.poll
 
     def crash_while_waiting(*args: Any) -> bool:
-        is_waiting = must_wait(*args)
+        is_waiting = poll(*args)
         if is_waiting and len(estate.ecs.tasks(desired="STOPPED")) < 3:
             estate.ecs.state.fail(estate.ecs.tasks()[-1], exit_code=1)
             estate.ecs.state.step()
         return is_waiting
 
-    monkeypatch.setattr(cloud_workloads.CloudWorkloads, "must_wait", crash_while_waiting)
+    monkeypatch.setattr(cloud_workloads.CloudWorkloads, "poll", crash_while_waiting)
     done = estate.simian(*STOP)
     assert (done.returncode, "the new task" in done.stdout.lower()) == (FAILED, True), done.stdout
 

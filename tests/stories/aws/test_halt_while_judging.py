@@ -27,7 +27,7 @@ SAMPLES = 4
 
 def halt_during_first_read(monkeypatch: pytest.MonkeyPatch) -> None:
     """Halt the fleet as the stopped tasks are first read, and let that read outlast the halted run's last samples."""
-    must_wait = CloudWorkloads.must_wait
+    poll = CloudWorkloads.poll
     end_sample = RunMeasurements.end_sample
     is_halted = threading.Event()
     is_measuring = list[bool]()
@@ -42,10 +42,10 @@ def halt_during_first_read(monkeypatch: pytest.MonkeyPatch) -> None:
             halt_fleet(read_config(Path("simian.yaml")), "incident", look_for_agent=False)
             is_halted.set()
             until("the last samples", lambda: len(is_measuring) >= SAMPLES or not all(is_measuring), BUSY)
-        return must_wait(*args)
+        return poll(*args)
 
     monkeypatch.setattr(RunMeasurements, "end_sample", count_sample)
-    monkeypatch.setattr(CloudWorkloads, "must_wait", read_slowly)
+    monkeypatch.setattr(CloudWorkloads, "poll", read_slowly)
 
 
 @pytest.mark.parametrize("recovers", [True, False])
