@@ -167,7 +167,7 @@ def _caller_traffic(
         yield from caller_traffic(fleet, kubernetes, sources[KUBERNETES](), run, fault)
 
 
-def _real_work(fleet: Fleet, sources: Mapping[str, Callable[[], PodSource]]) -> RealWorkWatch | None:
+def _real_work(fleet: Fleet, sources: Mapping[str, Callable[[], PodSource]]) -> partial[RealWorkWatch] | None:
     settings = fleet.context.loaded.settings
     if not settings.has_counters:
         return None
@@ -183,8 +183,10 @@ def _real_work(fleet: Fleet, sources: Mapping[str, Callable[[], PodSource]]) -> 
         from simian_army.app.balancer_requests import BalancerPlanner
 
         planners["aws"] = BalancerPlanner.of(fleet).plan
-    return RealWorkWatch(
-        fleet.engine_context, lambda run, fault, *more: planners[fault.target.platform](run, fault, *more)
+    return partial(
+        RealWorkWatch,
+        fleet.engine_context,
+        lambda run, fault, *more: planners[fault.target.platform](run, fault, *more),
     )
 
 

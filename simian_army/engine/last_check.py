@@ -19,7 +19,7 @@ def find_counted_outage(holder: FaultHolder, run: Run, fault: Fault) -> str:
     real_work = holder.evidence.counters
     if real_work is None or fault.is_test or fault.restart_for:
         return ""
-    outage = real_work.find_outage(run, fault, holder.evidence.pods.callers)
+    outage = real_work.find_outage(run, fault)
     return ALREADY_FAILING.format(outage) if outage else ""
 
 

@@ -18,6 +18,7 @@ from simian_army.measuring.run_measurements import MeasuredRun
 if TYPE_CHECKING:
     from simian_army.engine.evidence.cloud_workloads import CloudWatch
     from simian_army.engine.evidence.group_recovery import RecoveringFault
+    from simian_army.engine.evidence.real_work import CounterCollection
     from simian_army.engine.evidence.shared_failures import NoticedFailure
     from simian_army.engine.evidence.watched_fault import WatchedFault
 
@@ -56,6 +57,7 @@ class TrackedFault(Struct, eq=False):
     recovery: RecoveringFault | EndedFault | None = None
     pods: WatchedFault | None = None
     cloud: CloudWatch | None = None
+    counters: CounterCollection | None = None
     probes: MeasuredRun | None = None
 
     @property

@@ -45,7 +45,6 @@ from simian_army.engine.evidence.group_recovery import GroupRecoveryCheck, Recov
 from simian_army.engine.evidence.pod_watch import GroupsHealth, PodWatch
 from simian_army.engine.evidence.probes import Probes, find_progress
 from simian_army.engine.evidence.shared_failures import SharedFailures, Suspect
-from simian_army.engine.evidence.unmoved import UnmovedCounters
 from simian_army.engine.evidence.verdicts import Verdicts
 from simian_army.engine.extension import Hooks
 from simian_army.engine.open_fault import OpenFault
@@ -67,7 +66,7 @@ class EvidenceSources(Value):
     - ``checked_pods`` returns the pods that the guards have just read, by UID.
     - ``has_opted_in`` returns whether one of the target's client pods has opted in to the fault.
     - ``caller_traffic`` finds the routes on which to measure a fault's callers.
-    - ``real_work`` reads real requests and workers' progress, if the configuration names a Prometheus server.
+    - ``real_work`` creates the reader of real requests and workers' progress, if the configuration has counters.
     """
 
     health: Callable[[Target], Health]
@@ -75,7 +74,7 @@ class EvidenceSources(Value):
     pods: Mapping[str, Callable[[], PodSource]] = {}
     has_opted_in: Callable[[HeldFault, Target], bool] = lambda _held, _pod: False
     caller_traffic: FindCallerTraffic = lambda _run, _fault: ()
-    real_work: RealWorkWatch | None = None
+    real_work: Callable[[Mapping[Key, TrackedFault], Callable[..., None]], RealWorkWatch] | None = None
     checked_pods: Callable[[], Mapping[str, PodState]] = dict
 
 
@@ -99,14 +98,15 @@ class FaultTracker:
             context, readers.health, readers.groups_health, self.pods.discount_restarting, active.is_reverting
         )
         self.measurements = RunMeasurements(context, outbox.write, end, readers.caller_traffic)
-        self.counters = readers.real_work
+        self.counters = readers.real_work(active.records, outbox.write) if readers.real_work else None
         self._sources: dict[SourceName, Source] = {
             "recovery": self.recovery,
             "pods": self.pods,
             "cloud": CloudWorkloads(context),
-            "counters": UnmovedCounters(self.counters, active.records, outbox.write),
             "probes": Probes(),
         }
+        if self.counters:
+            self._sources["counters"] = self.counters
         self._write = outbox.write
         self._shared = SharedFailures(context, outbox.write, end, active.records)
         self._verdicts = Verdicts(context, self.pods, self._shared, outbox.is_away)

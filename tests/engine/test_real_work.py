@@ -10,15 +10,17 @@ from simian_army.core.events import Phase, Run
 from simian_army.core.fault_events import intent_data
 from simian_army.core.fault_evidence import FaultEvidence, WorkloadEvidence
 from simian_army.core.kubernetes.pods import PodReport
-from simian_army.core.model import Fault, Halt
+from simian_army.core.model import Fault
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.real_work import UserRequests
+from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.values import replace
 from simian_army.counters.waiting import ScrapePending
 from simian_army.engine.evidence import real_work
 from simian_army.engine.evidence.findings import EndedFault
 from simian_army.engine.evidence.real_work import LAST_READ, Plan, Reading, RealWorkWatch
+from simian_army.engine.tracked_fault import Signals, TrackedFault
 from tests.engine.fakes import NOW, FakeLedger, HolderSetup
 from tests.safety.scenes import instance, pod
 from tools.cluster.waiting import BUSY
@@ -77,11 +79,12 @@ def counters():
 @pytest.fixture
 def watch(setup, counters, monkeypatch):
     monkeypatch.setattr(real_work, "FIRST_READS", BUSY)
-    return RealWorkWatch(replace(setup.fault_holder().context, reads_counters=lambda _fault: True), counters.plan)
-
-
-def no_callers(_key):
-    return None
+    return RealWorkWatch(
+        replace(setup.fault_holder().context, reads_counters=lambda _fault: True),
+        counters.plan,
+        {},
+        setup.ledger.append,
+    )
 
 
 def record(watch, phase, target, data=None, run=EARLIER_RUN):
@@ -89,7 +92,7 @@ def record(watch, phase, target, data=None, run=EARLIER_RUN):
 
 
 def is_denied(watch):
-    return bool(watch.find_outage(RUN, FAULT, no_callers))
+    return bool(watch.find_outage(RUN, FAULT))
 
 
 def test_outage_denies_only_a_fault_that_reads_counters(watch):
@@ -150,17 +153,17 @@ def test_halt_allows_one_last_read(setup, watch, counters, monkeypatch, is_stall
     threads = []
     monkeypatch.setattr(watch.context.executor, "start", threads.append)
     record(watch, Phase.INTENDED, FAULT.target, intent_data(FAULT, NOW), RUN)
-    ended = EndedFault(RUN, FAULT, NOW, FaultEvidence(()), 300, None, {})
-    assert watch.must_wait(ended, no_callers, has_failed=False)
+    tracked = TrackedFault(RUN, FAULT, recovery=EndedFault(RUN, FAULT, NOW, FaultEvidence(()), 300, None, {}))
+    assert watch.poll(tracked, Signals(NO_REASON, is_stopping=False, has_failed=False))
     threads.pop()()  # plans the reading
 
-    setup.ledger.halt = Halt("ann", "incident", NOW)
+    halted = Signals(Reason(Code.HALTED, "incident"), is_stopping=False, has_failed=False)
     setup.clock.advance(5)
-    assert watch.must_wait(ended, no_callers, has_failed=False)
+    assert watch.poll(tracked, halted)
     if is_stalled:
         setup.clock.advance(LAST_READ)
     else:
         threads.pop()()
 
-    assert not watch.must_wait(ended, no_callers, has_failed=False)
+    assert not watch.poll(tracked, halted)
     assert len(counters.reads) == (0 if is_stalled else 1)

@@ -1,7 +1,7 @@
 """Collect what Prometheus or a load balancer counted during a fault: users' requests, and workers' progress.
 
 Requests are also read just before a fault. The other reads begin after the recovery, and run in threads of their own,
-so they cannot delay a revert.
+so they cannot delay a revert. ``RealWorkWatch.poll`` decides how long the verdict waits for them.
 """
 
 from __future__ import annotations
@@ -9,9 +9,8 @@ from __future__ import annotations
 import logging
 import math
 import threading
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
-from contextlib import suppress
 from datetime import UTC, datetime
 from functools import partial
 from typing import TypeAlias
@@ -22,7 +21,7 @@ from simian_army.core.errors import LedgerError, SimianError
 from simian_army.core.events import AuditEvent, Phase, Run
 from simian_army.core.log import warn
 from simian_army.core.model import Fault
-from simian_army.core.payloads.faults import IntentData
+from simian_army.core.payloads.faults import EffectData, IntentData
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.real_work import UserRequests, WorkerProgress
 from simian_army.core.values import Value, replace
@@ -30,8 +29,8 @@ from simian_army.counters.request_reader import HISTORY
 from simian_army.counters.samples import Period
 from simian_army.counters.waiting import AFTER_FAILURE, PROXY_TIMEOUT, READ_EVERY, Counted, ReadSchedule, ScrapePending
 from simian_army.engine.context import EngineContext
-from simian_army.engine.early_end import HaltCheck
-from simian_army.engine.evidence.findings import EndedFault, Key, RealWork
+from simian_army.engine.evidence.findings import EndedFault, Findings, Key, RealWork
+from simian_army.engine.tracked_fault import Signals, TrackedFault
 from simian_army.measuring.stored_timelines import read_timeline
 from simian_army.measuring.timeline import CLOCK_SKEW, FaultTimeline
 from simian_army.results.real_work import failing_services
@@ -63,9 +62,6 @@ UNREAD = "real requests and workers' progress: the run finished before they coul
 """Names no error, because a GameDay object's result must reveal nothing about other namespaces."""
 
 
-KnownCallers: TypeAlias = Callable[[Key], Collection[str] | None]
-
-
 class Reading(Value):
     """Reads the counters of one Service or worker.
 
@@ -92,7 +88,7 @@ FindReadings: TypeAlias = Callable[[Run, Fault, Collection[str], Collection[str]
 """Plans the readings for a fault, given the bystanders in its blast radius, and its callers if they are known."""
 
 
-class _Collection(Struct):
+class CounterCollection(Struct):
     """One fault's readings. ``deadline`` is the Unix time at which the verdict stops waiting for them.
 
     - ``cutoff``: ends the wait earlier once the run ``has_failed`` or ``is_halted``.
@@ -157,15 +153,19 @@ class _OtherFault(Value):
 
 
 class RealWorkWatch(Struct):
-    """Reads the counters for each fault that has any. Only ``find_outage`` blocks."""
+    """A ``Source`` that reads the counters for each fault that has any. Only ``find_outage`` blocks.
+
+    ``records`` has the faults that may explain each other's errors, and ``write`` records the notes about a wait.
+    """
 
     context: EngineContext
     find_readings: FindReadings
-    _collections: dict[Key, _Collection] = field(default_factory=dict)
+    records: Mapping[Key, TrackedFault]
+    write: Callable[..., None]
     _slots: threading.Semaphore = field(default_factory=lambda: threading.Semaphore(AT_ONCE))
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
-    def find_outage(self, run: Run, fault: Fault, callers: KnownCallers) -> str:
+    def find_outage(self, run: Run, fault: Fault) -> str:
         """Describe the outages that a fault's Services and their callers have now; empty if none could be read.
 
         Prometheus is awaited for at most ``FIRST_READS``.
@@ -175,7 +175,7 @@ class RealWorkWatch(Struct):
         now = self.context.clock.now().timestamp()
         try:
             readings = self.find_readings(run, fault, (), None).readings
-            others = self._other_faults((run.id, fault.target.id), now, callers) if readings else []
+            others = self._other_faults((run.id, fault.target.id), now) if readings else []
         except SimianError as error:
             warn("cannot read real requests before the fault", why=str(error))
             return ""
@@ -190,39 +190,60 @@ class RealWorkWatch(Struct):
         outages = [read.result() for read in reads if read in done]
         return "; ".join(describe_counts([counted]) for counted in outages if counted)
 
-    def must_wait(self, ended: EndedFault, callers: KnownCallers, *, has_failed: bool) -> bool:
-        """Return True until a fault's counters are complete. The first call marks the recovery.
+    def poll(self, tracked: TrackedFault, signals: Signals) -> bool:
+        """Wait until the scrapes that cover a fault have been read, or a signal cuts that wait short.
 
-        ``has_failed`` is True if other evidence has already failed the run.
+        - After a failure, the wait lasts at most ``AFTER_FAILURE`` more seconds.
+        - After a halt, each reading gets one last read, immediately. The wait ends when those have returned, or after
+          ``LAST_READ`` seconds; ``FIRST_READS`` if the Services have yet to be found.
+        - At a shutdown, it ends immediately.
         """
-        target = ended.fault.target
-        if not self.context.reads_counters(ended.fault):
+        if not self._has_counters(tracked):
             return False
-
         now = self.context.clock.now().timestamp()
-        new = _Collection(now + FIRST_READS)
-        collection = self._collections.setdefault(ended.key, new)
-        halts = HaltCheck(self.context.halts)
-        halts.update([target])
-        if not collection.has_failed and (has_failed or self.has_failed(ended)):
+        is_new = tracked.counters is None
+        if is_new and not tracked.waits_for.isdisjoint(("recovery", "pods", "cloud")):
+            return True  # the counted window ends when the reads begin, and must include evicted pods' termination
+        collection = tracked.counters = tracked.counters or CounterCollection(now + FIRST_READS)
+
+        if self._shows_harm(tracked.ended, collection):
+            tracked.has_failed = True
+        if (signals.has_failed or tracked.has_failed) and not collection.has_failed:
             collection.has_failed = True
             collection.cutoff = min(collection.cutoff, now + AFTER_FAILURE)
-        if halts.reason(target) and not collection.is_halted:
+        if signals.halt and not collection.is_halted:
             collection.is_halted = True
             collection.cutoff = min(collection.cutoff, now + (LAST_READ if collection.plan else FIRST_READS))
-        if now >= min(collection.deadline, collection.cutoff) or self.context.stopping.is_set():
+
+        if now >= min(collection.deadline, collection.cutoff) or signals.is_stopping:
             collection.is_over.set()
-        elif collection is new:
-            with suppress(RuntimeError):  # no thread is available, but the caller may still have a revert to record
-                start = partial(self._start, collection, ended, callers, now)
-                self.context.executor.start(partial(_guarded, collection, start))
+        elif is_new:
+            start = partial(self._start, collection, tracked.ended, now)
+            self.context.executor.start(partial(_guarded, collection, start))
+        self._report_wait(tracked, collection, now)
         return not collection.is_over.is_set()
 
-    def has_failed(self, ended: EndedFault) -> bool:
-        """Return True if the requests that have been counted so far fail a fault."""
-        collection = self._collections.get(ended.key)
-        if collection is None:
-            return False
+    def add_evidence(self, tracked: TrackedFault, findings: Findings) -> Findings:
+        """Add what has been read. An unfinished reading has a gap, but the errors that it has seen still count.
+
+        ``results/verdict.py`` fails the fault for clearly too many errors. Without errors, a gap only means that the
+        Service was not measured: the fault can still pass on its other evidence, as `passed (unmeasured)`.
+        """
+        if not self._has_counters(tracked):
+            return findings
+        collection = tracked.counters
+        if collection is None or collection.plan is None:
+            return replace(findings, work=RealWork(gap=UNREAD))
+        return replace(findings, work=RealWork(collection.requests, collection.progress, collection.plan.callers))
+
+    def release(self, tracked: TrackedFault) -> None:
+        if tracked.counters:
+            tracked.counters.is_over.set()
+
+    def _has_counters(self, tracked: TrackedFault) -> bool:
+        return not tracked.ended.is_stuck and self.context.reads_counters(tracked.fault)
+
+    def _shows_harm(self, ended: EndedFault, collection: CounterCollection) -> bool:
         evidence = replace(
             ended.evidence,
             criteria=self.context.kinds.criteria(ended.fault),
@@ -231,32 +252,24 @@ class RealWorkWatch(Struct):
         )
         return bool(failing_services(evidence))
 
-    def take_note(self, key: Key) -> str:
-        """Return why a fault's counters are still read, and what they have shown, if it is time to report that."""
-        collection = self._collections.get(key)
-        now = self.context.clock.now().timestamp()
-        if collection is None or collection.is_over.is_set() or now < collection.noted + NOTE_EVERY:
-            return ""
-        waiting = [schedule for schedule in collection.schedules if not schedule.is_complete]
-        has_reason = any(schedule.without_hangs for schedule in waiting) or any(
-            each.outage for each in collection.requests
-        )
-        if not has_reason:
-            return ""
+    def _report_wait(self, tracked: TrackedFault, collection: CounterCollection, now: float) -> None:
+        """Record why a fault's counters are still read, and what they have shown, if it is time for that."""
+        # Earlier releases take every OBSERVED event for the fault's effect.
+        if not tracked.has_effect or collection.is_over.is_set() or now < collection.noted + NOTE_EVERY:
+            return
+        waits_for_hangs = any(schedule.without_hangs for schedule in collection.schedules if not schedule.is_complete)
+        if not (waits_for_hangs or any(counted.outage for counted in collection.requests)):
+            return
         collection.noted = now
-        return describe_wait(collection.requests)
+        if note := describe_wait(collection.requests):
+            data = EffectData(fault=tracked.fault.kind, detail=note, is_obstacle=True, is_about_counters=True)
+            self.write(self.context.event_factory.create(Phase.OBSERVED, tracked.run, tracked.fault.target, data))
 
-    def take_evidence(self, key: Key) -> RealWork:
-        """Return what has been read for a fault, and stop reading. An unfinished reading has a gap."""
-        collection = self._collections.pop(key, None)
-        if collection is None:
-            return RealWork()
-        collection.is_over.set()
-        if collection.plan is None:
-            return RealWork(gap=UNREAD)
-        return RealWork(collection.requests, collection.progress, collection.plan.callers)
+    def _callers_of(self, key: Key) -> list[str] | None:
+        tracked = self.records.get(key)
+        return tracked.callers if tracked else None
 
-    def _start(self, collection: _Collection, ended: EndedFault, callers: KnownCallers, now: float) -> None:
+    def _start(self, collection: CounterCollection, ended: EndedFault, now: float) -> None:
         events = list(self.context.ledger.read({"run": ended.run.id, "target": ended.fault.target.id}))
         intent = next(event for event in events if event.phase is Phase.INTENDED)
         (record,) = read_record(events).faults.values()
@@ -267,7 +280,7 @@ class RealWorkWatch(Struct):
 
         intended = IntentData.of(intent)
         bystanders = set(intended.undisturbed).difference(intended.left_running)  # those left running did not consent
-        plan = self.find_readings(ended.run, ended.fault, bystanders, callers(ended.key))
+        plan = self.find_readings(ended.run, ended.fault, bystanders, self._callers_of(ended.key))
         if not ended.went_as_planned:  # workers have no recovery to continue from
             plan = replace(plan, readings=[each for each in plan.readings if isinstance(each.subject, UserRequests)])
         collection.schedules = [
@@ -279,7 +292,7 @@ class RealWorkWatch(Struct):
             collection.is_over.set()
 
         def read(reading: Reading) -> Counted | ScrapePending:
-            others = self._refresh_others(collection, ended.key, period.start, callers)
+            others = self._refresh_others(collection, ended.key, period.start)
             touched = [other.period for other in others if other.touches(reading.subject.workload, period.end)]
             return reading.read(period, touched, ended.limit)
 
@@ -289,7 +302,7 @@ class RealWorkWatch(Struct):
 
     def _follow(
         self,
-        collection: _Collection,
+        collection: CounterCollection,
         schedule: ReadSchedule,
         read: Callable[[], Counted | ScrapePending],
     ) -> None:
@@ -316,21 +329,19 @@ class RealWorkWatch(Struct):
         if all(each.is_complete for each in collection.schedules):
             collection.is_over.set()
 
-    def _refresh_others(
-        self, collection: _Collection, own: Key, start: float, callers: KnownCallers
-    ) -> Sequence[_OtherFault]:
+    def _refresh_others(self, collection: CounterCollection, own: Key, start: float) -> Sequence[_OtherFault]:
         """Return the other faults, including those that have begun during the wait."""
         now = self.context.clock.now().timestamp()
         if now >= collection.others_read + READ_EVERY:
             try:
-                collection.others = self._other_faults(own, start, callers)
+                collection.others = self._other_faults(own, start)
                 collection.others_read = now
             except LedgerError:
                 if not collection.others_read:
                     raise
         return collection.others
 
-    def _other_faults(self, own: Key, start: float, callers: KnownCallers) -> list[_OtherFault]:
+    def _other_faults(self, own: Key, start: float) -> list[_OtherFault]:
         """Return the other faults whose errors are neither usual nor this fault's."""
         ledger = self.context.ledger
         since = datetime.fromtimestamp(start - HISTORY, UTC)
@@ -341,17 +352,20 @@ class RealWorkWatch(Struct):
         active = [intent for intent in unjudged if (intent.run, intent.target) not in known]
         observations = ledger.read_runs({intent.run for intent in active}, Phase.OBSERVED)
         now = self.context.clock.now().timestamp()
-        others = [_active_fault(intent, read_timeline(intent, observations), callers, now) for intent in active]
+        others = list[_OtherFault]()
+        for intent in active:
+            callers = self._callers_of((intent.run, intent.target)) or ()
+            others.append(_active_fault(intent, read_timeline(intent, observations), callers, now))
         intents = ledger.read_runs({run for run, _ in outcomes}, Phase.INTENDED)
         starts = {(intent.run, intent.target): intent for intent in intents}
         return others + [_judged_fault(starts[key], judged) for key, judged in outcomes.items() if key in starts]
 
 
-def _active_fault(intent: AuditEvent, timeline: FaultTimeline, callers: KnownCallers, now: float) -> _OtherFault:
+def _active_fault(intent: AuditEvent, timeline: FaultTimeline, callers: Collection[str], now: float) -> _OtherFault:
     excuses_until = timeline.allowed_until if timeline.criteria.allowance else timeline.intent
     intended = IntentData.of(intent)
     workloads = {*groups_in(intent), *(caller.group for caller in intended.callers), *intended.indirect_callers}
-    workloads.update(callers((intent.run, intent.target)) or ())
+    workloads.update(callers)
     return _OtherFault(Period(timeline.intent, now), frozenset(workloads), excuses_until)
 
 
@@ -370,7 +384,7 @@ def _judged_fault(intent: AuditEvent, judged: AuditEvent) -> _OtherFault:
     return _OtherFault(period, frozenset(names), is_widespread=is_widespread)
 
 
-def _guarded(collection: _Collection, work: Callable[[], None]) -> None:
+def _guarded(collection: CounterCollection, work: Callable[[], None]) -> None:
     """Run a part of a collection. If it fails, the verdict uses what has been read so far."""
     try:
         work()

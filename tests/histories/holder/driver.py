@@ -157,7 +157,7 @@ class Process:
             pods={"kubernetes": lambda: reads},
             checked_pods=reads.checked_pods,
             has_opted_in=lambda *_: True,
-            real_work=RealWorkWatch(context, reads.plan_readings),
+            real_work=partial(RealWorkWatch, context, reads.plan_readings),
         )
         return FaultHolder(context, FakeWatchdog(), lambda _held: NO_REASON, sources)
 

@@ -63,10 +63,10 @@ class Traffic:
             assert run_monkey(app, "web").taken
             for metric, count in (errors or {}).items():
                 self.publish(metric, count, range(1))
-            watch = app.fault_holder.evidence.counters
 
             def is_judged() -> bool:
-                for collection in list(watch._collections.values()):  # let time pass, but only while it is awaited
+                collections = [tracked.counters for tracked in app.fault_holder.active.tracked()]
+                for collection in filter(None, collections):  # let time pass, but only while it is awaited
                     now = self.account.clock.now().timestamp()
                     self.account.clock.passed += min(30.0, max(0.0, collection.deadline - real_work.LAST_READ - now))
                 app.fault_holder.tick()

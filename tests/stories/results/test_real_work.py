@@ -173,7 +173,7 @@ def errors(outcome):
 
 
 def collections(app):
-    return list(app.fault_holder.evidence.counters._collections.values())
+    return [tracked.counters for tracked in app.fault_holder.active.tracked() if tracked.counters]
 
 
 def interim_gaps(app):
