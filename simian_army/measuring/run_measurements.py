@@ -94,7 +94,7 @@ class RunProgress(Value):
     """How far a run's faults have come, and what the other evidence says.
 
     - ``is_open``: one of them is active.
-    - ``has_recovered``: their workloads have recovered or run out of time, so the wait for delayed harm begins.
+    - ``has_recovered``: their workloads have recovered or run out of time, and evicted pods have terminated.
     - ``is_complete``: their verdicts wait only for the measurements.
     - ``has_failed``: other evidence has failed one of them. ``halt``: describes a halt of one of their targets.
     """

@@ -30,11 +30,10 @@ def find_progress(faults: Sequence[TrackedFault], halts: Sequence[Reason]) -> Ru
     """Summarise the records of a run's unjudged faults, and the halts that apply to them."""
     are_collecting = all(tracked.stage == "collecting" for tracked in faults)
     awaited = set[str]().union(*(tracked.waits_for for tracked in faults))
-    is_complete = are_collecting and awaited <= {"probes"}
     return RunProgress(
         is_open=any(tracked.stage == "active" for tracked in faults),
-        has_recovered=is_complete,
-        is_complete=is_complete,
+        has_recovered=are_collecting and awaited.isdisjoint(("recovery", "pods")),
+        is_complete=are_collecting and awaited <= {"probes"},
         has_failed=any(tracked.has_failed for tracked in faults),
         halt=next((halt.text for halt in halts if halt.code is Code.HALTED), ""),
     )

@@ -28,3 +28,31 @@ def test_halt_during_a_slow_read_keeps_a_failed_probe():
     fault = PlannedFault("a", recovers=1, harm_in="probes", harm_at=0)
     history = History((fault,), platform="aws", has_probes=True, interruption="halt", interrupted_in="cloud")
     assert results(simulate(history)) == ["failed"]
+
+
+def judged_at(simulation):
+    (write,) = simulation.processes[0].ledger.outcomes
+    return write.time
+
+
+def test_probes_and_counters_wait_side_by_side():
+    fault = PlannedFault("a", recovers=3, terminates=10)
+    simulation = simulate(History((fault,), has_probes=True, probe_lag=30, has_counters=True, scrapes_after=45))
+    assert results(simulation) == ["passed"]
+    assert 10 + 45 <= judged_at(simulation) <= 10 + 45 + 8
+    assert simulation.world.samples[-1] >= judged_at(simulation) - 2
+
+
+def test_probes_wait_from_the_termination_of_evicted_pods():
+    fault = PlannedFault("a", recovers=3, terminates=20)
+    simulation = simulate(History((fault,), has_probes=True, probe_lag=30))
+    assert 20 + 30 <= judged_at(simulation) <= 20 + 30 + 8
+
+
+@pytest.mark.parametrize(("harm_in", "result"), [("counters", "failed"), ("", "passed")])
+def test_halt_ends_the_wait_for_counters_after_a_last_read(harm_in, result):
+    fault = PlannedFault("a", harm_in=harm_in, harm_at=15)
+    history = History((fault,), has_counters=True, scrapes_after=45, interruption="halt", interrupted_at=20)
+    simulation = simulate(history)
+    assert results(simulation) == [result]
+    assert judged_at(simulation) <= 20 + 4

@@ -45,6 +45,7 @@ class History:
     seed: int = 0
     platform: str = "kubernetes"
     has_probes: bool = False
+    probe_lag: float = 0.0
     has_counters: bool = False
     scrapes_after: float = 0.0
     has_silent_watch: bool = False
@@ -83,7 +84,8 @@ def draw_history(seed: int) -> History:
         seed,
         platform,
         has_probes,
-        has_counters,
+        probe_lag=draw.choice((0, 0, 30)),
+        has_counters=has_counters,
         scrapes_after=draw.choice((0, 5, 20, 45)),
         has_silent_watch=draw.random() < 0.1,
         slow={source: draw.choice((0.3, 1)) for source in SOURCES if is_rough and draw.random() < 0.4},

@@ -42,7 +42,7 @@ class VirtualClock:
         return self.time
 
     def wait(self, event, seconds: float) -> bool:
-        if not event.is_set():
+        if seconds and not event.is_set():
             self.sleep(max(seconds, self.step))
         return event.is_set()
 

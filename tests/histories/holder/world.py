@@ -163,7 +163,8 @@ class Connections:
         except PlatformError:
             is_fine = None
         self.world.samples.append(self.clock.time)
-        return [Answer(f"page of {run}", Sample(self.clock.now().timestamp(), 1.0, is_fine), detail=str(is_fine))]
+        sample = Sample(self.clock.now().timestamp(), 1.0, is_fine)
+        return [Answer(f"page of {run}", sample, detail=str(is_fine), lag=self.world.history.probe_lag)]
 
     def problems(self, group: str, _since: float, **_options) -> CloudProblems:
         workload = self.world.of_group(group)
