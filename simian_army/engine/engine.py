@@ -26,7 +26,7 @@ from simian_army.engine.extension import unless_stopping
 from simian_army.engine.find import FoundCandidates, find_candidates
 from simian_army.engine.hold import FaultHolder
 from simian_army.engine.in_flight import InFlight
-from simian_army.engine.inject import Injection, inject_fault
+from simian_army.engine.inject import InjectionResult, inject_fault
 from simian_army.engine.last_check import SLOW_READ, find_counted_outage
 from simian_army.engine.measured_callers import expect_no_conflict
 from simian_army.engine.model import Candidates, CheckedFault, FiredRun, Neighbours
@@ -285,7 +285,7 @@ class Engine(Value):
                 self.fault_holder.note_effect(held, evidence)
         return checked
 
-    def _inject_recorded(self, held: HeldFault) -> Injection:
+    def _inject_recorded(self, held: HeldFault) -> InjectionResult:
         try:
             with self.fault_holder.injecting():
                 return inject_fault(self.context, self.fault_holder, held)

@@ -26,7 +26,7 @@ A fault is injected only if the time left on the lease covers the timeout of a p
 """
 
 
-class Injection(Value):
+class InjectionResult(Value):
     """The result of an injection attempt.
 
     A fault that is neither ``done`` nor ``refused`` may have been applied, so it counts as injected and is reverted.
@@ -39,7 +39,7 @@ class Injection(Value):
     has_refused_eviction: bool = False
 
 
-def inject_fault(context: EngineContext, holder: FaultHolder, held: HeldFault) -> Injection:
+def inject_fault(context: EngineContext, holder: FaultHolder, held: HeldFault) -> InjectionResult:
     """Inject a fault once its INTENDED event is in the ledger. The injection is never retried.
 
     Raises:
@@ -50,21 +50,21 @@ def inject_fault(context: EngineContext, holder: FaultHolder, held: HeldFault) -
         # Register the fault with the watchdog first, in case this process dies right after the injection.
         holder.entrust(held)
     except Refused as refusal:
-        return Injection(refused=str(refusal))
+        return InjectionResult(refused=str(refusal))
     if kind.reversible and context.clock.monotonic() >= held.until:
-        return Injection(refused="the fault's deadline passed before the injection could start")
+        return InjectionResult(refused="the fault's deadline passed before the injection could start")
     if problem := lease_problem(context):
-        return Injection(refused=problem)
+        return InjectionResult(refused=problem)
     last_check = RedirectionCheck(holder, held)
     holder.evidence.measurements.note(held, "intended")
     try:
         with holder.revert_if_unknown(held), waiving(held.waived, held.injected_at), providing_last_check(last_check):
             refused_evictions = _apply(kind, held)
     except NOTHING_CHANGED as refusal:
-        return Injection(refused=str(refusal), fix=permission_fix(refusal, held.fault))
+        return InjectionResult(refused=str(refusal), fix=permission_fix(refusal, held.fault))
     except PlatformError:
         # The change may have been applied, so revert_if_unknown has already handed the fault to the holder.
-        return Injection()
+        return InjectionResult()
     holder.evidence.pods.note_refusal(held, refused_evictions)
     # Another process may be the leader by now and have closed this run, in which case we must revert our fault.
     end_reason = NO_REASON
@@ -76,7 +76,7 @@ def inject_fault(context: EngineContext, holder: FaultHolder, held: HeldFault) -
     if refused_evictions:
         data |= EffectData(detail=refused_evictions)
     context.ledger.append(context.event_factory.create(Phase.INJECTED, held.run, held.fault.target, data))
-    return Injection(done=True, has_refused_eviction=bool(refused_evictions))
+    return InjectionResult(done=True, has_refused_eviction=bool(refused_evictions))
 
 
 def lease_problem(context: EngineContext) -> str:
