@@ -1,7 +1,8 @@
 """Run a monkey: the flow of a fault, from finding a target to observing the effect. Read this file first.
 
 Steps 1 to 8 are called from here, in order: find, screen, select, check, prepare, record, inject and observe. Each is
-a module in this package. ``hold.py`` then continues in the background with steps 9 and 10, hold and revert.
+a module in this package. ``hold.py`` then continues in the background with steps 9 and 10, hold and revert,
+and ``tracker.py`` follows the fault to its verdict.
 """
 
 from __future__ import annotations

@@ -15,10 +15,11 @@ A halt never discards a record. It reverts an active fault, and otherwise only s
 - ``recovery`` and ``pods`` ignore it, and keep their own time limits.
 - ``cloud`` stops watching new ECS tasks immediately.
 - ``counters`` reads Prometheus or CloudWatch once more, and reports what it has then (``evidence/real_work.py``).
-- ``probes`` stop 4 s after the recovery, or once the other sources have finished. They can then no longer pass.
+- ``probes`` stop once the other sources have finished, but at least 4 s after the recovery. A fault with probes or test
+  requests is then inconclusive at best, because its measuring was cut short.
 
-The fault is then judged as usual. Harm that a source has seen still fails it, and missing evidence is reported as a
-gap. A shutdown judges the faults that are ``collecting`` immediately, and leaves the others to the next process.
+The fault is then judged as usual, and harm that any source has seen still fails it. A shutdown immediately judges the
+faults that are ``collecting``. It leaves the others, and those that share their probes, to the next process.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""Collect what a fault did to its workloads and their pods, and record its verdict once the evidence is complete."""
+"""The sources of evidence about what a fault did, and the step that combines them. ``tracker.py`` polls them."""

@@ -226,8 +226,9 @@ class RealWorkWatch(Struct):
     def add_evidence(self, tracked: TrackedFault, findings: Findings) -> Findings:
         """Add what has been read. An unfinished reading has a gap, but the errors that it has seen still count.
 
-        ``results/verdict.py`` fails the fault for clearly too many errors. Without errors, a gap only means that the
-        Service was not measured: the fault can still pass on its other evidence, as `passed (unmeasured)`.
+        Clearly too many errors fail the fault. Errors that were not seen to end, or a worker that was not seen to make
+        progress again, make it inconclusive. Otherwise, a gap only means that the Service was not measured, and the
+        fault can still pass on its other evidence: as `passed (unmeasured)`, if no other requests were measured.
         """
         if not self._has_counters(tracked):
             return findings
