@@ -12,9 +12,9 @@ from simian_army.core.events import HeldFault, Run
 from simian_army.core.model import Fault
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.engine.context import EngineContext
+from simian_army.engine.evidence.tracked_fault import TrackedFault
 from simian_army.engine.extension import Hooks
 from simian_army.engine.open_fault import OpenFault, TwoStepRevert
-from simian_army.engine.tracked_fault import TrackedFault
 
 
 class ActiveFaults(Struct):

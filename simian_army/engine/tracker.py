@@ -1,7 +1,7 @@
 """Follow each fault from its injection to its verdict. ``FaultTracker.advance`` is the centre of this file.
 
 ``hold.py`` decides when a fault ends, and reverts it without waiting for anything here. Each fault has one record
-(``tracked_fault.py``), which passes through these stages:
+(``evidence/tracked_fault.py``), which passes through these stages:
 
 1. ``injecting``: its intent is stored.
 2. ``active``: it is held or, if it is momentary, its workload has yet to recover. Pods and probes watch for harm.
@@ -42,16 +42,16 @@ from simian_army.engine.active_faults import ActiveFaults
 from simian_army.engine.early_end import HaltCheck
 from simian_army.engine.evidence.cloud_workloads import CloudWorkloads
 from simian_army.engine.evidence.findings import Findings, Key
-from simian_army.engine.evidence.group_recovery import GroupRecoveryCheck, RecoveringFault, checks_of
+from simian_army.engine.evidence.group_recovery import GroupRecoveryCheck, checks_of
 from simian_army.engine.evidence.pod_watch import GroupsHealth, PodWatch
 from simian_army.engine.evidence.probes import Probes, find_progress
 from simian_army.engine.evidence.shared_failures import SharedFailures, Suspect
+from simian_army.engine.evidence.tracked_fault import RecoveringFault, Signals, Source, SourceName, Stage, TrackedFault
 from simian_army.engine.evidence.verdicts import Verdicts
 from simian_army.engine.extension import Hooks
 from simian_army.engine.open_fault import OpenFault
 from simian_army.engine.outbox import Outbox
 from simian_army.engine.revert import FaultUpdate
-from simian_army.engine.tracked_fault import Signals, Source, SourceName, Stage, TrackedFault
 from simian_army.measuring.run_measurements import FindCallerTraffic, MeasuredRun, RunMeasurements
 
 if TYPE_CHECKING:  # only a fleet with counters imports it
@@ -353,7 +353,8 @@ class FaultTracker:
             self._shared.note(workload, self.pods.suspects(key, workload))
             return
         nearby = self.pods.suspects(key, target.group)[1:]
-        for caller in self.pods.callers(key) or ():  # the probe may watch any of them
+        tracked = self.active.records.get(key)
+        for caller in (tracked and tracked.callers) or ():  # the probe may watch any of them
             nearby += [suspect for suspect in self.pods.suspects(key, caller)[1:] if suspect not in nearby]
         with_same_probe = [Suspect(*fault) for fault in self.measurements.others_measured_by(probe, run.id)]
         self._shared.note(probe, [Suspect(run, target), *nearby, *with_same_probe])

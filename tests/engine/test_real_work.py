@@ -20,7 +20,7 @@ from simian_army.counters.waiting import ScrapePending
 from simian_army.engine.evidence import real_work
 from simian_army.engine.evidence.findings import EndedFault
 from simian_army.engine.evidence.real_work import LAST_READ, Plan, Reading, RealWorkWatch
-from simian_army.engine.tracked_fault import Signals, TrackedFault
+from simian_army.engine.evidence.tracked_fault import Signals, TrackedFault
 from tests.engine.fakes import NOW, FakeLedger, HolderSetup
 from tests.safety.scenes import instance, pod
 from tools.cluster.waiting import BUSY

@@ -8,7 +8,7 @@ import pytest
 from simian_army.core.events import Run
 from simian_army.core.model import Fault, Target
 from simian_army.engine.evidence.shared_failures import SharedFailures, Suspect
-from simian_army.engine.tracked_fault import TrackedFault
+from simian_army.engine.evidence.tracked_fault import TrackedFault
 from tests.stories.shop import NOON
 
 CART = "shop/Deployment/cart"

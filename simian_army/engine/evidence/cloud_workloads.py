@@ -16,7 +16,7 @@ from simian_army.core.values import Value, replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.evidence.diagnosis import MAX_PODS, TIME_LIMIT
 from simian_army.engine.evidence.findings import CloudEvidence, EndedFault, Findings
-from simian_army.engine.tracked_fault import Signals, TrackedFault
+from simian_army.engine.evidence.tracked_fault import Signals, TrackedFault
 from simian_army.results.cloud_causes import describe_stop
 from simian_army.results.record import read_record
 
@@ -121,11 +121,11 @@ class CloudWorkloads(Value):
         """Return a fault's watch, and create it if necessary. Return None if its platform reports no problems."""
         ended = tracked.ended
         platform = self.context.kinds.platforms.get(ended.fault.target.platform)
-        if tracked.cloud is None and isinstance(platform, ReportsProblems):
-            recovered = ended.at.timestamp()
-            injected = recovered - (ended.seconds or ended.limit) - ended.fault.hold.total_seconds()
-            tracked.cloud = CloudWatch(platform, injected, recovered)
-        return tracked.cloud
+        if not isinstance(platform, ReportsProblems):
+            return None
+        recovered = ended.at.timestamp()
+        injected = recovered - (ended.seconds or ended.limit) - ended.fault.hold.total_seconds()
+        return tracked.find(CloudWatch) or tracked.store(CloudWatch(platform, injected, recovered))
 
     def _describe_gap(self, ended: EndedFault, watch: CloudWatch) -> str:
         """Return why a task's crash may have been missed; empty if none can have been."""

@@ -1,4 +1,4 @@
-"""What each source has found out about an ended fault. ``verdicts.py`` combines these parts."""
+"""The sources' findings about an ended fault, which ``verdicts.py`` combines."""
 
 from __future__ import annotations
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from msgspec import Struct, field
+from msgspec import Struct
 
 from simian_army.core.errors import LedgerError
-from simian_army.core.events import AuditEvent, Phase, Run
+from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.fault_events import fault_of, run_of
 from simian_army.core.fault_evidence import Ending, FaultEvidence, Recovery, WorkloadEvidence
 from simian_army.core.model import Fault, Health, Target
@@ -18,8 +18,8 @@ from simian_army.core.text import counted
 from simian_army.core.values import replace
 from simian_army.engine.evidence.findings import EndedFault, Findings, Key
 from simian_army.engine.evidence.pod_watch import GroupsHealth
+from simian_army.engine.evidence.tracked_fault import RecoveringFault, Signals, TrackedFault
 from simian_army.engine.open_fault import HealthReads, OpenFault
-from simian_army.engine.tracked_fault import Signals, TrackedFault
 from simian_army.measuring.run_measurements import MeasureContext, seconds_to_recover
 from simian_army.results.record import HARM, detail_of, doubt
 
@@ -50,60 +50,6 @@ MAX_SETTLING = 180.0
 
 class UnreadHealth(Health):
     """A placeholder for the health of a group that could not be read. ``detail`` has the error."""
-
-
-class RecoveringFault(Struct):
-    """A fault that has ended, and whose groups have yet to recover.
-
-    - ``since``: the monotonic time from which recovery is measured. ``limit``: the seconds allowed for recovery.
-    - ``recovered``: the recovery time, in seconds, of each group in the blast radius that has recovered.
-    - ``next_check``: when to check the groups again. ``checked``: True once they have been checked.
-    - ``only_others_missing``: at the time limit, the target's own group was healthy, but another was not.
-    - ``deviation``: how the fault differed from its plan, for example by ending early.
-    - ``up_after``: the seconds after which the target came back, if its fault has ``observe_recovery``.
-    - ``shrunk``: the groups that recovered without a replacement, because they were scaled in.
-    """
-
-    run: Run
-    fault: Fault
-    since: float
-    limit: float
-    recovered: dict[str, float] = field(default_factory=dict)
-    next_check: float = 0.0
-    checked: bool = False
-    only_others_missing: bool = False
-    deviation: Reason = NO_REASON
-    reads: HealthReads = field(default_factory=HealthReads)
-    up_after: float | None = None
-    shrunk: set[str] = field(default_factory=set)
-
-    @property
-    def is_unobserved(self) -> bool:
-        """True if failed health reads may have hidden a recovery within the time limit.
-
-        It is False if the group was seen unhealthy within one check interval of the limit, whatever failed afterwards.
-        """
-        _, longest_interval = CHECK_EVERY
-        last_regular_check = self.since + self.limit - longest_interval
-        return bool(self.reads.error) and self.reads.unhealthy_at < last_regular_check
-
-    @property
-    def key(self) -> Key:
-        """The run ID and target ID, which identify the fault."""
-        return self.run.id, self.fault.target.id
-
-    @property
-    def group(self) -> Key:
-        """The ``(platform, group name)`` pair that identifies the target's group.
-
-        If the target has no group, its ID is used as the name.
-        """
-        return self.fault.target.platform, self.fault.target.group or self.fault.target.id
-
-    @property
-    def missing(self) -> list[str]:
-        """The indirectly affected groups, such as the workloads on a node, that have not recovered yet."""
-        return [group for group in self.fault.groups if group not in self.recovered]
 
 
 class GroupRecoveryCheck(Struct):
@@ -378,7 +324,7 @@ class GroupRecoveryCheck(Struct):
         return self._finish(pending, "in time", Reason(Code.RECOVERED, f"reverted; {recovered}", recovered))
 
     def _late(self, pending: RecoveringFault, detail: str, *, is_target_healthy: bool = False) -> EndedFault:
-        if pending.is_unobserved:
+        if _is_unobserved(pending):
             return self._finish(pending, "unconfirmed", _unseen(pending.reads.error))
         pending.only_others_missing = is_target_healthy and bool(pending.missing)
         text = f"did not recover within {pending.limit:g} s; last check: {detail or 'no response yet'}"
@@ -409,6 +355,15 @@ class GroupRecoveryCheck(Struct):
 def checks_of(faults: Sequence[TrackedFault]) -> list[RecoveringFault]:
     """Return these faults' unfinished recovery checks."""
     return [tracked.recovery for tracked in faults if isinstance(tracked.recovery, RecoveringFault)]
+
+
+def _is_unobserved(pending: RecoveringFault) -> bool:
+    """Return True if failed health reads may have hidden a recovery within the time limit.
+
+    Return False if the group was seen unhealthy within one check interval of the limit, whatever failed afterwards.
+    """
+    last_regular_check = pending.since + pending.limit - max(CHECK_EVERY)
+    return bool(pending.reads.error) and pending.reads.unhealthy_at < last_regular_check
 
 
 def _ending(deviation: Reason) -> Ending:

@@ -45,8 +45,8 @@ from simian_army.engine.evidence.pod_rules import (
     needs_events,
 )
 from simian_army.engine.evidence.shared_failures import Suspect
+from simian_army.engine.evidence.tracked_fault import Signals, TrackedFault
 from simian_army.engine.evidence.watched_fault import WatchedFault
-from simian_army.engine.tracked_fault import Signals, TrackedFault
 from simian_army.measuring.run_measurements import MeasureContext, seconds_to_recover
 from simian_army.results.causes import describe_obstacle
 from simian_army.results.pods import NAMED, crash_reason
@@ -369,13 +369,6 @@ class PodWatch(Struct):
         with self._lock:
             watched = self._faults.get(key)
             return watched is not None and caller in self._hit_by_own_run(watched)
-
-    def callers(self, key: Key) -> list[str] | None:
-        """Return a fault's callers; None if they have not been looked up."""
-        watched = self._faults.get(key)
-        if watched is None or watched.callers is None:
-            return None
-        return sorted(watched.callers.groups)
 
     def suspects(self, key: Key, workload: str, *, at_any_time: bool = False) -> list[Suspect]:
         """Return the fault with this key, followed by the other runs' faults that may be making a workload fail now.

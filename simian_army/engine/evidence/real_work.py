@@ -30,7 +30,7 @@ from simian_army.counters.samples import Period
 from simian_army.counters.waiting import AFTER_FAILURE, PROXY_TIMEOUT, READ_EVERY, Counted, ReadSchedule, ScrapePending
 from simian_army.engine.context import EngineContext
 from simian_army.engine.evidence.findings import EndedFault, Findings, Key, RealWork
-from simian_army.engine.tracked_fault import Signals, TrackedFault
+from simian_army.engine.evidence.tracked_fault import Signals, TrackedFault
 from simian_army.measuring.stored_timelines import read_timeline
 from simian_army.measuring.timeline import CLOCK_SKEW, FaultTimeline
 from simian_army.results.real_work import failing_services
@@ -201,10 +201,10 @@ class RealWorkWatch(Struct):
         if not self._has_counters(tracked):
             return False
         now = self.context.clock.now().timestamp()
-        is_new = tracked.counters is None
-        if is_new and not tracked.waits_for.isdisjoint(("recovery", "pods", "cloud")):
+        begun = tracked.find(CounterCollection)
+        if not begun and not tracked.waits_for.isdisjoint(("recovery", "pods", "cloud")):
             return True  # the counted window ends when the reads begin, and must include evicted pods' termination
-        collection = tracked.counters = tracked.counters or CounterCollection(now + FIRST_READS)
+        collection = begun or tracked.store(CounterCollection(now + FIRST_READS))
 
         if self._shows_harm(tracked.ended, collection):
             tracked.has_failed = True
@@ -217,7 +217,7 @@ class RealWorkWatch(Struct):
 
         if now >= min(collection.deadline, collection.cutoff) or signals.is_stopping:
             collection.is_over.set()
-        elif is_new:
+        elif not begun:
             start = partial(self._start, collection, tracked.ended, now)
             self.context.executor.start(partial(_guarded, collection, start))
         self._report_wait(tracked, collection, now)
@@ -232,14 +232,14 @@ class RealWorkWatch(Struct):
         """
         if not self._has_counters(tracked):
             return findings
-        collection = tracked.counters
+        collection = tracked.find(CounterCollection)
         if collection is None or collection.plan is None:
             return replace(findings, work=RealWork(gap=UNREAD))
         return replace(findings, work=RealWork(collection.requests, collection.progress, collection.plan.callers))
 
     def release(self, tracked: TrackedFault) -> None:
-        if tracked.counters:
-            tracked.counters.is_over.set()
+        if collection := tracked.find(CounterCollection):
+            collection.is_over.set()
 
     def _has_counters(self, tracked: TrackedFault) -> bool:
         return not tracked.ended.is_stuck and self.context.reads_counters(tracked.fault)

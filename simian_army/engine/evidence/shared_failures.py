@@ -23,7 +23,7 @@ from simian_army.core.reasons import Code, Reason
 from simian_army.core.severity import is_bad_outcome
 from simian_army.core.values import Value, replace
 from simian_army.engine.evidence.findings import Key
-from simian_army.engine.tracked_fault import TrackedFault
+from simian_army.engine.evidence.tracked_fault import NoticedFailure, TrackedFault
 from simian_army.measuring.run_measurements import MeasureContext
 from simian_army.results.outcomes import read_outcome, revise
 
@@ -42,17 +42,6 @@ class Suspect(Value):
     def key(self) -> Key:
         """The run ID and target ID, which identify the fault."""
         return self.run.id, self.target.id
-
-
-class NoticedFailure(Struct):
-    """When a fault's failure was first noticed. ``shared`` is None while there is no other suspect."""
-
-    at: datetime
-    shared: SharedFailure | None = None
-
-    def follows(self, suspect: Suspect) -> bool:
-        """Return True if the suspect is known to have begun earlier. A fault that began later was not the cause."""
-        return suspect.injected is not None and suspect.injected < self.at
 
 
 class SharedFailures(Struct):
@@ -75,7 +64,7 @@ class SharedFailures(Struct):
         if noticed := self._failures(witness.key).get(name):
             if noticed.shared:
                 return
-            others = list(filter(noticed.follows, others))
+            others = [other for other in others if noticed.follows(other.injected)]
         others = [other for other in others if not self._is_same_game_day(witness.run, other.run)]
         if not others:
             with self._lock:
@@ -108,7 +97,7 @@ class SharedFailures(Struct):
         with self._lock:
             failures = self._failures(suspect.key)
             noticed = failures.setdefault(failure.name, NoticedFailure(self.context.clock.now(), failure))
-            if noticed.shared is None and noticed.follows(other):
+            if noticed.shared is None and noticed.follows(other.injected):
                 noticed.shared = failure
 
     def _revise(self, suspect: Suspect, failure: SharedFailure) -> None:

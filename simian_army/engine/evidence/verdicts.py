@@ -21,8 +21,8 @@ from simian_army.engine.evidence.other_changes import find_dependency_releases
 from simian_army.engine.evidence.pod_rules import with_recovery
 from simian_army.engine.evidence.pod_watch import PodWatch
 from simian_army.engine.evidence.shared_failures import SharedFailures
+from simian_army.engine.evidence.tracked_fault import TrackedFault
 from simian_army.engine.extension import Collected
-from simian_army.engine.tracked_fault import TrackedFault
 from simian_army.measuring.run_measurements import MeasureContext, Measured
 from simian_army.results.outcomes import fault_id, outcome_data, outcome_key
 from simian_army.results.real_work import with_readiness

@@ -65,7 +65,9 @@ class Traffic:
                 self.publish(metric, count, range(1))
 
             def is_judged() -> bool:
-                collections = [tracked.counters for tracked in app.fault_holder.active.tracked()]
+                collections = [
+                    tracked.find(real_work.CounterCollection) for tracked in app.fault_holder.active.tracked()
+                ]
                 for collection in filter(None, collections):  # let time pass, but only while it is awaited
                     now = self.account.clock.now().timestamp()
                     self.account.clock.passed += min(30.0, max(0.0, collection.deadline - real_work.LAST_READ - now))

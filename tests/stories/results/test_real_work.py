@@ -173,7 +173,8 @@ def errors(outcome):
 
 
 def collections(app):
-    return [tracked.counters for tracked in app.fault_holder.active.tracked() if tracked.counters]
+    found = [tracked.find(real_work.CounterCollection) for tracked in app.fault_holder.active.tracked()]
+    return list(filter(None, found))
 
 
 def interim_gaps(app):
@@ -288,7 +289,7 @@ def test_release_excuses_only_its_callers_on_the_same_node(shop, prometheus, rel
     with shop.app() as app:
         run, _ = inject(app, "cordon-all")
         pods = app.fault_holder.evidence.pods
-        wait_for(app, "the pods", lambda: all(pods.callers(key) is not None for key in pods._faults))
+        wait_for(app, "the pods", lambda: all(watched.callers is not None for watched in pods._faults.values()))
         wait_for(app, "the pods", lambda: all(history.ready for history in pods._histories.values()))
         new_version = {"spec": {"nodeSelector": {"kubernetes.io/hostname": "node-b"}}}
         shop.change("Deployment", released, {"spec": {"template": new_version}})
@@ -400,7 +401,7 @@ def test_errors_after_a_later_fault_on_a_dependency_do_not_fail_the_earlier_one(
         first = wait_for_hung_requests(app, "evict-front")
         second = wait_for_hung_requests(app)
         pods = app.fault_holder.evidence.pods
-        wait_for(app, "the callers", lambda: all(pods.callers(key) is not None for key in pods._faults))
+        wait_for(app, "the callers", lambda: all(watched.callers is not None for watched in pods._faults.values()))
         prometheus.outages.append(("front", shop.clock.now().timestamp() + 100))
         skip_time(shop, app, 190)
         assert verdict_of(app, first).kind == "inconclusive"

@@ -2,28 +2,26 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Literal, Protocol, TypeAlias, cast
+from datetime import datetime
+from typing import Any, Literal, Protocol, TypeAlias, TypeVar, cast
 
 from msgspec import Struct, field
 
 from simian_army.core.events import Run
+from simian_army.core.fault_evidence import SharedFailure
 from simian_army.core.model import Fault
-from simian_army.core.reasons import Reason
+from simian_army.core.reasons import NO_REASON, Reason
 from simian_army.core.values import Value
 from simian_army.engine.evidence.findings import EndedFault, Findings, Key
+from simian_army.engine.evidence.watched_fault import WatchedFault
 from simian_army.engine.extension import Hooks
-from simian_army.engine.open_fault import OpenFault
+from simian_army.engine.open_fault import HealthReads, OpenFault
 from simian_army.measuring.run_measurements import MeasuredRun
-
-if TYPE_CHECKING:
-    from simian_army.engine.evidence.cloud_workloads import CloudWatch
-    from simian_army.engine.evidence.group_recovery import RecoveringFault
-    from simian_army.engine.evidence.real_work import CounterCollection
-    from simian_army.engine.evidence.shared_failures import NoticedFailure
-    from simian_army.engine.evidence.watched_fault import WatchedFault
 
 Stage: TypeAlias = Literal["injecting", "active", "recovering", "collecting", "judging", "judged"]
 SourceName: TypeAlias = Literal["recovery", "pods", "cloud", "counters", "probes"]
+
+T = TypeVar("T")
 
 
 class TrackedFault(Struct, eq=False):
@@ -39,7 +37,8 @@ class TrackedFault(Struct, eq=False):
     - ``has_failed``: a source has seen harm, so the others may wait less.
     - ``failures``: the workloads and probes that have failed, and which other run may be the cause.
 
-    The remaining fields are the sources' own state. The faults of a run share its ``probes``.
+    ``recovery``, ``pods`` and ``probes`` are the state of the sources that begin before that stage. The faults of a run
+    share its ``probes``. The other sources ``store`` their state when they are first polled.
     """
 
     run: Run
@@ -56,9 +55,8 @@ class TrackedFault(Struct, eq=False):
 
     recovery: RecoveringFault | EndedFault | None = None
     pods: WatchedFault | None = None
-    cloud: CloudWatch | None = None
-    counters: CounterCollection | None = None
     probes: MeasuredRun | None = None
+    _private: dict[type, Any] = field(default_factory=dict)
 
     @property
     def key(self) -> Key:
@@ -74,6 +72,15 @@ class TrackedFault(Struct, eq=False):
     def callers(self) -> list[str] | None:
         """The workloads that call the fault's target; None if they have not been looked up."""
         return sorted(self.pods.callers.groups) if self.pods and self.pods.callers is not None else None
+
+    def find(self, kind: type[T]) -> T | None:
+        """Return a source's private state, given its class, if it has been stored."""
+        return self._private.get(kind)
+
+    def store(self, state: T) -> T:
+        """Store a source's private state, and return it."""
+        self._private[type(state)] = state
+        return state
 
 
 class Signals(Value):
@@ -95,3 +102,58 @@ class Source(Protocol):
 
     def release(self, tracked: TrackedFault) -> None:
         """Stop reading for a fault that has been judged or dropped."""
+
+
+class RecoveringFault(Struct):
+    """A fault that has ended, and whose groups have yet to recover.
+
+    - ``since``: the monotonic time from which recovery is measured. ``limit``: the seconds allowed for recovery.
+    - ``recovered``: the recovery time, in seconds, of each group in the blast radius that has recovered.
+    - ``next_check``: when to check the groups again. ``checked``: True once they have been checked.
+    - ``only_others_missing``: at the time limit, the target's own group was healthy, but another was not.
+    - ``deviation``: how the fault differed from its plan, for example by ending early.
+    - ``up_after``: the seconds after which the target came back, if its fault has ``observe_recovery``.
+    - ``shrunk``: the groups that recovered without a replacement, because they were scaled in.
+    """
+
+    run: Run
+    fault: Fault
+    since: float
+    limit: float
+    recovered: dict[str, float] = field(default_factory=dict)
+    next_check: float = 0.0
+    checked: bool = False
+    only_others_missing: bool = False
+    deviation: Reason = NO_REASON
+    reads: HealthReads = field(default_factory=HealthReads)
+    up_after: float | None = None
+    shrunk: set[str] = field(default_factory=set)
+
+    @property
+    def key(self) -> Key:
+        """The run ID and target ID, which identify the fault."""
+        return self.run.id, self.fault.target.id
+
+    @property
+    def group(self) -> Key:
+        """The ``(platform, group name)`` pair that identifies the target's group.
+
+        If the target has no group, its ID is used as the name.
+        """
+        return self.fault.target.platform, self.fault.target.group or self.fault.target.id
+
+    @property
+    def missing(self) -> list[str]:
+        """The indirectly affected groups, such as the workloads on a node, that have not recovered yet."""
+        return [group for group in self.fault.groups if group not in self.recovered]
+
+
+class NoticedFailure(Struct):
+    """When a fault's failure was first noticed. ``shared`` is None while there is no other suspect."""
+
+    at: datetime
+    shared: SharedFailure | None = None
+
+    def follows(self, injected: datetime | None) -> bool:
+        """Return True if another fault is known to have begun earlier. One that began later was not the cause."""
+        return injected is not None and injected < self.at
