@@ -37,8 +37,8 @@ from simian_army.results.fleet_summary import FleetSummary, Hold
 from simian_army.results.model import sentence
 from simian_army.results.pending_runs import PendingRun, pending_runs
 from simian_army.results.phrases import describe_halt, short_names
+from simian_army.results.ramp_up import Exposure
 from simian_army.results.revert_failures import RevertFailure
-from simian_army.results.stages import Exposure
 from simian_army.safety.halts.file import FileSource
 from simian_army.safety.halts.reader import SourceAnswer, unreadable
 from simian_army.safety.halts.sources import LedgerSource

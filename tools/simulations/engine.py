@@ -14,7 +14,7 @@ from simian_army.core.model import Evidence, Fault, Json, Mark, Selector
 from simian_army.core.protocols import FaultKind
 from simian_army.engine.context import EngineContext
 from simian_army.engine.due_after import DueAfter, OptInHistory
-from simian_army.results.stages import StageTracker
+from simian_army.results.ramp_up import StageTracker
 
 
 @dataclass

@@ -13,7 +13,7 @@ from simian_army.core.amounts import Amount
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.severity import BAD, CLEAN, INCONCLUSIVE, is_bad_outcome
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.results.stages import DecidingRuns, Exposure, RunOutcome, Stages, StageTracker, exposure, run_outcomes
+from simian_army.results.ramp_up import DecidingRuns, Exposure, RunOutcome, Stages, StageTracker, exposure, run_outcomes
 from tests.engine.fakes import NOW
 
 STAGES = Stages((Amount(1), Amount.parse("5%"), Amount.parse("34%")), 3)
