@@ -52,6 +52,7 @@ from simian_army.engine.extension import Hooks
 from simian_army.engine.open_fault import OpenFault
 from simian_army.engine.outbox import Outbox
 from simian_army.engine.revert import FaultUpdate
+from simian_army.measuring.request_stream import RequestStream
 from simian_army.measuring.run_measurements import FindCallerTraffic, MeasuredRun, RunMeasurements
 
 if TYPE_CHECKING:  # only a fleet with counters imports it
@@ -373,6 +374,11 @@ class FaultTracker:
         measured = self.measurements.pending(run)  # first, because a concluded run's faults are judged next
         ended = self._in_stage("recovering", "collecting", "judging")
         return measured + sum(run in ("", tracked.run.id) for tracked in ended)
+
+    def routes(self, held: HeldFault) -> list[RequestStream]:
+        """Return a fault's request streams. Its verdict may still need them after the measuring has ended."""
+        tracked = self.active.records.get(held.key)
+        return tracked.probes.routes(held.fault.target.id) if tracked and tracked.probes else []
 
     def awaits_first_check(self) -> bool:
         """Return True if a fault has been reverted, but its workloads' health has not been checked since."""

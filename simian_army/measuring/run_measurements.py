@@ -140,6 +140,11 @@ class MeasuredRun(Struct, eq=False):
     evidence: dict[str, Measured] = field(default_factory=dict)
     conclusion: Conclusion | None = None
 
+    def routes(self, target: str) -> list[RequestStream]:
+        """Return the request streams to the callers of the fault on this target, and to the monkey's HTTP probes."""
+        probes = [stream for stream in list(self.record.streams.values()) if stream.is_configured_evidence]
+        return [*self.record.callers_of(target), *probes]
+
     def final_events(self, outcomes: Sequence[AuditEvent]) -> list[AuditEvent]:
         """Return the faults' outcomes followed by the run's steady-state result, which depends on them."""
         conclusion = _with_outcomes(cast("Conclusion", self.conclusion), outcomes)
@@ -329,12 +334,9 @@ class RunMeasurements(Struct):
         self.speed_up(held.run.id)
 
     def routes(self, run_id: str, target: str) -> list[RequestStream]:
-        """Return the request streams to the callers of the fault on this target, and to the monkey's HTTP probes."""
+        """Return a fault's ``MeasuredRun.routes`` while its run is being measured."""
         run = self._runs.get(run_id)
-        if run is None:
-            return []
-        probes = [stream for stream in list(run.record.streams.values()) if stream.is_configured_evidence]
-        return [*run.record.callers_of(target), *probes]
+        return run.routes(target) if run else []
 
     def note(self, held: HeldFault, milestone: Milestone, at: float | None = None) -> None:
         """Record that a fault has reached a milestone, now or at this Unix time. This does not block."""

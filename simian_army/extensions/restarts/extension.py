@@ -31,7 +31,7 @@ class RestartedClients(ProxyClients, kw_only=True):
             return False
         holder = self.holder
         holder.active.expect_effect(self.held)
-        routes = partial(holder.evidence.measurements.routes, *self.held.key)
+        routes = partial(holder.evidence.routes, self.held)
         state = RestartState(self.context, self.open_fault, routes)
         if holder.active.split_revert(self.open_fault, state.revert):
             self._state = state

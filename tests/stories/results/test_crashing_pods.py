@@ -423,7 +423,7 @@ def test_verdict_waits_for_a_replacement_that_crashes_during_the_measurements(sh
     shop.configure(monkey("evict", "pod-evict", select="{labels: app=api}", steady_state=probe))
     with shop.app() as app:
         run = inject(app, "evict")
-        tick_until("the recovery", app.fault_holder.evidence.measurements.kept)
+        tick_until("the recovery", lambda: app.fault_holder.active.tracked()[0].waits_for == {"probes"})
         (replacement,) = tick_until("the replacement", replacements)
         crash(shop, "api", only=replacement.latest.target.name)
         tick_until("the crash to be seen", lambda: replacement.restarts)
