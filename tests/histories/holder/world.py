@@ -153,13 +153,16 @@ class Connections:
         is_healthy = self.clock.time >= workload.ended + workload.plan.recovers
         return Health(is_healthy, 1 + is_healthy, 2, "counted")
 
-    def probe(self, run: str, _targets) -> list[Answer]:
+    def probe(self, run: str, targets) -> list[Answer]:
+        """A baseline decides only whether the next fault may begin. The earlier ones' measuring is over by then."""
         own = [each for each in self.world.workloads.values() if each.plan.run == run]
+        is_baseline = all(self.world.workloads[target.id].injected == inf for target in targets)
         requested = self.clock.time
         try:
             self.world.respond("probes", longest=5)
-            harmed = [each for each in own if self._sees_harm("probes", each, requested)]
-            is_fine = not harmed
+            is_fine = not any(each.shows_harm("probes", self.clock.time) for each in own)
+            for workload in () if is_baseline else own:
+                self._sees_harm("probes", workload, requested)
         except PlatformError:
             is_fine = None
         self.world.samples.append(self.clock.time)
