@@ -40,7 +40,7 @@ The calls act as a heartbeat: a proxy pod ends its fault after 60 s without one,
 
 
 class HaltCheck(Struct):
-    """Tracks which halts (emergency stops) apply to the active faults. Call ``update`` to refresh it."""
+    """Tracks which halts (emergency stops) apply to the tracked faults. Call ``update`` to refresh it."""
 
     halts: HaltSwitch
     _states: dict[str, HaltState] = field(default_factory=dict)

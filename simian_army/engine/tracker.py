@@ -18,8 +18,9 @@ A halt never discards a record. It reverts an active fault, and otherwise only s
 - ``probes`` stop once the other sources have finished, but at least 4 s after the recovery. A fault with probes or test
   requests is then inconclusive at best, because its measuring was cut short.
 
-The fault is then judged as usual, and harm that any source has seen still fails it. A shutdown immediately judges the
-faults that are ``collecting``. It leaves the others, and those that share their probes, to the next process.
+The fault is then judged as usual. Harm that any source has seen still fails it, and without probes or test requests, it
+can still pass. A shutdown immediately judges the faults that are ``collecting``. It leaves the others, and those that
+share their probes, to the next process.
 """
 
 from __future__ import annotations
