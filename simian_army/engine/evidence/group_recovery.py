@@ -298,7 +298,7 @@ class GroupRecoveryCheck(Struct):
         if phase is Phase.CLOSED and not data.is_forced:
             if data.has_shrunk:
                 pending.shrunk.add(pending.fault.target.group)
-            if data.is_unwatched:  # the time of the check shows whether it met the limit, but is no recovery time
+            if data.is_unwatched:  # the check's time shows whether it met the limit, but is not a recovery time
                 return replace(self._after_momentary(pending, data.detail, data.checked_after), seconds=None)
             return self._after_momentary(pending, data.detail, data.recovered)
         text = "; ".join(filter(None, (_end_in_words(phase, data), data.detail)))
