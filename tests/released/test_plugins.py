@@ -26,8 +26,14 @@ from tests.released.plugins.veterans import PowerCut, Veterans
 
 WEB = {"apiVersion": "v1", "kind": "Service", "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}}
 
-TestServiceCut = conformance(ServiceCut, partial(KubernetesWorld, like={"service": WEB}), Way(strikes="service"))
 TestPowerCut = conformance(PowerCut, KubernetesWorld, without={"docstring": "it has none"})
+
+
+class TestServiceCut(conformance(ServiceCut, partial(KubernetesWorld, like={"service": WEB}), Way(strikes="service"))):
+    def test_mark_lost(self) -> None:
+        """The plug-in is older than this check, which must only warn."""
+        with pytest.warns(UserWarning, match="service-cut"):
+            super().test_mark_lost()
 
 
 class EarlierFault(PowerCut):
