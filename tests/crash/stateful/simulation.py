@@ -17,6 +17,7 @@ from simian_army.core import marks
 from simian_army.core.events import ENDS, EventFactory, Phase
 from simian_army.core.fault_events import fault_of
 from simian_army.core.model import Fault
+from simian_army.engine.early_end import MAX_HALT_UNKNOWN
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.recovery.watchdog.record import record_name
 from simian_army.testing import FakeClock
@@ -205,6 +206,13 @@ class Simulation:
             self.environment.halt_file.write("enough")
             return
         self.ledger.append(EventFactory(self.clock, "ann").create(Phase.HALTED, reason="enough"))
+
+    def change_ledger(self, state: LedgerState) -> None:
+        """Change the ledger's state. If it takes an unread halt with it, faults end only once the doubt has lasted."""
+        self.environment.link.state = state
+        is_unread = self.uptime.halted == self.clock.monotonic() and self.ledger.halted()
+        if is_unread and state is LedgerState.UNREACHABLE:
+            self.uptime.halted += MAX_HALT_UNKNOWN
 
     def resume(self) -> None:
         """End every halt."""

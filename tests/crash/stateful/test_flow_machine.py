@@ -176,7 +176,7 @@ class FlowMachine(RuleBasedStateMachine):
 
     @event(state=st.sampled_from([LedgerState.WORKS, *LedgerState]))
     def the_ledger_changes(simulation: Simulation, state: LedgerState) -> None:
-        simulation.environment.link.state = state
+        simulation.change_ledger(state)
 
     @event(comes_back=st.booleans())
     def the_watchdog_is_lost_or_comes_back(simulation: Simulation, comes_back: bool) -> None:
