@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime
 
@@ -29,7 +30,6 @@ from simian_army.results.coverage import (
     unresolved_weaknesses,
 )
 from simian_army.results.latest_results import Denial, PastResult
-from simian_army.results.phrases import workload_names
 from simian_army.results.resilience.history import WorkloadTests
 from simian_army.results.resilience.self_reports import SelfReport
 from simian_army.safety.protected import protection
@@ -134,7 +134,7 @@ class CoverageTable(Value):
 
     def build(self, workloads: Collection[Target], gaps: Sequence[str], cluster: str) -> Coverage:
         """Return the table for these workloads. See ``Coverage`` for the other arguments."""
-        names = workload_names(map(group_label, workloads))
+        names = _row_names(workloads)
         rows = [self._row(workload, names[group_label(workload)]) for workload in workloads]
         rows.sort(key=lambda row: (not row.weaknesses, not row.is_counted, row.name))
         tests = {test for row in rows for test in row.cells}
@@ -250,6 +250,19 @@ class CoverageTable(Value):
         decisions = (ask_guard(guard, scene) for guard in guards.early if guard.name not in guards.temporary)
         denial = next((decision for decision in decisions if not decision.allowed), None)
         return denial or (self.budget.denial(scene) if target.kind == "pod" else None)
+
+
+def _row_names(workloads: Collection[Target]) -> dict[str, str]:
+    """Map each workload's ID to its name without the kind, unless two would share that name.
+
+    JSON has these names, so unlike ``workload_names``, they keep an AWS workload's account and region.
+    """
+    names = dict[str, str]()
+    for workload in workloads:
+        name = workload.group.removeprefix(f"{workload.scope}/").partition("/")[2] or workload.name
+        names[group_label(workload)] = f"{workload.scope}/{name}" if workload.scope else name
+    counts = Counter(names.values())
+    return {group: name if counts[name] == 1 else group for group, name in names.items()}
 
 
 def _describe(denial: Denial) -> str:

@@ -38,6 +38,8 @@ def test_service_that_failed_by_hand_is_known_to_coverage_and_why(estate: Estate
 
     coverage = estate.simian("coverage").stdout
     assert ("shop/api" in coverage, "failed" in coverage, "untested" in coverage) == (True, True, False), coverage
+    (row,) = json.loads(estate.simian("coverage", "--json").stdout)["workloads"]
+    assert row["name"] == f"{row['namespace']}/shop/api"
     why = estate.simian("why", "shop/api")
     assert (why.returncode, "task-stop" in why.stdout) == (DONE, True), why.stdout + why.stderr
 
