@@ -226,7 +226,6 @@ def test_workloads_have_short_names(text, short):
         ((), (), BY_INJECT, "--no-measure"),
         ((route(requests=0, only_connects=True),), (), BY_INJECT, "deployment web -n shop simian-army/request=/PATH"),
         ((), (Code.BASELINE_FAILED,), BY_INJECT, "kubectl simian"),
-        ((), (Code.NO_SERVICE,), "pods", "`counters`"),
     ],
 )
 def test_unmeasured_pass_says_how_to_measure(probes, obstacles, entry, advice):
@@ -238,3 +237,11 @@ def test_unmeasured_pass_says_how_to_measure(probes, obstacles, entry, advice):
     (step,) = found.explanation.next
     assert found.qualifier == "unmeasured"
     assert advice in f"{step.text} {step.command}"
+
+
+def test_workload_without_a_service_gets_no_advice_on_measuring():
+    run = run_of(judged(evidence(workload(), probes=())))
+    run.unmeasured = [Reason(Code.NO_SERVICE, "no requests were sent")]
+    found = run_result(run)
+    assert found.qualifier == "unmeasured"
+    assert not found.explanation.next
