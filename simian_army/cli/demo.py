@@ -29,6 +29,7 @@ from simian_army.embedded.demo_cluster import add_workload_with_deleted_image
 from simian_army.embedded.demo_proxies import DemoProxies, request_seconds
 from simian_army.engine.decisions.guards import denials
 from simian_army.engine.model import FiredRun
+from simian_army.results.phrases import short_names
 from simian_army.results.record import RunRecord
 from simian_army.results.view import view_ended_run, view_run
 from simian_army.terminal import output
@@ -113,7 +114,7 @@ def _evict(app: App) -> None:
     for event in _events(app, fired, Phase.INJECTED):
         _print_line("evicted", _name(event))
     for event in _events(app, fired, Phase.CLOSED):
-        _print_line("recovered", f"after {_took(app, event):.1f} s: {EndData.of(event).detail}")
+        _print_line("recovered", f"after {_took(app, event):.1f} s: {short_names(EndData.of(event).detail)}")
 
 
 def _respect_budget(app: App) -> None:
