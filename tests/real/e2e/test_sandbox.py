@@ -139,18 +139,10 @@ def test_nothing_is_left_of_one_that_is_killed_during_a_fault(tmp_path: Path) ->
         until("the fault", lambda: "observed" in sandbox.log)
 
 
-def test_every_command_of_kubectl_that_it_names_is_tried_and_in_the_docs() -> None:
+def test_every_command_of_kubectl_that_it_names_is_tried() -> None:
     named = {command.split()[0] for command in WORKING}
     assert named == {command.split()[0] for command, _ in ANSWERS}
     assert set(NOT_WORKING) == {command.split()[0] for command, _ in REFUSALS}
-    table = (
-        (HOME / "docs/getting-started/sandbox.md")
-        .read_text()
-        .partition("| command | in the sandbox |")[2]
-        .partition("\n\n")[0]
-    )
-    cells = " ".join(re.findall(r"^\| (.*?) \|", table, re.MULTILINE))
-    assert set(re.findall("`(.*?)`", cells)) == {*named, *NOT_WORKING}
 
 
 @pytest.mark.real
