@@ -20,7 +20,6 @@ from tools.cluster.waiting import until
 from tools.command import run_simian
 
 pytestmark = pytest.mark.slow
-HOME = Path(__file__).parents[3]
 DEPLOYMENT = """\
 apiVersion: apps/v1
 kind: Deployment
