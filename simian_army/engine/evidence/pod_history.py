@@ -307,7 +307,9 @@ def _new_restarts(history: PodHistory, pod: PodState, now: datetime) -> list[Res
     restarts = list[Restart]()
     for name, container in pod.containers.items():
         known = history.latest.containers.get(name, ContainerState())
-        is_updated = container.revision != history.revisions.get(name, container.revision)
+        # A container that was shown as stopped when the update arrived may already have started without it.
+        has_caught_up = _runs_outdated(known) and not container.may_be_outdated
+        is_updated = has_caught_up or container.revision != history.revisions.get(name, container.revision)
         for number, ended in _exits(pod, container, known.ends):
             had_served = history.has_served or _turned_unready(pod, ended)
             restart = Restart(now, name, ended, number, is_updated=is_updated and ended is not None)

@@ -85,6 +85,10 @@ def test_verdicts_meet_the_criteria():
             History(901916, "evict", "dying replacement", False, "deleted pod", ("release", "silent watch")),
             id="release deletes a dying replacement while the watch is silent",
         ),
+        pytest.param(
+            History(15018259, "evict", "never ready", False, "new image", ("broken watch", "slow restarts")),
+            id="new image arrives just as a container restarts",
+        ),
     ],
 )
 def test_rare_history_misses_nothing(history):
