@@ -181,7 +181,8 @@ def pooled_caller(shop, monkeypatch):
 
         def sample_and_count(clients):
             sample(clients)
-            caller.samples += 1
+            if clients.context.clock is shop.clock:  # an earlier test may have left its fault held, and still sampled
+                caller.samples += 1
 
         monkeypatch.setattr(proxy_clients.ProxyClients, "_sample", sample_and_count)
         monkeypatch.setattr(shop.server, "answer", note_new_pods_and_answer)
