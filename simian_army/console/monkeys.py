@@ -217,5 +217,5 @@ def _problems_of(record: RunRecord) -> list[str]:
     problems.sort(key=lambda event: FindingData.of(event).severity != "error")
     lines = [f"{target_name(event)}: {FindingData.of(event).detail}" for event in problems[:LISTED_PROBLEMS]]
     if len(problems) > LISTED_PROBLEMS:
-        lines.append(f"For all {len(problems)} problems and their fixes, run `{simian('conform')}`")
+        lines.append(f"For all {len(problems)} findings and their fixes, run `{simian('conform')}`")
     return lines

@@ -203,9 +203,7 @@ def key_figures(report: PeriodReport) -> Iterator[KeyFigure]:
     yield KeyFigure(len(report.failing), "workload", "failing", name_list(report.failing), "failed")
     yield KeyFigure(len(report.fixed), "workload", "fixed", name_list(report.fixed), "passed")
     if report.conformity:
-        severities = Counter(rule.severity for rule in report.conformity.rules for _ in rule.targets)
-        urgent = [counted(severities[name], name) for name in ("error", "warning") if severities[name]]
-        yield KeyFigure(severities.total(), "conformity problem", "", ", ".join(urgent), "inconclusive")
+        yield _findings_figure(report.conformity)
     if report.game_days:
         labels = Counter(day.label for day in report.game_days)
         caption = ", ".join(f"{count} {label}" for label, count in labels.items())
@@ -224,7 +222,7 @@ def conformity_text(conformity: Conformity) -> str:
     commands = " and ".join(f"`{simian('report {}', run)}`" for run in conformity.runs)
     if not conformity.rules:
         return f"The latest check found no problems; see {commands}."
-    return f"These are the problems of the latest check. For their fixes, see {commands}."
+    return f"These are the findings of the latest check. For their fixes, see {commands}."
 
 
 def game_day_rows(days: Iterable[PastGameDay]) -> list[tuple[str, ...]]:
@@ -322,6 +320,16 @@ def came_back_rows(recurrences: Iterable[Recurrence]) -> Iterator[tuple[str, ...
 def remedy_text(cause: Cause) -> str:
     """Format the planned fix for a failure's cause, for example ``add a replica (owner: ann)``."""
     return f"{cause.remedy} (owner: {cause.owner})"
+
+
+def _findings_figure(conformity: Conformity) -> KeyFigure:
+    """Count the findings by severity, in the words of `simian conform`. Only errors and warnings colour the count."""
+    severities = Counter(rule.severity for rule in conformity.rules for _ in rule.targets)
+    counts = [counted(severities[name], name) for name in ("error", "warning")]
+    if severities["info"]:
+        counts.append(f"{severities['info']} info")
+    tone: Status | None = "inconclusive" if severities["error"] or severities["warning"] else None
+    return KeyFigure(severities.total(), "conformity finding", "", ", ".join(counts), tone)
 
 
 def _moments(fault: InjectedFault) -> Iterator[tuple[datetime, str]]:

@@ -13,6 +13,7 @@ from simian_army.ledger.ledger import SqlLedger
 from simian_army.report.formats import Format, render
 from simian_army.report.model import PeriodReport
 from simian_army.report.periods import read_period
+from simian_army.report.words import key_figures
 from tests.report.recording import NOON, Recorder, record_findings, record_game_day
 
 
@@ -44,6 +45,21 @@ def test_only_the_latest_conformity_run_counts(recorder: Recorder) -> None:
     recorder.record("wednesday", Phase.FIRED, candidates=3, eligible=3, want=3, spared=[], reports=True)
     fixed = period(recorder).conformity
     assert fixed and fixed.rules == ()
+
+
+def test_findings_are_counted_by_severity_as_in_conform(recorder: Recorder) -> None:
+    record_findings(recorder, "rules")
+    text = render(period(recorder), Format.MARKDOWN)
+    assert "**5 conformity findings** (1 error, 2 warnings, 2 info)" in text
+    assert "problem" not in text
+
+
+def test_info_alone_is_not_highlighted(recorder: Recorder) -> None:
+    recorder.record("rules", Phase.FIRED, reports=True)
+    recorder.record("rules", Phase.FOUND, recorder.pod, rule="no-limits", severity="info", state="fix")
+    *_, findings = key_figures(period(recorder))
+    assert findings.count == 1
+    assert findings.tone is None
 
 
 def test_earlier_activities_are_left_out(recorder: Recorder) -> None:
