@@ -362,7 +362,7 @@ class Problem(Value):
 class Workload(Value):
     """A summary of one workload's tests during the reporting period.
 
-    - ``tests``: the total number of tests.
+    - ``tests``: the total number of tests. A fault whose result is ``not tested`` does not count as one.
     - ``clean``, ``bad``, ``inconclusive``: how many tests passed, failed and were inconclusive.
     - ``faults``: the kinds of fault that were injected.
     - ``tested``: the workload's revision and images at the time of its last test.

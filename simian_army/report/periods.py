@@ -385,7 +385,7 @@ def _workload(
     return Workload(
         name=name,
         status=status,
-        tests=tested.result_kinds.total(),
+        tests=tested.result_kinds.total() - tested.result_kinds["not tested"],
         clean=tested.result_kinds["passed"],
         bad=tested.result_kinds["failed"],
         inconclusive=tested.result_kinds["inconclusive"],

@@ -280,6 +280,17 @@ def test_period_counts_workloads_and_weekly_results(ledger: SqlLedger) -> None:
     assert "Week of Mar 9: 2 passed, 1 failed, 0 inconclusive" in write(report, Format.HTML)
 
 
+def test_fault_that_tested_nothing_is_not_counted_as_a_test(ledger: SqlLedger) -> None:
+    recorder = Recorder(ledger)
+    recorder.fault("felt", outcome="clean")
+    recorder.fault("unfelt", outcome="clean", results={recorder.pod.group: {"result": "not tested", "role": "target"}})
+    report = read_period(ledger, NOON, recorder.clock.now(), "shop")
+    (workload,) = report.workloads
+    assert workload.status == "skipped"
+    assert sum(week.tests for week in report.weeks) == 1
+    assert "**1 test**" in write(report, Format.MARKDOWN)
+
+
 def test_a_game_day_shows_the_steady_state_of_the_step_that_broke_it(ledger: SqlLedger) -> None:
     recorder = Recorder(ledger)
     log = GameDayLog(ledger, EventFactory(recorder.clock, "ann"))
