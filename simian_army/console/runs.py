@@ -22,11 +22,13 @@ NAMED_FAULTS = 3
 class ShownRun(Value):
     """A run with its result or its progress. ``kind`` is the result's kind, and is empty until there is a result.
 
+    ``at`` is when the run started. ``judged`` is when its last outcome was recorded, if it has faults and a result.
     ``did_nothing`` is True for a finished run that was dry, was denied or had no target.
     """
 
     id: str
     at: datetime
+    judged: datetime | None
     faults: str
     state: Answer
     kind: str
@@ -75,9 +77,12 @@ def show_run(view: RunView) -> ShownRun:
     record = view.record
     result = view.result
     kind = result.kind if result else ""
+    outcomes = (fault.harm or fault.judged for fault in record.injected)
+    judged = max((outcome.at for outcome in outcomes if outcome), default=None)
     return ShownRun(
         id=record.run,
         at=record.began or view.events[0].at,
+        judged=judged if result else None,
         faults=faults_of(record),
         state=state_of(view),
         kind=kind,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import threading
 from contextlib import nullcontext
+from datetime import timedelta
 
 import pytest
 
@@ -14,7 +15,7 @@ from simian_army.app.context import open_context, read_config
 from simian_army.config.gameday import load_gameday
 from simian_army.console import fleet_state
 from simian_army.core.errors import LedgerError
-from simian_army.core.events import EventFactory, Phase
+from simian_army.core.events import EventFactory, Phase, Run
 from simian_army.core.marks import ANNOTATION, LABEL
 from simian_army.core.targets import HALT
 from simian_army.engine import revert
@@ -22,7 +23,7 @@ from simian_army.features.gameday.build import known_names
 from simian_army.features.gameday.leader import DayOptions
 from simian_army.features.gameday.start import lead_day
 from simian_army.ledger.ledger import SqlLedger
-from tests.console.faults import INJECTED, TWO_AT_ONCE, WEB, cordon, record
+from tests.console.faults import INJECTED, REVERTED, TWO_AT_ONCE, WEB, cordon, record
 from tests.console.visitor import Visitor, visiting
 from tests.stories.large_fleet import FAILING, HEALTHY, open_large_fleet
 from tests.stories.shop import CORDON_NODES, OPT_IN, Shop, events, meanwhile, monkey, run_monkey, running_agent
@@ -46,6 +47,23 @@ def test_without_an_agent_it_is_not_running(visitor: Visitor) -> None:
     page = visitor.get()
     assert f"No agent. {CALM}" in page.text
     assert list(page.buttons) == ["Stop everything"]
+
+
+def test_ended_run_shows_the_time_of_its_result(shop: Shop, visitor: Visitor) -> None:
+    with shop.app() as app:
+        shop.clock.off = -timedelta(minutes=10)
+        record(app, WEB, INJECTED, REVERTED)
+        (intent,) = app.context.ledger.query(phase=Phase.INTENDED)
+        started = f"{intent.at:%H:%M:%S}"
+        assert re.search(rf"started (\w+ )?{started}", visitor.get().text)
+
+        shop.clock.off = timedelta(0)
+        run = Run(intent.run, intent.entry, intent.at, "")
+        judged = app.context.event_factory.create(Phase.JUDGED, run, WEB, outcome="clean")
+        app.context.ledger.append(judged)
+    page = visitor.get().text
+    assert f"{judged.at:%H:%M:%S}" in page.partition("Recently ended")[2]
+    assert started not in page
 
 
 @pytest.mark.slow
