@@ -41,6 +41,7 @@ from simian_army.report.model import (
     worst,
 )
 from simian_army.report.remedies import causes_in, is_follow_up
+from simian_army.results.authors import name_approver
 from simian_army.results.denials import denials, findings_text, gaps_text, not_eligible, refusals
 from simian_army.results.explanation import Advice
 from simian_army.results.faults import fault_result
@@ -145,7 +146,7 @@ def read_section(view: RunView, measured: Sequence[AuditEvent] = ()) -> Section:
         label=shown.label,
         explanation=shown.explanation,
         stage=view.stage,
-        approved_by=tuple(view.approved_by),
+        approved_by=tuple(name_approver(approver, view.events) for approver in view.approved_by),
         halted_by=view.halted_by,
         analysed_by=tuple(view.analysed_by),
         closed_by=tuple(view.closed_by),

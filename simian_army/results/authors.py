@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.payloads.fleet import HaltData
-from simian_army.core.remote_user import unknown_user
+from simian_army.core.remote_user import UNKNOWN_USER, unknown_user
 
 
 def author_of(event: AuditEvent) -> str:
@@ -18,3 +20,14 @@ def author_of(event: AuditEvent) -> str:
     if event.phase is Phase.RESUMED:
         return ""
     return data.author if data.source == "file" else unknown_user(data.author)
+
+
+def name_approver(approver: str, events: Iterable[AuditEvent]) -> str:
+    """Return the name to show for an approver of the run with these events.
+
+    An operator's approval is an APPROVED event. Any other is an annotation, for which earlier releases stored the
+    bare field manager.
+    """
+    is_operator = any(event.phase is Phase.APPROVED for event in events)
+    is_labelled = approver.startswith(UNKNOWN_USER)
+    return approver if is_operator or is_labelled else unknown_user(approver)

@@ -266,6 +266,22 @@ def test_findings_come_first_and_info_last(ledger: SqlLedger, form: Format) -> N
         assert "no-limits" not in re.sub(r"<details.*?</details>", "", text, flags=re.DOTALL)
 
 
+@pytest.mark.parametrize(
+    ("stored", "shown"),
+    [
+        ("bob", "an unknown user (field manager bob)"),  # as earlier releases stored it
+        ("an unknown user at 12:00", "an unknown user at 12:00"),
+        ("an unknown user (field manager bob) at 12:00", "an unknown user (field manager bob) at 12:00"),
+    ],
+)
+def test_field_manager_is_not_shown_as_the_approver(ledger: SqlLedger, stored: str, shown: str) -> None:
+    recorder = Recorder(ledger)
+    recorder.about = {**recorder.about, "approved": stored}
+    recorder.fault("run", outcome="clean")
+    (run,) = recorder.report("run").runs
+    assert run.approved_by == (shown,)
+
+
 def test_period_counts_workloads_and_weekly_results(ledger: SqlLedger) -> None:
     recorder = Recorder(ledger)
     record_weeks(recorder)
