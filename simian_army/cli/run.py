@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TextIO, cast
 from urllib.parse import urlsplit
 
 from msgspec import Struct, field
@@ -33,7 +33,7 @@ from simian_army.core.text import span
 from simian_army.core.threads import PeriodicTask, on_stop_signals
 from simian_army.core.times import zone_name
 from simian_army.monitoring import log
-from simian_army.terminal.agent_log import AgentLog
+from simian_army.terminal.agent_log import AgentLog, WrappedStderr
 from simian_army.terminal.options import DEFAULT_CONFIG, ConfigFile, DryRun
 from simian_army.terminal.output import count, note
 
@@ -53,7 +53,10 @@ def run(*, config: ConfigFile = DEFAULT_CONFIG, dry_run: DryRun = False) -> int:
     """
     tune_malloc()
     log.configure()
-    agent = AgentProcess(read_config(config), dry_run, is_in_terminal=not JSON_LINES.is_set())
+    is_in_terminal = not JSON_LINES.is_set()
+    if is_in_terminal:
+        log.configure(cast("TextIO", WrappedStderr()), as_json=False)
+    agent = AgentProcess(read_config(config), dry_run, is_in_terminal=is_in_terminal)
     agent.work()
     if agent.left:
         faults = count(agent.left, "fault")

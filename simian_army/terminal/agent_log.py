@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import io
+import sys
 import threading
 
 from msgspec import Struct, field
 
 from simian_army.core.events import AuditEvent, Phase, target_name
+from simian_army.core.log_lines import without_commands
 from simian_army.core.payloads.base import AnyData
 from simian_army.core.payloads.faults import CheckedData, PendingData
 from simian_army.core.payloads.findings import FindingData
@@ -22,9 +25,23 @@ from simian_army.results.outcome_explanations import explain_outcome
 from simian_army.results.phrases import monkey_text, name_list, short_names
 from simian_army.results.record import RunRecord, describe_author, detail_of
 from simian_army.results.view import RunView, label_of_outcome, view_run
+from simian_army.terminal.output import width_of_stderr, wrap_text
 
 _CHANGES = (Phase.INJECTED, Phase.REVERTED, Phase.ADOPTED)
 _BY_PERSON = (Phase.APPROVED, Phase.HALTED, Phase.RESUMED)
+
+_INDENT = " " * len("10:00:00  ")
+"""Precedes the rest of a wrapped line, so that only a new entry starts in the column of times."""
+
+
+class WrappedStderr(io.TextIOBase):
+    """A stream for the log that wraps each line between words. A terminal would wrap it in the middle of a word."""
+
+    def write(self, text: str) -> int:
+        """Write one entry to stderr, and end its line. The line break that the logger writes next is dropped."""
+        lines = wrap_text(text, width_of_stderr(), _INDENT)
+        sys.stderr.write("".join(f"{without_commands(line)}\n" for line in lines))
+        return len(text)
 
 
 class _OpenRun(Struct):
@@ -123,7 +140,7 @@ def _describe(event: AuditEvent, record: RunRecord | None) -> str:
     if event.phase is Phase.PENDING:
         pending = PendingData.of(event)
         until = format_time(pending.until, TimeForm.SECOND)
-        return f"{data.fault} on {name}. Approve it before {until}: {pending.approve}"
+        return f"{data.fault} on {name}. Approve it before {until}: `{pending.approve}`"
     if not _is_problem(event, record):
         return ""
     subject = name or (event.entry and monkey_text(event.entry))

@@ -102,7 +102,7 @@ def show(*texts: str) -> None:
     """
     if not can_show():
         return
-    room = _width_of_stderr() - 1
+    room = width_of_stderr() - 1
     text = safe_line(next((text for text in texts if len(text) <= room), texts[-1][:room]))
     with _screen:
         if _shown != [text]:
@@ -230,8 +230,8 @@ def width() -> int:
     return shutil.get_terminal_size((80, 24)).columns
 
 
-def _width_of_stderr() -> int:
-    """Return the width available for the status line. This is measured on stderr, since stdout may be redirected."""
+def width_of_stderr() -> int:
+    """Return the width of the status line and the log. This is measured on stderr, since stdout may be redirected."""
     try:
         return os.get_terminal_size(sys.stderr.fileno()).columns or width()
     except (OSError, ValueError):

@@ -1,6 +1,7 @@
 """In a terminal, the agent prints one line for each run's result, and for each change that a person may see."""
 
 import re
+import sys
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from io import StringIO
@@ -9,6 +10,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from simian_army.app.agent import build_agent
+from simian_army.cli import run
 from simian_army.cli.common.feature_tasks import feature_tasks
 from simian_army.core.causes import CauseCode, FailureCause
 from simian_army.core.events import EventFactory, Phase, Run
@@ -145,6 +147,23 @@ def test_lines_show_the_time_in_the_fleets_zone(screen, monkeypatch):
         warn("no metrics", why="the port\nis in use")
     (line,) = screen.getvalue().splitlines()
     assert line.startswith("04:03:30")
+
+
+def test_long_line_is_wrapped_between_words(shop, screen, monkeypatch):
+    text = "shop/webhook-dispatcher did not recover within 5 min of losing a pod. See `simian report r1`."
+    monkeypatch.setenv("COLUMNS", "60")
+    monkeypatch.setattr(screen, "isatty", lambda: True)
+    monkeypatch.setattr(sys, "stderr", screen)
+    monkeypatch.setattr(run, "tune_malloc", lambda: None)
+    monkeypatch.setattr(run.AgentProcess, "work", lambda _: log.log_line("error", "r1", "FAILED", text))
+
+    run.run(config=shop.configure())
+
+    first, *rest = screen.getvalue().splitlines()
+    assert max(map(len, (first, *rest))) <= 60
+    assert all(line.startswith(" ") for line in rest)
+    assert screen.getvalue().split()[3:] == text.split()
+    assert "`simian report r1`" in rest[-1]
 
 
 def test_denial_by_a_pause_points_to_status(tmp_path, screen):

@@ -97,7 +97,7 @@ def test_wait_for_another_burst_shows_what_is_left_of_the_time_limit():
 
 def test_narrow_terminal_still_shows_the_wait(monkeypatch, capsys):
     monkeypatch.setattr(output, "can_show", lambda: True)
-    monkeypatch.setattr(output, "_width_of_stderr", lambda: 80)
+    monkeypatch.setattr(output, "width_of_stderr", lambda: 80)
     ProgressLine().update(WAITING, "")
     shown = capsys.readouterr().err
     output.clear()
