@@ -76,7 +76,8 @@ def once(
     otherwise only ends this command; `simian revert` reverts the faults. A dry run changes nothing, and always uses the
     local configuration file, even if an agent is running.
 
-    A resilience monkey runs tests instead, and the command prints their results as `simian test` does.
+    A resilience monkey runs tests instead. The command prints one workload's results as `simian test` does, and
+    summarises those of several.
     """
     only = _value("--target", target)
     if namespace and not only:

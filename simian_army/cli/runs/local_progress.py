@@ -103,7 +103,7 @@ def _wait_for_end(app: App, run_id: str, options: RunOptions, stop: threading.Ev
     def show() -> None:
         view = view_run(list(context.ledger.query(run=run_id)), context.clock.now(), is_led=True)
         if not options.as_json:
-            activities.show(view.record)
+            activities.show(view.record, verbose=options.verbose)
         countdown.show_run(view, REVERT_HINT, "reverted")
 
     wait_until_settled(app, run_id, stop, show)

@@ -154,7 +154,7 @@ class RequestedRun(Struct):
             self._print_deferred()
             print_summary(SummaryData.of(event), event.run, verbose=self.options.verbose)
         elif is_routine_test_event(event, self.record):
-            self.activities.show(self.record)
+            self.activities.show(self.record, verbose=self.options.verbose)
         elif event.phase is Phase.FIRED:
             output.say(f"run {event.run} of {event.entry}, in the agent", "bold")
         elif not self._is_printed_later(event):
@@ -230,7 +230,7 @@ def _print_result(
         if steady_state or not summary:  # released versions print the steady state as a separate document
             output.dump({"run": record.run, **steady_state, **ending})
     elif record.test_reports:
-        print_test_results(record, context.clock.now().date())
+        print_test_results(view, context.clock.now().date(), verbose=options.verbose)
         print_test_result(shown)
     else:
         if options.verbose:

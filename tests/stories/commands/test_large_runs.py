@@ -5,8 +5,10 @@ from collections.abc import Iterator
 import pytest
 
 from simian_army.core.events import Phase
+from simian_army.embedded.kube.request import Request
 from simian_army.terminal.runs import print_run
 from tests.stories.large_fleet import RULES, LargeFleet, open_large_fleet
+from tests.stories.resilience_results import DROPS, DROPS_REQUESTS, replace_measurement
 from tests.stories.shop import agent_if, events, meanwhile, monkey, revert_all, run_monkey, running_agent
 from tools.cluster.waiting import BUSY, until
 
@@ -24,6 +26,22 @@ def configure(fleet, fault, *, slots=100, limit="5m", **settings):
     budget = f"cooldown: 2h, max_percent: 50, concurrent: {slots}, per_hour: 1000, per_day: 1000"
     safety = f"min_age: 0s\nrecovery_limit: {limit}"
     fleet.shop.configure(monkey("pods", fault, **settings), RULES, safety=safety, budget=budget)
+
+
+def configure_tests(fleet, names):
+    """Give every workload a Service, and opt it in to resilience tests."""
+    opt_in = b'{"metadata": {"labels": {"simian-army/resilience": "enabled"}}}'
+    server = fleet.shop.server
+    for deployment in server.objects("Deployment"):
+        metadata = {key: deployment["metadata"][key] for key in ("namespace", "name")}
+        path = "/apis/apps/v1/namespaces/{namespace}/deployments/{name}".format(**metadata)
+        server.answer(Request("PATCH", path, opt_in, {"content-type": "application/merge-patch+json"}))
+        spec = {"selector": {"app": metadata["name"]}, "ports": [{"port": 80}]}
+        server.apply({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec})
+    assert server.settle(60)
+    tests = monkey("tests", "", use="resilience", select=f"{{names: {names}}}")
+    tests = tests.replace("{fault: }", "{only: [shutdown]}")
+    fleet.shop.configure(tests, safety="min_age: 0s", more="resilience: {concurrent: 100}")
 
 
 def screen_of(fleet, *words, has_agent=False):
@@ -102,3 +120,20 @@ def test_first_fault_says_once_that_it_was_not_measured(fleet, has_agent):
     assert screen.lower().count("not measured") == 1
     assert "Deployment/" not in screen
     assert len(screen.splitlines()) <= 5
+
+
+@both_ways
+@pytest.mark.parametrize(("names", "expected"), [("[service-2]", "WORKLOAD"), ("[service-*]", f"20 with {DROPS}")])
+def test_resilience_tests_of_many_workloads_fit(fleet, monkeypatch, has_agent, names, expected):
+    configure_tests(fleet, names)
+    replace_measurement(monkeypatch, lambda _progress: DROPS_REQUESTS)
+    screen = screen_of(fleet, "once", "tests", has_agent=has_agent)
+    assert_fits(screen)
+    assert expected in screen
+    assert "patch deployment" in screen_of(fleet, "report", screen.split()[1])
+
+
+def test_planned_resilience_tests_are_counted_and_verbose_lists_them(fleet):
+    configure_tests(fleet, "[service-*]")
+    assert_fits(screen_of(fleet, "once", "tests", "--dry-run"))
+    assert screen_of(fleet, "once", "tests", "--dry-run", "--verbose").count("Would test") > 10
