@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import heapq
 import json
 import re
 from collections import Counter
@@ -20,6 +21,7 @@ from simian_army.app.context import open_context, read_config_for_reading
 from simian_army.cli.audit_copy import copy
 from simian_army.cli.audit_target import TargetHistory, find_history
 from simian_army.cli.common.completion import monkey_names
+from simian_army.core.analyses import is_analysis
 from simian_army.core.errors import UsageError
 from simian_army.core.events import BY_INJECT, AuditEvent, Phase
 from simian_army.core.older_names import EVENTS
@@ -178,13 +180,13 @@ def print_events(
         start = moment_of(since, context.clock) if since else None
         name = target and in_namespace(target, namespace)
         history = find_history(context.ledger, name, filters["run"], start) if name else None
-        find = partial(_find_events, context.ledger, filters, start, history, namespace, as_json=as_json)
+        find = partial(_find_events, context.ledger, start, history, namespace, as_json=as_json)
         if as_json:
-            for event in find() if last is None else _oldest_first(find(newest_first=True), last):
+            for event in find(filters) if last is None else _oldest_first(find(filters, newest_first=True), last):
                 output.dump(_event_json(event, history))
             return
         hidden = Counter[tuple[str, Phase]]()
-        newest = find(newest_first=True)
+        newest = _find_for_table(partial(find, newest_first=True), filters)
         is_complete = filters["phase"] or not output.is_terminal()
         events = _oldest_first(newest if is_complete else _without_routine(newest, hidden), last or SHOWN + 1)
         events = _with_starters(context.ledger, events, context.clock.now())
@@ -249,12 +251,27 @@ def _routine_noun(event: AuditEvent) -> str:
     return "response" if is_response else ""
 
 
+def _find_for_table(
+    find: Callable[[dict[str, str]], Iterator[AuditEvent]], filters: dict[str, str]
+) -> Iterator[AuditEvent]:
+    """Yield the matching events, newest first. Every analysis counts as ANALYSED, although some are stored as FOUND."""
+    phase = filters["phase"]
+    events = find(filters)
+    if phase == Phase.ANALYSED:
+        findings = find({**filters, "phase": Phase.FOUND})
+        events = heapq.merge(events, findings, key=lambda event: event.seq, reverse=True)
+    for event in events:
+        shown = replace(event, phase=Phase.ANALYSED) if is_analysis(event) else event
+        if phase in ("", shown.phase):
+            yield shown
+
+
 def _find_events(
     ledger: SqlLedger,
-    filters: dict[str, str],
     since: datetime | None,
     history: TargetHistory | None,
     namespace: str | None,
+    filters: dict[str, str],
     *,
     as_json: bool,
     newest_first: bool = False,

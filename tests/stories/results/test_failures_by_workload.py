@@ -96,6 +96,18 @@ def test_only_the_last_analysis_covers_the_run(shop: Shop, run: str) -> None:
         assert AnalysisData.of(events(app, Phase.ANALYSED)[0]).owners == ("bob",)
 
 
+def test_audit_lists_every_workloads_analysis_as_analysed(shop: Shop, run: str) -> None:
+    simian(shop, "analyse", run, "--target", "shop/one", "--cause", "quota")
+    simian(shop, "analyse", run, "--target", "shop/two", "--cause", "no room")
+
+    for options in ((), ("--run", run)):
+        _heading, first, last = simian(shop, "audit", "--phase", "analysed", *options).stdout.splitlines()
+        assert re.search("analysed .* shop/one.*quota", first)
+        assert re.search("analysed .* shop/two.*no room", last)
+    assert "quota" not in simian(shop, "audit", "--phase", "found").stdout
+    assert "quota" in simian(shop, "audit", "--phase", "found", "--json").stdout
+
+
 def test_analysis_without_a_target_covers_and_names_all(shop: Shop, run: str) -> None:
     analysed = simian(shop, "analyse", run, "--cause", "no room")
 
