@@ -233,12 +233,17 @@ class MetadataLists(Value):
             found = [*self.named(names), *(meta for metas in lists for meta in metas)]
         return {meta.uid: meta for meta in found if meta.uid in wanted}
 
-    def listed(self, kind: Kind, scope: str) -> list[Meta]:
-        """Return the metadata of all objects of a kind in a namespace, or in all namespaces if ``scope`` is empty."""
+    def listed(self, kind: Kind, scope: str, *, logged: type[PlatformError] = PlatformError) -> list[Meta]:
+        """Return the metadata of all objects of a kind in a namespace, or in all namespaces if ``scope`` is empty.
+
+        ``logged`` is the type of error that gets a warning.
+        """
         try:
             entries = self.lists.all(Call("list", kind, scope, partial=True))
             reason = ""
         except PlatformError as error:
+            if not isinstance(error, logged):
+                return []
             entries = []
             reason = str(error)
         self.lists.warnings.note((kind, scope), reason, resource=kind.plural, name=scope or "all")

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec import Struct, field
 
-from simian_army.core.errors import PlatformError
+from simian_army.core.errors import Forbidden, PlatformError
 from simian_army.core.kubernetes.do_not_disrupt import DO_NOT_DISRUPT, SAFE_TO_EVICT
 from simian_army.core.model import NOTHING, Json, Level, Target
 from simian_army.core.targets import WORKLOADS, ObjectReference, annotation_key
@@ -82,8 +82,11 @@ class Owners(Struct):
             missing = {(scope, ref.uid): ref for scope, ref in above if ref}
 
     def all_namespaces(self) -> frozenset[str]:
-        """Return the names of all namespaces, and cache their labels. The result is empty if they cannot be listed."""
-        metas = self.bulk.listed(NAMESPACE, "")
+        """Return the names of all namespaces, and cache their labels. The result is empty if they cannot be listed.
+
+        Only a missing permission is logged. The caller's next request reports any other failure that lasts.
+        """
+        metas = self.bulk.listed(NAMESPACE, "", logged=Forbidden)
         self._namespaces |= {meta.name: meta.labels or {} for meta in metas}
         return frozenset(meta.name for meta in metas)
 
@@ -132,10 +135,10 @@ class Owners(Struct):
     def _learn_namespaces(self, names: set[str]) -> None:
         missing = names - self._namespaces.keys()
         if len(missing) > FEW and self.wide:
-            self.all_namespaces()
+            metas = self.bulk.listed(NAMESPACE, "")
         else:
-            named = self.bulk.named([(NAMESPACE, "", name) for name in missing])
-            self._namespaces |= {meta.name: meta.labels or {} for meta in named}
+            metas = self.bulk.named([(NAMESPACE, "", name) for name in missing])
+        self._namespaces |= {meta.name: meta.labels or {} for meta in metas}
         for name in missing:
             self._namespaces.setdefault(name, None)
 

@@ -8,6 +8,7 @@ import socket
 from contextlib import ExitStack
 
 import pytest
+from structlog.testing import capture_logs
 
 from simian_army.actions.inject import preview_fault
 from simian_army.actions.runs.client import sending
@@ -93,6 +94,20 @@ def test_pod_is_deleted_and_its_workload_and_caller_are_measured(shop, serve, ag
     assert [event.entry for event in recorded(shop, Phase.JUDGED)] == [BY_INJECT]
     assert "pod-delete" in (shop.folder / "run.md").read_text()
     assert "ticket 7" in run_simian("audit", cwd=shop.folder, COLUMNS="500").stdout
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("words", ["inject pod-delete shop/web", "inject pod-delete shop/web --dry-run"])
+def test_unreachable_cluster_is_reported_once(shop, words):
+    kubeconfig = shop.folder / "kubeconfig"
+    with socket.socket() as closed, capture_logs() as logs:
+        closed.bind(("127.0.0.1", 0))  # reserves the port, without listening
+        url = f"http://127.0.0.1:{closed.getsockname()[1]}"
+        kubeconfig.write_text(kubeconfig.read_text().replace(shop.server.url, url))
+        done = run_simian(*words.split(), cwd=shop.folder)
+    assert done.returncode == 1
+    assert url in done.stdout + done.stderr
+    assert logs == []
 
 
 @pytest.mark.slow
