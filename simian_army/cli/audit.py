@@ -332,7 +332,10 @@ def _print_table(events: Sequence[AuditEvent], hidden: Mapping[tuple[str, Phase]
     narrow_rows = []
     for event in events:
         is_first = event.entry and event.entry != BY_INJECT and event.run not in named
-        narrow_rows.append((*_columns(event), f"{event.entry}: {_what(event)}" if is_first else _what(event)))
+        what = _what(event)
+        if is_first and not _mentions(what, f"monkey {event.entry}"):
+            what = f"{event.entry}: {what}"
+        narrow_rows.append((*_columns(event), what))
         if event.run:
             named.add(event.run)
     if events:
@@ -347,11 +350,24 @@ def _columns(event: AuditEvent) -> tuple[str, str, str]:
 
 
 def _what(event: AuditEvent) -> str:
-    target = _target_name(event)
     text = short_names(_text(event)).replace(event.actor, audit_name(event.actor))
     would_be_injected = event.phase is Phase.SKIPPED and event.target  # its text already mentions the dry run
     dry_run = " (dry run)" if event.dry_run and event.run and not would_be_injected else ""
-    return f"{target}{': ' if target and text else ''}{text}{dry_run}"
+    subject = "" if _names_target(event, text) else _target_name(event)
+    return ": ".join(filter(None, (subject, text))) + dry_run
+
+
+def _names_target(event: AuditEvent, text: str) -> bool:
+    """Return True if an event's text names its target, so that its row need not start with that name."""
+    target = _target_name(event)
+    _kind, _, name = target.partition(" ")
+    # In other events, such as findings, a name without its kind may be that of another object.
+    may_omit_kind = "/" in name and event.phase in (Phase.OBSERVED, Phase.CLOSED, Phase.JUDGED)
+    return _mentions(text, name if may_omit_kind else target)
+
+
+def _mentions(text: str, name: str) -> bool:
+    return bool(re.search(rf"(?<![\w/-]){re.escape(name)}(?!\.?[\w/-])", text, re.IGNORECASE))
 
 
 def _target_name(event: AuditEvent) -> str:

@@ -115,7 +115,7 @@ class DryRunCheck(Value):
             change = f"set `dry_run: false` on {subject} so that it injects real faults"
         if self.also:
             change = f"{self.also}; then {change}"
-        reason = f"dry run: {subject} selects targets, checks every guard and logs the result, but injects nothing"
+        reason = f"{subject} selects targets, checks every guard and logs the result, but a dry run injects nothing"
         return Decision(self.name, allowed=False, reason=reason, fix=Fix("setting", change, "dry_run"))
 
 

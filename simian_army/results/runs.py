@@ -239,7 +239,7 @@ def _users(run: RunRecord, found: Result, outcomes: Sequence[OutcomeData]) -> st
 
     reasons = _why_unmeasured([run])
     if not measured:
-        return f"Not measured: {reasons}." if reasons else NOT_MEASURED
+        return f"Not measured. {sentence(reasons)}" if reasons else NOT_MEASURED
     if not reasons or all(map(_is_covered_by_counters, outcomes)):
         return measured
     names_unmeasured_callers = any(outcome.unmeasured_callers for outcome in outcomes)

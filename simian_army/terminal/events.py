@@ -93,7 +93,7 @@ def print_warnings(target: str, warnings: Iterable[str]) -> None:
 
 def print_measuring_gap(reason: str, *, has_counters: bool, as_json: bool) -> None:
     """Warn that a workload gets no test requests. With ``as_json``, the warning goes to stderr."""
-    warning = describe_measuring_gap(reason, has_counters=has_counters)
+    warning = describe_measuring_gap(short_names(reason), has_counters=has_counters)
     if as_json:
         note(f"warning: {warning}")
     else:

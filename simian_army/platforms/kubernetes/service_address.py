@@ -109,7 +109,7 @@ def address_of(workload: Json, services: Collection[Json], pod: Target | None = 
     if manual := next((service for service in services if not at(service, "spec.selector")), None):
         text = f"the Service {_name(manual)} has no selector, so only its callers can be measured (`callers: true`)"
         return Reason(Code.NO_SERVICE, text)
-    return Reason(Code.NO_SERVICE, "the workload has no Service with both a cluster IP and a TCP port")
+    return Reason(Code.NO_SERVICE, "no Service with a cluster IP and a TCP port selects its pods")
 
 
 def ranked_services(services: Iterable[Json], labels: Mapping[str, str], workload: Json) -> list[Json]:

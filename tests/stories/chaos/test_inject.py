@@ -318,3 +318,12 @@ def test_agent_on_another_machine_watches_the_lock_in_postgresql(shop, postgres)
         ann.process.kill()
 
         until("the revert", lambda: not shop.cordoned())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("options", [(), ("--dry-run",)])
+def test_measuring_gap_names_its_workload_once(shop, options):
+    done = run_simian("inject", "pod-delete", "shop/web", *options, cwd=shop.folder, COLUMNS="500")
+    (line,) = (line for line in done.stdout.splitlines() if "not measured" in line.lower())
+    assert line.count("shop/web") == 1
+    assert "the workload" not in line

@@ -32,6 +32,7 @@ from tests.stories.shop import (
     denials,
     events,
     monkey,
+    result,
     revert_all,
     run_monkey,
     running_agent,
@@ -156,6 +157,30 @@ def test_audit_in_a_terminal_only_counts_findings_and_bookkeeping(shop: Shop) ->
     assert "rules: run started" in audit("--last", "2")
     assert "problem:" in audit("--phase", "found")
     assert "acknowledged" in audit("--phase", "requested")
+
+
+@pytest.mark.slow
+def test_audit_row_does_not_repeat_its_target_or_monkey(shop: Shop) -> None:
+    with shop.app() as app:
+        run = run_monkey(app, "nodes")
+        revert_all(app, "monkey nodes is no longer in the configuration")
+        result(app, run.run.id)
+
+    def row(phase: Phase) -> str:
+        return run_in_terminal("audit", "--phase", phase, cwd=shop.folder, columns=500).stdout.lower()
+
+    node = str(run.taken[0].fault.target)
+    assert row(Phase.INJECTED).count(node) == 1
+    assert row(Phase.INJECTED).count("nodes") == 1
+    assert row(Phase.JUDGED).count(node) == 1
+    assert row(Phase.JUDGED).count("nodes") == 1
+
+
+def test_dry_run_denial_does_not_start_with_its_guards_name(shop: Shop) -> None:
+    shop.configure(EVICT_PODS, dry_run=True)
+    lines = run_simian("why", "shop/web", "--verbose", cwd=shop.folder, COLUMNS="500").stdout.splitlines()
+    line = next(line for line in lines if "injects nothing" in line)
+    assert "dry-run: dry" not in line
 
 
 @pytest.mark.slow

@@ -16,6 +16,7 @@ from simian_army.core.reasons import Code
 from simian_army.engine.conformity.history import read_faults
 from simian_army.features.gameday.cli.gameday import gameday
 from simian_army.measuring import baseline, sampling
+from simian_army.results.model import sentence
 from simian_army.results.phrases import short_names
 from simian_army.results.record import read_record
 from simian_army.results.runs import run_result
@@ -218,7 +219,7 @@ def test_the_fault_goes_ahead_if_clients_cannot_be_measured(shop, serve, server,
     run = last_run(shop)
     (why,) = run.unmeasured
     assert (why.code, run.steady_state, shop.evictions()) == (code, None, 1)
-    assert run_result(run).explanation.users == f"Not measured: {short_names(why.text)}."
+    assert run_result(run).explanation.users == f"Not measured. {sentence(short_names(why.text))}"
 
 
 @pytest.mark.slow
