@@ -15,7 +15,7 @@ from msgspec import Struct, field
 from simian_army.agent.announcements import AnnouncementGuard, Audience, NullAudience, announced_for
 from simian_army.agent.approvals import POLL_INTERVAL as APPROVALS_INTERVAL
 from simian_army.agent.approvals import ApprovalWatcher
-from simian_army.agent.attended_runs import AttendedRuns
+from simian_army.agent.attended_runs import AttendedRuns, end_abandoned_steps
 from simian_army.agent.awaited_runs import BEGUN
 from simian_army.agent.client import INJECT, ONCE_WITH_HOLD, ONCE_WITH_WAIVER, TEST
 from simian_army.agent.compared_settings import ComparedSettings
@@ -232,6 +232,7 @@ class Agent(Struct):
         while True:
             try:
                 self.recovery.recover()
+                end_abandoned_steps(self.engine)
                 requests.answer_earlier(leader_since)
             except LedgerError as error:
                 if not logged:

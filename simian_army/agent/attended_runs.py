@@ -15,6 +15,7 @@ from simian_army.core.errors import LedgerError
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.fault_options import LONGEST_HOLD
 from simian_army.core.payloads.fleet import RequestData
+from simian_army.core.payloads.game_days import StepStartData
 from simian_army.core.reasons import Code, Reason
 from simian_army.engine.engine import Engine
 from simian_army.engine.select import run_id
@@ -49,3 +50,17 @@ class AttendedRuns(Struct):
             if RequestData.of(request).lock and request.seq <= last_seq:  # the next call reads any later one
                 self._requests.append(request)
         self._last_seq = last_seq
+
+
+def end_abandoned_steps(engine: Engine) -> None:
+    """Revert the steps that an earlier leader ran for its own game day. They have no request, and so no lock to watch.
+
+    Raises:
+        LedgerError: the ledger cannot be read.
+    """
+    adopted = {held.run.id for held in engine.fault_holder.active.open()}
+    since = engine.context.clock.now() - LONGEST_HOLD
+    for event in engine.context.ledger.query(phase=Phase.GAMEDAY, since=since):
+        run = StepStartData.of(event).run
+        if run in adopted:
+            engine.fault_holder.end(run, ABANDONED)

@@ -48,6 +48,7 @@ from tests.stories.shop import (
     running_agent,
     when_cordoned,
 )
+from tools.cluster.waiting import until
 from tools.command import run_simian
 
 
@@ -285,6 +286,15 @@ def test_the_same_command_goes_on_where_a_crash_ended_the_day(shop: Shop, game_d
     assert states(report) == ["done"] * 3
     assert len(report["steps"][1]["runs"]) == 1, "its fault was held to its end"
     assert shop.evictions() == 1, "the first step was done"
+
+
+def test_new_agent_reverts_the_step_of_a_killed_game_day(shop: Shop, game_days: GameDays) -> None:
+    kill_in_step_two(shop, REFUSED, CORDON_FOR_LONG)
+
+    with shop.app() as app, running_agent(app):
+        until("the revert", lambda: events(app, Phase.REVERTED))
+
+        assert shop.cordoned() == []
 
 
 @pytest.mark.slow
