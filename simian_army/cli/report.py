@@ -13,6 +13,7 @@ from simian_army.actions.report import events_of
 from simian_army.app.context import Context, open_context, read_config_for_reading
 from simian_army.app.coverage import read_coverage
 from simian_army.app.fleet import build_fleet
+from simian_army.app.limits import read_pauses
 from simian_army.core.errors import SimianError, UsageError
 from simian_army.core.events import Phase
 from simian_army.core.printed_commands import as_called, simian
@@ -20,7 +21,7 @@ from simian_army.features.gameday.report import read_report
 from simian_army.features.resilience.report.formats import write
 from simian_army.report.formats import Format, format_of
 from simian_army.report.model import PeriodReport, Report
-from simian_army.report.periods import read_period, without_coverage
+from simian_army.report.periods import read_period, with_pauses, without_coverage
 from simian_army.results.failures import failures_in, read_analyses
 from simian_army.terminal import output
 from simian_army.terminal.options import DEFAULT_CONFIG, ConfigFile, moment_of
@@ -64,7 +65,7 @@ def report(
         output.note(f"For the tests that you ran there with other credentials, use -c {other} instead of --context.")
     with open_context(read_config_for_reading(config)) as opened, output.working("reading the ledger ..."):
         context = with_health_check(opened)
-        found = _read_period(context, since) if since else _read_run(context, run)
+        found = with_pauses(_read_period(context, since), read_pauses(context)) if since else _read_run(context, run)
         outcomes = context.ledger.read_runs([run], Phase.JUDGED) if run else ()
         failures = list(failures_in(outcomes, read_analyses(context.ledger)).values())
     if file:

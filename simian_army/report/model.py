@@ -457,8 +457,8 @@ class PeriodReport(Value):
 
     ``coverage`` is the test coverage at the end of the period, or None if the workloads could not be listed.
     ``failing`` names the workloads that are failing today, and ``fixed`` those that failed in the period and have
-    passed a retest of each failure. ``gaps`` are the sentences of the ``summary`` that say what the report lacks.
-    ``conformity`` is None if no conformity monkey ran in the period.
+    passed a retest of each failure. ``gaps`` are the sentences of the ``summary`` that say what the report lacks,
+    or that the fleet is paused. ``conformity`` is None if no conformity monkey ran in the period.
     """
 
     title: str

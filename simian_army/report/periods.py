@@ -15,6 +15,7 @@ from operator import attrgetter
 
 from msgspec import Struct, field
 
+from simian_army.core.attempts import Pause
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.grouping import group_by
 from simian_army.core.payloads.findings import WriteOffData
@@ -225,6 +226,15 @@ def without_coverage(report: PeriodReport, error: str) -> PeriodReport:
     gap = sentence(f"coverage is unknown: {error}")
     status = _status(report, is_complete=False)
     return replace(report, status=status, summary=f"{report.summary} {gap}", gaps=(*report.gaps, gap))
+
+
+def with_pauses(report: PeriodReport, pauses: Sequence[Pause]) -> PeriodReport:
+    """Return the report with a sentence about each current pause. Use this only for a period that ends now."""
+    sentences = []
+    for pause in pauses:
+        subject = f"Monkey {pause.monkey}" if pause.monkey else "The fleet"
+        sentences.append(f"{subject} is paused: {pause}.")
+    return replace(report, summary=" ".join((report.summary, *sentences)), gaps=(*sentences, *report.gaps))
 
 
 def _with_coverage(report: PeriodReport, coverage: Coverage) -> PeriodReport:
