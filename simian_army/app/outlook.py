@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
-from itertools import islice, takewhile
+from itertools import groupby, takewhile
 
 from simian_army.app.blackouts import blackout_guard
 from simian_army.app.coverage import cluster_uid
@@ -20,11 +20,8 @@ from simian_army.forecast.simulation import Simulation
 from simian_army.forecast.turns import Allowance, Demand, Turn, estimate_turns
 from simian_army.results.coverage import MAX_AGE
 from simian_army.results.latest_results import read_denials
-from simian_army.safety.budget import HOUR, Limits
+from simian_army.safety.budget import Limits
 from simian_army.scheduler.calendars.blackout_windows import BlackoutWindow, any_covers
-
-MOST_PER_HOUR = 60
-"""How many of a monkey's runs in one hour are considered. A faster schedule is limited by the budget anyway."""
 
 LONGEST_PERIOD = 5 * WEEK
 """How far ahead the estimate looks at most. Even a monthly schedule has a run by then."""
@@ -81,11 +78,12 @@ def read_outlooks(fleet: Fleet, simulation: Simulation, start: datetime, length:
 def _runs(
     fleet: Fleet, name: str, blackouts: Sequence[BlackoutWindow], start: datetime, until: datetime
 ) -> Iterator[datetime]:
-    while (first := next(fleet.monkeys.upcoming(name, start), until)) < until:
-        end = min(first + HOUR, until)
-        in_hour = takewhile(end.__gt__, fleet.monkeys.upcoming(name, start))
-        yield from (at for at in islice(in_hour, MOST_PER_HOUR) if not any_covers(blackouts, at, fleet.monkeys.zone))
-        start = end - timedelta.resolution
+    """Yield a monkey's runs outside the blackouts, but only one a minute. The budget usually allows no more."""
+    runs = takewhile(until.__gt__, fleet.monkeys.upcoming(name, start))
+    for _, in_minute in groupby(runs, lambda at: at.timestamp() // 60):
+        first = next(in_minute)
+        if not any_covers(blackouts, first, fleet.monkeys.zone):
+            yield first
 
 
 def _demand(

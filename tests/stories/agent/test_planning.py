@@ -275,3 +275,14 @@ def test_runs_with_nothing_due_are_not_called_denied(shop: Shop, capsys: pytest.
     assert 0 < denied < len(without_faults)
     assert re.findall(r"(\d+) runs? will inject nothing, denied", text) == [str(denied)]
     assert f"{len(without_faults) - denied} runs will inject nothing, because no group is due" in text
+
+
+@pytest.mark.parametrize(
+    ("blackouts", "hours"),
+    [("[]", "09:00-14:59"), ('[{daily: "09:00-09:30"}]', "09:30-14:59")],
+    ids=["all", "blackout"],
+)
+def test_hours_of_a_fast_schedule(shop: Shop, capsys: pytest.CaptureFixture[str], blackouts: str, hours: str) -> None:
+    pods = monkey("pods", "pod-evict", schedule='{every: 20s, between: "09:00-15:00"}')
+    shop.configure(pods, safety=f"blackouts: {blackouts}")
+    assert hours in printed(capsys, shop)
