@@ -49,6 +49,15 @@ class Explanation(Value):
         return "" if self.cause_code == CauseCode.UNKNOWN else self.cause_code.replace("-", " ")
 
     @property
+    def observation(self) -> str:
+        """The observed facts, for an output that has no ``short_cause`` to show. The headline is the last resort."""
+        return self.cause if self._is_observation else self.headline
+
+    @property
+    def _is_observation(self) -> bool:
+        return self.cause_code == CauseCode.UNKNOWN and self.cause not in ("", UNKNOWN)
+
+    @property
     def with_cause(self) -> str:
         """The headline and the labelled cause, for an output that has only one line."""
         if self.cause in ("", UNKNOWN):
@@ -59,8 +68,7 @@ class Explanation(Value):
     def rows(self) -> Iterator[tuple[str, str]]:
         """Yield the label and the text of each line between the headline and the next steps."""
         if self.cause:
-            is_observation = self.cause_code == CauseCode.UNKNOWN and self.cause != UNKNOWN
-            yield "observed" if is_observation else "cause", self.cause
+            yield "observed" if self._is_observation else "cause", self.cause
         if self.users:
             yield "users", self.users
         for note in self.notes:

@@ -17,8 +17,8 @@ from simian_army.results.explanation import Advice, Explanation
 from simian_army.results.failures import WorkloadFailure
 from simian_army.results.phrases import describe_halt, name_list
 
-CAUSE_WIDTH = 30
-"""The most characters of a row's cause, so that the row fits in 100 columns."""
+CAUSE_WIDTH = 70
+"""The most characters of an observation in a row of the console, which opens to the whole text."""
 
 
 class Hold(StrEnum):
@@ -80,7 +80,7 @@ class FailureRow(Value):
     @property
     def cause(self) -> str:
         """The recognised cause in a few words, or else the start of what was observed."""
-        observed = self.failure.explanation.headline.removeprefix(self.failure.name).rstrip(".")
+        observed = f"observed: {self.failure.explanation.observation}"
         return self.failure.cause or shorten(observed, CAUSE_WIDTH, placeholder=" ...")
 
 

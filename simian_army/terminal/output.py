@@ -177,7 +177,7 @@ def print_error(problem: object) -> None:
 def section(title: str, lines: Iterable[str], style: str = "") -> None:
     """Print indented lines, with the title in the left margin of the first line."""
     for number, line in enumerate(lines):
-        indent = TITLE_WIDTH + len(line) - len(line.lstrip()) + 2
+        indent = TITLE_WIDTH + len(line) - len(line.lstrip())
         say(f"{'' if number else title:<{TITLE_WIDTH}}{line}", style, hang=indent)
 
 

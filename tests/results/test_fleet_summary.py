@@ -89,4 +89,4 @@ def test_next_step(state, step):
 
 
 def test_without_a_cause_a_row_shows_what_was_observed():
-    assert row().cause.startswith("did not recover")
+    assert row().cause.startswith("observed: shop/web did not recover within 5 min")

@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from datetime import datetime, tzinfo
+from textwrap import shorten
 
 from simian_army.core.grouping import group_by
 from simian_army.core.printed_commands import simian
 from simian_army.core.text import join_first, tally
 from simian_army.core.times import TimeForm, fleet_zone, format_time
 from simian_army.results.denials import brief_denial_text
+from simian_army.results.explanation import Explanation
 from simian_army.results.fleet_summary import ALARMING, FailureRow, FleetSummary, Hold
 from simian_army.results.model import REFUSED
 from simian_army.terminal import output
@@ -19,6 +21,9 @@ from simian_army.terminal.result import LastRun, print_explanation
 
 TITLES = {Hold.NO_AGENT: "agent", Hold.LEDGER_FULL: "ledger", Hold.BUDGET_SPENT: "budget"}
 """Shorter words for the margin."""
+
+OBSERVATION_WIDTH = 170
+"""The most characters of an observation below a table, so that it takes two lines of 100 columns."""
 
 
 def headline(fleet: str, summary: FleetSummary) -> str:
@@ -47,13 +52,27 @@ def print_failures(rows: Sequence[FailureRow], now: datetime, zone: tzinfo, *, v
         return
 
     if len(rows) <= MAX_ROWS:
-        cells = ((row.name, _owner(row), _since(row, now, zone), row.failure.run, row.step, row.cause) for row in rows)
-        output.table(("workload", "owner", "since", "run", "next", "cause"), cells)
+        output.table(("workload", "owner", "since", "run", "next", "cause"), (_cells(row, now, zone) for row in rows))
+        print_observations([(row.name, row.failure.explanation) for row in rows], most=3)
         output.say(f"For explanations and commands, run `{simian('report RUN')}` or `{simian('status --verbose')}`.")
     else:
         _print_by_owner(rows)
         output.say(f"For each workload's explanation and commands, run `{simian('status --verbose')}`.")
     output.say_unwrapped("")
+
+
+def cause_cell(explanation: Explanation) -> str:
+    """Return a failure's cause for a table. An observation is too long for a cell, so it follows the table."""
+    return explanation.short_cause or "observed (see below)"
+
+
+def print_observations(failures: Sequence[tuple[str, Explanation]], *, most: int) -> None:
+    """Print what was observed in the first workloads whose failure has no recognised cause, and count the others."""
+    observed = [f"{name}: {each.observation}" for name, each in failures if not each.short_cause]
+    for text in observed[:most]:
+        section("observed", [shorten(text, OBSERVATION_WIDTH, placeholder=" ...")])
+    if others := observed[most:]:
+        section("", [f"and {len(others)} more, which `{simian('status --verbose')}` explains"])
 
 
 def print_last_run(title: str, run: LastRun, *, verbose: bool = False) -> None:
@@ -91,6 +110,10 @@ def _print_by_owner(rows: Sequence[FailureRow]) -> None:
         causes = ("deleted" if row.is_deleted else row.failure.cause or "unexplained" for row in owned[owner])
         cells.append((owner, len(owned[owner]), tally(causes, 3)))
     output.table(("owner", "failures", "causes"), cells)
+
+
+def _cells(row: FailureRow, now: datetime, zone: tzinfo) -> Sequence[str]:
+    return row.name, _owner(row), _since(row, now, zone), row.failure.run, row.step, cause_cell(row.failure.explanation)
 
 
 def _owner(row: FailureRow) -> str:
