@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from shlex import quote
 
+from simian_army.cli.common.summary_output import cause_cell, print_observations
 from simian_army.core.printed_commands import simian
 from simian_army.core.text import counted, tally
 from simian_army.core.times import TimeForm, format_time
 from simian_army.core.values import replace
 from simian_army.report import coverage as text
-from simian_army.results.coverage import Coverage, WorkloadCoverage, by_owner
+from simian_army.results.coverage import Coverage, Weakness, WorkloadCoverage, by_owner
 from simian_army.results.phrases import short_names
 from simian_army.results.resilience import self_reports
 from simian_army.terminal import output
@@ -41,7 +42,9 @@ def _print_counts(found: Coverage) -> None:
         _print_list(text.OPEN_WEAKNESSES, _weaknesses(failing))
     elif 0 < len(failing) <= output.MAX_ROWS:
         output.say("")
-        output.table(("FAILING", "OWNER", "SINCE", "RUN", "WEAKNESS"), map(_failure_row, failing))
+        output.table(("FAILING", "OWNER", "SINCE", "RUN", "CAUSE"), map(_failure_row, failing))
+        explained = [(each.name, explanation) for each in failing if (explanation := _oldest(each).explanation)]
+        print_observations(explained, most=1)  # the owners' table leaves no room for more
 
     # The owners with the most failures, and then those with the most untested workloads, keep their rows.
     totals = by_owner(found.workloads)
@@ -58,9 +61,15 @@ def _print_counts(found: Coverage) -> None:
 
 
 def _failure_row(workload: WorkloadCoverage) -> list[str]:
-    first, *others = sorted(workload.weaknesses, key=lambda weakness: weakness.at)
-    weakness = short_names(first.name) + (f" and {len(others)} more" if others else "")
-    return [workload.name, text.owners_text(workload), format_time(first.at, TimeForm.DATE), first.run, weakness]
+    first = _oldest(workload)
+    cause = cause_cell(first.explanation) if first.explanation else first.name
+    if others := len(workload.weaknesses) - 1:
+        cause += f" and {others} more"
+    return [workload.name, text.owners_text(workload), format_time(first.at, TimeForm.DATE), first.run, cause]
+
+
+def _oldest(workload: WorkloadCoverage) -> Weakness:
+    return min(workload.weaknesses, key=lambda weakness: weakness.at)
 
 
 def _print_workloads(found: Coverage) -> None:
@@ -101,8 +110,18 @@ def _print_owners(rows: Sequence[Sequence[str]]) -> None:
 
 
 def _weaknesses(workloads: Sequence[WorkloadCoverage]) -> list[str]:
-    rows = text.weakness_rows(workloads)
-    return [f"{name}: {what} ({since}, run {run}): {seen}" for name, _, what, since, run, seen in rows]
+    return [f"{workload.name}: {_describe(weakness)}" for workload in workloads for weakness in workload.weaknesses]
+
+
+def _describe(weakness: Weakness) -> str:
+    """Return a weakness in one line. A failed fault leads with its cause, or else with what was observed."""
+    found = f"{format_time(weakness.at, TimeForm.DATE)}, run {weakness.run}"
+    evidence = short_names(weakness.evidence)
+    explanation = weakness.explanation
+    if explanation is None:
+        return f"{weakness.name} ({found}): {evidence}"
+    cause = explanation.short_cause or f"observed: {explanation.observation.rstrip('.')}"
+    return f"{cause} ({short_names(weakness.name)}, {found}): {evidence}"
 
 
 def _print_list(title: str, lines: Sequence[str]) -> None:

@@ -20,6 +20,7 @@ from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
 from simian_army.core.subjects import IMAGES, REVISION, Subject
 from simian_army.core.text import counted
 from simian_army.core.values import Value, replace
+from simian_army.results.explanation import Explanation
 from simian_army.results.latest_results import PastResult
 from simian_army.results.model import ResultKind, worst_qualifier
 from simian_army.results.resilience.closing import UNRECORDED
@@ -85,6 +86,7 @@ class Weakness(Value):
 
     The weakness stays open even if the result that revealed it is outdated. ``exempt`` describes the exemption that
     is in force for it, if any. ``experiments`` are those that must pass to close it, if they were recorded.
+    Only a failed fault has an ``explanation``, which JSON output omits.
     """
 
     name: str
@@ -96,6 +98,7 @@ class Weakness(Value):
     patch: VerifiedPatch | None = None
     exempt: str = ""
     experiments: Sequence[Experiment] = ()
+    explanation: Explanation | None = None
 
 
 class WorkloadCoverage(Value):
@@ -262,7 +265,7 @@ class Coverage(Value):
     def as_json(self) -> dict[str, Any]:
         """Return the whole table for JSON output."""
         workloads = [
-            {**_without_tests(row), "state": row.state, "qualifier": row.qualifier, "tested": row.is_tested}
+            {**_row_json(row), "state": row.state, "qualifier": row.qualifier, "tested": row.is_tested}
             for row in self.workloads
         ]
         owners = [{"owner": owner or None, **to_builtins(each)} for owner, each in by_owner(self.workloads).items()]
@@ -350,7 +353,8 @@ def unresolved_weaknesses(
             members = " and ".join(sorted(result.members))
             retest = f"; to close it, repeat the fault on {members}" if members else ""
             attempt = f"; the last retest did not count: {result.last_retest}" if result.last_retest else ""
-            yield Weakness(name, kind, result.detail + retest + attempt, result.run, result.at)
+            evidence = result.detail + retest + attempt
+            yield Weakness(name, kind, evidence, result.run, result.at, explanation=result.explanation)
 
 
 def weakness_of(stored: OpenWeakness) -> Weakness:
@@ -410,8 +414,12 @@ def _cell_of_dependencies(cells: Mapping[str, Cell]) -> Cell:
     return replace(worst, state="inconclusive" if is_partial else worst.state, detail=detail)
 
 
-def _without_tests(row: WorkloadCoverage) -> dict[str, Any]:
-    return {key: value for key, value in to_builtins(replace(row, tests=())).items() if key != "tests"}
+def _row_json(row: WorkloadCoverage) -> dict[str, Any]:
+    data: dict[str, Any] = to_builtins(replace(row, tests=()))
+    del data["tests"]
+    for weakness in (*data["weaknesses"], *data["exempt_weaknesses"]):
+        del weakness["explanation"]
+    return data
 
 
 def _open_failures(results: Sequence[PastResult]) -> list[PastResult]:

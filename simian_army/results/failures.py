@@ -220,6 +220,12 @@ def failures_in(
     return failures
 
 
+def explain_failure(workload: str, judged: AuditEvent) -> Explanation:
+    """Explain a workload's failure, without the causes of other workloads that failed in the same outcome."""
+    is_shared = len(_failed_workloads(judged)) > 1
+    return explain_for_owner(judged, [workload]) if is_shared else explain_outcome(judged)
+
+
 def failure_of_block(ledger: Ledger, block: Attempt) -> WorkloadFailure:
     """Return the failure for a block that names no workload in an outcome, as after an event from a later release."""
     command = to_record_cause(block.run).command
@@ -311,8 +317,7 @@ def read_game_day_file(ledger: Ledger, run: str) -> str:
 
 def _explain(workload: str, judged: AuditEvent, analyses: Sequence[AuditEvent], target: str) -> WorkloadFailure:
     data = OutcomeData.of(judged)
-    is_shared = len(_failed_workloads(judged)) > 1
-    explanation = explain_for_owner(judged, [workload]) if is_shared else explain_outcome(judged)
+    explanation = explain_failure(workload, judged)
 
     analysis = to_record_cause(judged.run, data.cause_of(workload), target)
     is_done = is_analysed(workload, judged, analyses)

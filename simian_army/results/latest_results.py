@@ -21,7 +21,8 @@ from simian_army.core.values import Value, replace
 from simian_army.ledger.latest_outcomes import find_latest_outcomes, find_latest_tests
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.callers import traffic_caveat, uses_proxy
-from simian_army.results.failures import FailureLog, OpenFailure, dependency_of
+from simian_army.results.explanation import Explanation
+from simian_army.results.failures import FailureLog, OpenFailure, dependency_of, explain_failure
 from simian_army.results.measurements import conclusion_of
 from simian_army.results.model import ResultKind
 from simian_army.results.outcome_explanations import explain_for_owner
@@ -57,6 +58,7 @@ class PastResult(Value):
     - ``dependency``: the fault's target, if the workload was its caller.
     - ``members``: the StatefulSet pods whose loss must still pass to close a failure.
     - ``last_retest``: why the latest retest did not close a failure.
+    - ``explanation``: why a fault failed.
     """
 
     kind: ResultKind
@@ -68,6 +70,7 @@ class PastResult(Value):
     dependency: str = ""
     members: frozenset[str] = frozenset()
     last_retest: str = ""
+    explanation: Explanation | None = None
 
 
 class Denial(Value):
@@ -275,6 +278,7 @@ def _failed_result(failure: OpenFailure, tested: Mapping[str, Subject]) -> PastR
     result = PastResult(
         "failed", judged.run, judged.at, data.detail, members=failure.members, last_retest=failure.last_retest
     )
+    result = replace(result, explanation=explain_failure(failure.workload, judged))
     if not failure.dependency:
         if len(data.to_analyse) > 1 and data.evidence:  # the outcome's text mixes their causes
             own = explain_for_owner(judged, [failure.workload])

@@ -1,6 +1,8 @@
 """``status`` and ``coverage`` give a failure's cause, or else what was observed, in the same words."""
 
+import json
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -18,11 +20,12 @@ def unexplained(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LargeFleet
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(causes, "_known_cause", lambda *_: None)
         with open_large_fleet(tmp_path_factory.mktemp("fleet"), 40) as fleet:
+            patch.undo()  # the ledger has the causes now
             fleet.configure(is_paused=True)
             yield fleet
 
 
-@pytest.mark.parametrize("command", ["status"])
+@pytest.mark.parametrize("command", ["status", "coverage"])
 def test_observations_replace_an_unrecognised_cause(unexplained: LargeFleet, command: str) -> None:
     screen = unexplained.terminal(command).stdout
     print(screen)
@@ -34,3 +37,18 @@ def test_observations_replace_an_unrecognised_cause(unexplained: LargeFleet, com
 def test_continuation_lines_align_with_their_text(unexplained: LargeFleet) -> None:
     _, first, second, *_ = unexplained.terminal("status").stdout.splitlines()
     assert len(second) - len(second.lstrip()) == first.index("8 failed workloads")
+
+
+def test_a_teams_coverage_labels_the_observation(unexplained: LargeFleet) -> None:
+    assert "ads/api: observed: Its new pod" in unexplained.terminal("coverage", "--owner", "ads").stdout
+
+
+def test_coverage_names_the_cause_only_for_people(tmp_path: Path) -> None:
+    with open_large_fleet(tmp_path, 20) as fleet:
+        screen = fleet.terminal("coverage").stdout
+        of_team = fleet.terminal("coverage", "--owner", "ads").stdout
+        [weakness] = json.loads(fleet.pipe("coverage", "--json").stdout)["workloads"][0]["weaknesses"]
+    assert screen.count("no room") == 8
+    assert "ads/api: no room" in of_team
+    assert weakness["name"] == "failed pod-evict"
+    assert "explanation" not in weakness
