@@ -136,7 +136,7 @@ def _about_limits(
     eligible = screen_targets(context, monkey, found).eligible
     if pace_of(monkey, ()) is None:  # a paced monkey runs often on purpose, and most of its runs have nothing due
         yield from _about_cooldown(loaded, number, eligible)
-    yield from limits_on_reach(loaded.settings, number, eligible, context)
+    yield from limits_on_reach(loaded.settings, number, monkey, eligible, context)
     yield from groups_at_minimum(monkey, eligible, context)
 
 

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 from simian_army.core.denial_keys import key_of
 from simian_army.core.fault_options import NOBODY
 from simian_army.core.fixes import AT_LEAST_ONE, KEEP_MIN_REPLICAS, KEEP_MIN_SIZE
-from simian_army.core.grouping import group_by
 from simian_army.core.model import Fault, Health, Target
 from simian_army.core.text import counted, decimal_text, join_first
 from simian_army.engine.check import health_of_groups
@@ -32,7 +31,7 @@ MEMBER_KINDS = REPLICA_KINDS | {"node", "proxy"}
 
 
 def limits_on_reach(
-    settings: Settings, number: int, eligible: Sequence[Target], context: EngineContext
+    settings: Settings, number: int, configured: ConfiguredMonkey, eligible: Sequence[Target], context: EngineContext
 ) -> Iterator[tuple[str, str, str]]:
     """Yield a warning for each budget limit that prevents a monkey from covering all of its workloads.
 
@@ -41,9 +40,10 @@ def limits_on_reach(
     every workload.
     """
     monkey = settings.monkeys[number]
-    sizes = Counter(target.group for target in eligible if target.group)
-    if not sizes or not (monkey.each_group or monkey.with_.get("mode") == "one-per-group"):
+    grouped = [target for target in eligible if target.group]
+    if not grouped or not (monkey.each_group or monkey.with_.get("mode") == "one-per-group"):
         return
+    sizes = _sizes_when_healthy(configured, grouped)
     per_run, per_day = _demand(monkey, len(sizes), context)
     needs = (
         f"to cover {counted(len(sizes), 'eligible workload')}, {monkey.name} would need to inject {{}}, but the limit "
@@ -82,10 +82,10 @@ def selection_too_small(
     can_round_up = kind in REPLICA_KINDS
     if kind not in MEMBER_KINDS or (can_round_up and settings.safety.budget.at_least_one):
         return
-    groups = group_by(found, lambda target: target.group)
     if kind == "instance" and _has_weights(monkey, found):  # a light instance may fit, however few there are
         return
-    size = max(map(len, groups.values()))
+    groups = _sizes_when_healthy(monkey, found)
+    size = max(groups.values())
     budgets = {"safety.budget": settings.safety.budget, f"monkeys[{number}].budget": settings.monkeys[number].budget}
     for key, budget in budgets.items():
         percent = budget.max_percent
@@ -123,6 +123,18 @@ def groups_at_minimum(
     for key, groups in blocked.items():
         problem = f"{monkey.name} is denied on every group that runs at {MINIMUMS[key]}: {join_first(groups, NAMED)}"
         yield key, problem, "run these groups above their minimum, or set this to false to let faults go below it"
+
+
+def _sizes_when_healthy(monkey: ConfiguredMonkey, targets: Sequence[Target]) -> Mapping[str, int]:
+    """Count the targets in each group, including its missing replicas, which need a repair and not another limit."""
+    sizes = Counter(target.group for target in targets)
+    members = {target.group: target for target in targets if target.group and target.kind in REPLICA_KINDS}
+    healths = health_of_groups(monkey, members, floors=False) if members else {}
+    for group, health in healths.items():
+        if sizes[group] < health.wanted:
+            missing = max(health.wanted - health.ready, 0)
+            sizes[group] = min(sizes[group] + missing, health.wanted)
+    return sizes
 
 
 def _has_weights(monkey: ConfiguredMonkey, instances: Sequence[Target]) -> bool:

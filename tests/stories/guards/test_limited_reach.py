@@ -113,3 +113,19 @@ def test_per_fault_label_that_turns_off_a_scheduled_fault(shop: Shop) -> None:
     for decision in ("enabled", "disabled"):
         shop.label("Deployment", "search", f"{OPT_IN}.pod-evict", decision)
         assert not is_reported()
+
+
+@pytest.mark.parametrize("mode", ["all", "one-per-group"])
+@pytest.mark.parametrize(("replicas", "is_too_small"), [(2, True), (3, False)])
+def test_missing_pod_does_not_make_a_workload_too_small(
+    shop: Shop, mode: str, replicas: int, is_too_small: bool
+) -> None:
+    shop.create(workload("Deployment", "api", {OPT_IN: "enabled"}, replicas=replicas - 1))
+    for node in shop.server.objects("Node"):
+        shop.change("Node", node["metadata"]["name"], {"spec": {"unschedulable": True}})
+    shop.change("Deployment", "api", {"spec": {"replicas": replicas}})
+    assert shop.server.settle(60)
+    pods = monkey("pods", f"pod-evict, mode: {mode}", select="{labels: app=api}")
+    shop.configure(pods, budget="cooldown: 0s, max_percent: 34")
+    assert ("max_percent" in warnings(shop.folder)) is is_too_small
+    assert ("at_least_one" in warnings(shop.folder)) is is_too_small
