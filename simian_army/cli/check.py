@@ -22,6 +22,7 @@ from simian_army.app.context import Context, local_ledger_path, open_context, re
 from simian_army.app.halt_sources import open_halts
 from simian_army.app.limits import read_pauses
 from simian_army.cli.common.mode_text import describe_mode
+from simian_army.cli.common.names import with_short_names
 from simian_army.core.errors import ConfigError, SimianError
 from simian_army.core.model import ASKED, GRANTED, NOTE, Evidence
 from simian_army.core.printed_commands import simian
@@ -230,10 +231,12 @@ def _check_identity(app: App) -> Iterator[Evidence]:
 def _print(evidence: Evidence, *, as_json: bool) -> None:
     if as_json:
         output.dump({"holds": evidence.holds, "detail": evidence.detail, "question": ASKED in evidence.facts})
-    elif ASKED in evidence.facts:
-        output.say(f"  ?        {evidence.detail}", "yellow", hang=11)
+        return
+    detail = with_short_names(evidence.detail)
+    if ASKED in evidence.facts:
+        output.say(f"  ?        {detail}", "yellow", hang=11)
     elif evidence.holds:
         is_note = NOTE in evidence.facts
-        output.say(f"  {'note' if is_note else 'ok  '}     {evidence.detail}", "" if is_note else "green", hang=11)
+        output.say(f"  {'note' if is_note else 'ok  '}     {detail}", "" if is_note else "green", hang=11)
     else:
-        output.say(f"  PROBLEM  {evidence.detail}", "red", hang=11)
+        output.say(f"  PROBLEM  {detail}", "red", hang=11)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from shlex import quote
 
+from simian_army.cli.common.names import with_short_names
 from simian_army.cli.common.summary_output import cause_cell, print_observations
 from simian_army.core.printed_commands import simian
 from simian_army.core.text import counted, tally
@@ -79,9 +80,11 @@ def _print_workloads(found: Coverage) -> None:
     _print_owners(owners if len(owners) > 1 else [])
     _print_list(text.OPEN_WEAKNESSES, _weaknesses(found.workloads))
     exempt = text.exempt_rows(found.workloads)
-    _print_list(text.EXEMPT_WEAKNESSES, [f"{name}: {what} ({why}): {seen}" for name, _, what, why, seen in exempt])
+    lines = [f"{name}: {what} ({why}): {with_short_names(seen)}" for name, _, what, why, seen in exempt]
+    _print_list(text.EXEMPT_WEAKNESSES, lines)
     reasons = text.reason_rows(found, named=len(found.workloads))
-    _print_list(text.REASONS, [f"{names}: {tests} {state}: {reason}" for state, tests, names, reason in reasons])
+    lines = [f"{names}: {tests} {state}: {with_short_names(reason)}" for state, tests, names, reason in reasons]
+    _print_list(text.REASONS, lines)
     if reported := text.self_report_rows(found):
         _print_list(self_reports.TITLE, [f"{name}: {result}: {details}" for name, _, result, details in reported])
         output.say(self_reports.CAVEAT, hang=0)

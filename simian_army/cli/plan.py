@@ -16,6 +16,7 @@ from simian_army.app.context import open_context, read_config_for_reading
 from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.app.outlook import Outlook, read_outlooks
 from simian_army.app.schedule_warnings import schedule_fixes
+from simian_army.cli.common.names import with_short_names
 from simian_army.cli.plan_screen import print_summary
 from simian_army.cli.why import note_other_configuration
 from simian_army.core.denial_keys import key_of
@@ -175,16 +176,16 @@ def _print_runs(runs: Sequence[Forecast], schedule_fix: str) -> None:
         when = format_time(run.at, TimeForm.WEEKDAY_SECOND)
         output.say(f"  {when}  {faults}{'' if run.exact else '  (estimate)'}", hang=31)
         for group, reason in run.due.groups.items():
-            output.say(f"    due: {group}, {reason}")
+            output.say(with_short_names(f"    due: {group}, {reason}"))
     if len(useful) > output.MAX_ROWS:
         output.say(f"  and {len(useful) - output.MAX_ROWS} more; use --json to see them all")
     for cause, count in Counter(_why_no_fault(run) for run in runs if not run.faults).most_common():
         output.say(f"  {output.count(count, 'run')} will inject nothing, {cause}")
     for row in refusals(runs, schedule_fix, by_key=True):
         denied = f"the {row['guard']} check denies a target in {output.count(row['runs'], 'run')}"
-        output.say(f"  {denied}, for example {row['target']}: {row['reason']}", "cyan")
+        output.say(f"  {denied}, for example {row['target']}: {with_short_names(row['reason'])}", "cyan")
         if row["change"] != SEE_REASON:
-            output.remedy(row["change"], "to allow it", 4)
+            output.remedy(with_short_names(row["change"]), "to allow it", 4)
 
 
 def _why_no_fault(run: Forecast) -> str:

@@ -11,6 +11,7 @@ from simian_army.app.monkeys import next_runs
 from simian_army.app.outlook import Outlook
 from simian_army.app.schedule_warnings import schedule_fixes
 from simian_army.cli.common.denied import denial_label, describe_denied, print_pauses
+from simian_army.cli.common.names import with_short_names
 from simian_army.core.printed_commands import simian
 from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.core.targets import describe_selectors
@@ -126,7 +127,7 @@ def _how_often(turn: timedelta) -> str:
 
 def _print_denied(reach: Reach, *, is_folded: bool, verbose: bool) -> None:
     for reason in reach.obstacles.values():
-        _print_row("denied", reason, "red")
+        _print_row("denied", with_short_names(reason), "red")
     if is_folded and reach.denied:
         _print_row("denied", tally(map(denial_label, reach.denied.values())), "cyan")
     else:
@@ -141,7 +142,8 @@ def _print_warnings(reach: Reach, *, verbose: bool) -> None:
     warnings = list(reach.warnings.items())
     shown = warnings if verbose else warnings[:WARNINGS]
     for warning, groups in shown:
-        _print_row("warning", f"{join_first(list(map(short_names, groups)), 1)}: {warning}", "yellow")
+        names = join_first(list(map(short_names, groups)), 1)
+        _print_row("warning", f"{names}: {with_short_names(warning)}", "yellow")
     if len(warnings) > len(shown):
         _print_row("warning", f"and {len(warnings) - len(shown)} more", "yellow")
 

@@ -23,6 +23,7 @@ from simian_army.app.limits import stage_tracker
 from simian_army.app.platforms import connect
 from simian_army.app.watchdog import read_records
 from simian_army.cli.common.coming import Coming, print_coming, read_coming
+from simian_army.cli.common.names import with_short_names
 from simian_army.cli.common.summary_output import headline, print_conditions, print_failures, print_last_run
 from simian_army.core.approvals import PendingApproval, pending_approvals
 from simian_army.core.errors import SimianError
@@ -139,7 +140,8 @@ def _print(
             print_last_run(title, run, verbose=verbose and run.fired.run not in explained)
     print_coming(found.coming, summary, now, zone)
     exposures = _exposures(context, agent)
-    section("stages", (f"{name}: stage {stage.stage} of {stage.of}: {stage.why}" for name, stage in exposures.items()))
+    stages = (f"{name}: stage {stage.stage} of {stage.of}: {stage.why}" for name, stage in exposures.items())
+    section("stages", map(with_short_names, stages))
     if agent:
         _print_agent(agent, now, zone, verbose=verbose)
 
@@ -350,7 +352,7 @@ def _stuck_faults(context: Context) -> Iterator[tuple[AuditEvent, RevertFailure]
 def _print_stuck(intent: AuditEvent, failure: RevertFailure) -> None:
     """Print a fault that could not be reverted, with commands for undoing it manually or giving up on the revert."""
     data = IntentData.of(intent)
-    section("left", [f"{data.fault} on {target_name(intent)}: {failure.reason}"], "red")
+    section("left", [with_short_names(f"{data.fault} on {target_name(intent)}: {failure.reason}")], "red")
     if data.platform == "kubernetes":
         _print_repair(*failure.repair(data.target_kind, data.scope, data.name))
     close = simian("revert {} --force --reason TEXT", intent.run)

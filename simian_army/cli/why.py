@@ -23,6 +23,7 @@ from simian_army.app.resilience.weaknesses import find_weaknesses
 from simian_army.app.schedule_warnings import schedule_fixes
 from simian_army.app.tested_workloads import find_tested
 from simian_army.cli.common.denied import describe_denied, print_pauses
+from simian_army.cli.common.names import with_short_names
 from simian_army.cli.common.self_reports import SelfReports, find_by_self_report
 from simian_army.cli.why_by_hand import check_by_hand, find_by_hand, print_by_hand
 from simian_army.core.attempts import Pause
@@ -319,9 +320,10 @@ class _Printer(Value):
             names[each.target.group].append(f"{each.rule} (exempt)" if each.state == "exempt" else each.rule)
         if names:
             output.say("Weaknesses that `simian test` found:", "bold")
+        short = workload_names(names)
         for group, found in sorted(names.items()):
             word, style = ("failed: ", "red") if group in failed else ("", "")
-            output.say(f"  {group}  {word}{', '.join(dict.fromkeys(found))}", style)
+            output.say(f"  {short[group]}  {word}{', '.join(dict.fromkeys(found))}", style)
         self.reported.print()
 
     def print_weaknesses(self, target: Target, *, has_answers: bool) -> None:
@@ -340,8 +342,8 @@ class _Printer(Value):
             print_finding(each)
             if each.remedy:
                 output.command(each.remedy, 13)
-        for group in self.failed:
-            output.say(f"{group} is failing until a test resolves these. They block no fault or release.", "red")
+        for name in workload_names(self.failed).values():
+            output.say(f"{name} is failing until a test resolves these. They block no fault or release.", "red")
         self.reported.print()
 
     def print_answers(
@@ -361,7 +363,7 @@ class _Printer(Value):
         output.say(headline, "bold")
         self._print_failures()
         for problem in self.ignored_annotations:
-            output.say(f"  warning  {problem}", "yellow", hang=11)
+            output.say(f"  warning  {with_short_names(problem)}", "yellow", hang=11)
         self._print_faults(faults)
         for answer in answers:
             if answer.target is None and (self.verbose or not faults):
@@ -440,7 +442,7 @@ class _Printer(Value):
             if decision.allowed and (self.verbose or is_the_reason):
                 _print_decision(decision)
         for warning in answer.warnings:
-            output.say(f"  warning  {warning}", "yellow", hang=11)
+            output.say(f"  warning  {with_short_names(warning)}", "yellow", hang=11)
         self._print_next_runs(answer)
 
     def _print_next_runs(self, answer: MonkeyAnswer) -> None:
@@ -513,10 +515,11 @@ class _Printer(Value):
 
     def _print_groups(self, part: PlaceAnswer) -> None:
         for (guard, reason), count in part.spared.most_common():
-            output.say(f"  {count} not eligible, {guard}: {reason}")
+            output.say(f"  {count} not eligible, {guard}: {with_short_names(reason)}")
+        names = workload_names(group_label(answer.target) for answer in part.answers if answer.target)
         for answer, result in _group_results(part):
-            name = short_names(group_label(answer.target)) if answer.target else ""
-            output.say(f"  {name}  {result}")
+            name = names[group_label(answer.target)] if answer.target else ""
+            output.say(f"  {name}  {with_short_names(result)}")
             self._print_what_helps(answer)
 
     def _print_what_helps(self, answer: MonkeyAnswer) -> None:
@@ -603,7 +606,7 @@ def _print_changes(needed: Sequence[Change], indent: int) -> None:
         guards.setdefault(change.change, []).append(change.guard)
     first = "To allow the fault, first" if len(guards) > 1 else "To allow it"
     for number, (text, needing) in enumerate(guards.items()):
-        output.remedy(text, f"{'then' if number else first} ({', '.join(needing)})", indent)
+        output.remedy(with_short_names(text), f"{'then' if number else first} ({', '.join(needing)})", indent)
 
 
 def _warn_about_jobs(answer: MonkeyAnswer, indent: int) -> None:

@@ -10,6 +10,7 @@ from functools import cache
 
 from simian_army.agent.temporary_monkeys import monkey_of_held_fault
 from simian_army.app.fleet import Fleet
+from simian_army.cli.common.names import with_short_names
 from simian_army.core.by_hand import ByHandLimits
 from simian_army.core.denial_keys import explain
 from simian_army.core.errors import PlatformError, UsageError
@@ -56,7 +57,7 @@ def print_by_hand(limits: ByHandLimits, answers: Sequence[MonkeyAnswer], name: s
             guard = "the fault's own checks" if decision.guard == answer.fault else decision.guard
             denied[f"{guard} ({explain(decision)})" if verbose else guard].append(answer.fault)
     for reason, names in denied.items():
-        output.say(f"  DENIED   by {reason}: {', '.join(names)}", "red", hang=11)
+        output.say(f"  DENIED   by {with_short_names(reason)}: {', '.join(names)}", "red", hang=11)
     if denied:
         output.remedy(simian("inject FAULT {} --dry-run", name), "To see all that a fault lacks", 2)
 

@@ -7,10 +7,12 @@ from collections.abc import Sequence
 from datetime import datetime, tzinfo
 from textwrap import shorten
 
+from simian_army.cli.common.names import with_short_names
 from simian_army.core.grouping import group_by
 from simian_army.core.printed_commands import simian
 from simian_army.core.text import join_first, tally
 from simian_army.core.times import TimeForm, fleet_zone, format_time
+from simian_army.core.values import replace
 from simian_army.results.denials import brief_denial_text
 from simian_army.results.explanation import Explanation
 from simian_army.results.fleet_summary import ALARMING, FailureRow, FleetSummary, Hold
@@ -95,7 +97,8 @@ def _explain(row: FailureRow, now: datetime, zone: tzinfo, *, verbose: bool) -> 
     owner = f", owned by {_owner(row)}" if row.owners else ""
     about = f"{row.name}{owner}; run {failure.run} at {output.near(failure.at, now, zone)}"
     section(title, [about, row.explanation.headline], "red")
-    print_explanation(row.explanation, TITLE_WIDTH, verbose=verbose)
+    details = tuple(map(with_short_names, row.explanation.details))
+    print_explanation(replace(row.explanation, details=details), TITLE_WIDTH, verbose=verbose)
     output.say_unwrapped("")
 
 

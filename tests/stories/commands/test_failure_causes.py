@@ -52,3 +52,9 @@ def test_coverage_names_the_cause_only_for_people(tmp_path: Path) -> None:
     assert "ads/api: no room" in of_team
     assert weakness["name"] == "failed pod-evict"
     assert "explanation" not in weakness
+
+
+def test_details_name_workloads_without_their_kind(unexplained: LargeFleet) -> None:
+    screen = unexplained.terminal("status", "--verbose").stdout
+    assert "pods of ads/api are ready" in screen
+    assert "/Deployment/" not in screen
