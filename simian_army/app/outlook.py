@@ -78,12 +78,12 @@ def read_outlooks(fleet: Fleet, simulation: Simulation, start: datetime, length:
 def _runs(
     fleet: Fleet, name: str, blackouts: Sequence[BlackoutWindow], start: datetime, until: datetime
 ) -> Iterator[datetime]:
-    """Yield a monkey's runs outside the blackouts, but only one a minute. The budget usually allows no more."""
+    """Yield a monkey's runs outside the blackouts, which are checked only once a minute to save time."""
     runs = takewhile(until.__gt__, fleet.monkeys.upcoming(name, start))
     for _, in_minute in groupby(runs, lambda at: at.timestamp() // 60):
-        first = next(in_minute)
+        first, *others = in_minute
         if not any_covers(blackouts, first, fleet.monkeys.zone):
-            yield first
+            yield from (first, *others)
 
 
 def _demand(

@@ -286,3 +286,9 @@ def test_hours_of_a_fast_schedule(shop: Shop, capsys: pytest.CaptureFixture[str]
     pods = monkey("pods", "pod-evict", schedule='{every: 20s, between: "09:00-15:00"}')
     shop.configure(pods, safety=f"blackouts: {blackouts}")
     assert hours in printed(capsys, shop)
+
+
+def test_every_run_of_a_fast_schedule_counts(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
+    pods = monkey("pods", "pod-evict", schedule='{every: 20s, between: "09:00-09:10"}')
+    shop.configure(pods, budget="cooldown: 0s, max_percent: 100, per_hour: 100, per_day: 100")
+    assert "about 210 a week" in printed(capsys, shop)
