@@ -72,7 +72,7 @@ def print_observations(failures: Sequence[tuple[str, Explanation]], *, most: int
     """Print what was observed in the first workloads whose failure has no recognised cause, and count the others."""
     observed = [f"{name}: {each.observation}" for name, each in failures if not each.short_cause]
     for text in observed[:most]:
-        section("observed", [shorten(text, OBSERVATION_WIDTH, placeholder=" ...")])
+        section("observed", [_first_sentences(text)])
     if others := observed[most:]:
         section("", [f"and {len(others)} more, which `{simian('status --verbose')}` explains"])
 
@@ -113,6 +113,12 @@ def _print_by_owner(rows: Sequence[FailureRow]) -> None:
         causes = ("deleted" if row.is_deleted else row.failure.cause or "unexplained" for row in owned[owner])
         cells.append((owner, len(owned[owner]), tally(causes, 3)))
     output.table(("owner", "failures", "causes"), cells)
+
+
+def _first_sentences(text: str) -> str:
+    """Return the sentences that fit in ``OBSERVATION_WIDTH``, or else the start of the first one."""
+    sentences, stop, _ = f"{text} "[: OBSERVATION_WIDTH + 1].rpartition(". ")
+    return f"{sentences}." if stop else shorten(text, OBSERVATION_WIDTH, placeholder=" ...")
 
 
 def _cells(row: FailureRow, now: datetime, zone: tzinfo) -> Sequence[str]:

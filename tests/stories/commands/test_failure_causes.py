@@ -6,7 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from simian_army.cli.common.summary_output import print_observations
+from simian_army.core.causes import CauseCode
 from simian_army.results import causes
+from simian_army.results.explanation import Explanation
 from tests.stories.large_fleet import LargeFleet, open_large_fleet
 
 pytestmark = pytest.mark.slow
@@ -58,3 +61,9 @@ def test_details_name_workloads_without_their_kind(unexplained: LargeFleet) -> N
     screen = unexplained.terminal("status", "--verbose").stdout
     assert "pods of ads/api are ready" in screen
     assert "/Deployment/" not in screen
+
+
+def test_long_observation_ends_with_a_whole_sentence(capsys: pytest.CaptureFixture[str]) -> None:
+    observed = "No new pod was created. Then" + " more" * 40
+    print_observations([("shop/web", Explanation("It failed.", observed, cause_code=CauseCode.UNKNOWN))], most=1)
+    assert capsys.readouterr().out == "observed shop/web: No new pod was created.\n"
