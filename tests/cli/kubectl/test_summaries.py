@@ -62,7 +62,7 @@ def test_workload_that_has_not_opted_in_gets_the_command(shop: Shop, laptop: Lap
 
     command = "kubectl --context prod -n shop label deployment search simian-army/chaos=enabled --overwrite"
     assert done.returncode == 0
-    assert done.stdout.startswith("shop/Deployment/search is not eligible for faults.")
+    assert done.stdout.startswith("shop/search is not eligible for faults.")
     assert command in flat(done.stdout.replace("\\\n", ""))
     assert laptop.calls("exec") == []
 
@@ -70,7 +70,7 @@ def test_workload_that_has_not_opted_in_gets_the_command(shop: Shop, laptop: Lap
 def test_why_shows_the_denial_the_last_fault_and_the_age(laptop: Laptop) -> None:
     done = laptop.run("why", "deploy/web", "-n", "shop")
 
-    assert done.stdout.startswith("shop/Deployment/web is eligible for faults.")
+    assert done.stdout.startswith("shop/web is eligible for faults.")
     assert TEXTS["quorum"] in flat(done.stdout)
     assert "service-latency on service data/redis" in flat(done.stdout)
     assert "3 h ago" in flat(done.stderr)

@@ -21,6 +21,7 @@ from simian_army.results.namespace_summary import (
     Screening,
     WorkloadSummary,
 )
+from simian_army.results.phrases import workload_names
 from simian_army.results.resilience.published import CLOCK_SKEW
 from simian_army.results.summary_codes import ELIGIBLE, NOT_OPTED_IN, READ_ONLY
 from simian_army.terminal import output
@@ -97,6 +98,10 @@ class SummaryPrinter(Value):
     def _name(self, workload: WorkloadSummary) -> str:
         return f"{self.published.namespace}/{workload.kind}/{workload.name}"
 
+    def _short_name(self, workload: WorkloadSummary) -> str:
+        namesakes = [other for other in self.published.summary.workloads if other.name == workload.name]
+        return workload_names(map(self._name, namesakes))[self._name(workload)]
+
     def _opt_in_command(self, workload: WorkloadSummary, screening: Screening) -> str:
         if screening.code != NOT_OPTED_IN or not screening.label:
             return ""
@@ -106,7 +111,7 @@ class SummaryPrinter(Value):
     # Text
 
     def _print_workload(self, workload: WorkloadSummary) -> None:
-        output.say(_headline(self._name(workload), workload.screenings), "bold")
+        output.say(_headline(self._short_name(workload), workload.screenings), "bold")
         for screening in workload.screenings:
             self._print_screening(workload, screening)
         if workload.denial:
@@ -141,7 +146,7 @@ class SummaryPrinter(Value):
 
     def _fault_row(self, entry: WorkloadFault) -> tuple[str, ...]:
         workload, fault = entry
-        what = f"{workload.kind} {workload.name}: {_fault_text(fault)}; {_result_text(fault)}"
+        what = f"{self._short_name(workload)}: {_fault_text(fault)}; {_result_text(fault)}"
         return (
             format_time(fault.at, in_table=True),
             fault.run,
