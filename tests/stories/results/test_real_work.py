@@ -544,7 +544,7 @@ def test_hidden_caller_makes_a_game_day_object_partly_measured(shop, prometheus,
         team.apply({"monkey": "evict", "target": "api"})
         status = team.wait()
     assert "partly measured" in status["message"]
-    assert "spy" not in str(status)
+    assert not re.search(r"\bspy\b", str(status))  # a random ID can contain these letters
 
 
 def test_game_day_fails_on_real_errors(shop, prometheus, monkeypatch):
