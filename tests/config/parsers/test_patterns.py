@@ -34,6 +34,7 @@ PUT_TOGETHER = {
     "simian_army.core.log",  # secrets of the configuration, as they are
     "simian_army.core.printed_commands",  # the escaped path of the configuration
     "simian_army.core.resilience.masking",  # the escaped values of a write
+    "simian_army.cli.audit",  # the escaped name of a target
     "simian_army.core.reasons",  # a table, see patterns_in_tables
     "simian_army.judge.metrics.exports",  # the same
     "simian_army.features.resilience.harness.databases.mysql",  # the same
