@@ -54,11 +54,13 @@ def find_victims(
     ids = [pod.id for pod in pods]
     old_revision = set(ids) if is_rollout else set()
 
-    # What a spread allows depends on timing, so both extremes are tried. Either the pods leave one by one, or the old
-    # ones all stay (a rollout's surge), or they all leave before a controller has tainted the drained nodes.
+    # What a spread allows depends on timing, so the extremes are tried too. The old pods may all still count: a rollout
+    # keeps them during its surge, and a busy scheduler can see a replacement before it sees the eviction. Evicted pods
+    # may also all leave before a controller has tainted the drained nodes.
     timings = [_Timing(tainted, [set(ids[: number + 1]) for number in range(len(ids))])]
     if any(pod.facts[DEMAND].spreads for pod in pods):
-        timings.append(_Timing(every, [set() if is_rollout else set(ids)] * len(ids)))
+        extremes = [set[str]()] if is_rollout else [set(), set(ids)]
+        timings += [_Timing(every, [gone] * len(ids)) for gone in extremes]
     for timing in timings:
         yield from _place(pods, cluster, dict(loads), old_revision, timing)
 

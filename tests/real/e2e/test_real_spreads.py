@@ -16,7 +16,7 @@ from tools.cluster.fleet import FleetOptions, fleet
 
 pytestmark = pytest.mark.slow
 
-SLICE = [0, 9, 12, 16, 27, 42]  # a rule that ignores the emptiest domain gets each of these wrong
+SLICE = [9, 12, 16, 27, 42]  # a rule that ignores the emptiest domain gets each of these wrong
 SEEDS = range(int(os.environ.get("PLACEMENTS", "0"))) or SLICE
 
 

@@ -260,6 +260,14 @@ def test_uneven_spread_sends_the_replacement_to_the_emptiest_zone(shop):
     assert "shop/report-d" in evicting_from_node_a(shop)["preemption"]
 
 
+def test_evicted_pod_may_still_count_when_its_replacement_is_scheduled(shop):
+    for name in "bc":
+        shop.change("Node", name, {"metadata": {"labels": {ZONE: "a"}}})
+    shop.create(deployment("web", IN, 2, priority=1000, **spread(ZONE, maxSkew=2)))
+    shop.create(node("d"), deployment("report-d", {}, 2, nodeSelector={HOST: "d"}))
+    assert "shop/report-d" in evicting_from_node_a(shop)["preemption"]
+
+
 def test_drain_needs_room_within_the_spread(shop):
     shop.create(deployment("web", IN, 3, priority=1000, **spread(ZONE)))
     shop.create(in_zone("a", "d"), deployment("report-d", {}, 2, nodeSelector={HOST: "d"}))
