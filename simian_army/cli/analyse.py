@@ -16,6 +16,7 @@ from simian_army.actions.analyse import blocking_faults, find_target, record_ana
 from simian_army.actions.retest import RetestAdvice, check_retest
 from simian_army.agent.retest import open_failures
 from simian_army.app.context import Context, open_context, read_config
+from simian_army.cli.common.names import with_short_names
 from simian_army.config.five_whys import LEVELS, file_command, load_analysis, written
 from simian_army.core.attempts import Attempt
 from simian_army.core.errors import SimianError, UsageError
@@ -138,7 +139,7 @@ def _print_retest(context: Context, run: str, target: str) -> None:
     for warning in retest.warnings:
         output.say(f"warning: {warning}", "yellow")
     for denial in retest.denials:
-        output.say(f"The {denial.guard} guard would deny it now: {denial.reason}")
+        output.say(f"The {denial.guard} guard would deny it now: {with_short_names(denial.reason)}")
         if denial.change != SEE_REASON:
             output.remedy(denial.change, "To allow it", 2)
 
