@@ -24,7 +24,8 @@ def harm_never_passes(simulation: Simulation) -> Iterator[str]:
         for seen in world.sightings:
             is_same_run = seen.workload.plan.run == workload.plan.run and seen.received > workload.injected
             is_relevant = seen.workload is workload or (seen.source == "probes" and is_same_run)
-            is_in_time = seen.received < write.began or write.began <= seen.requested <= seen.received < write.time
+            is_last_read = seen.workload is workload and write.began <= seen.requested <= seen.received < write.time
+            is_in_time = seen.received < write.began or is_last_read
             if is_relevant and is_in_time and seen.process == write.process:
                 yield f"{write.event.target} passed at {write.time:.1f}, but {seen.source} saw harm at {seen.received:.1f}"
                 break

@@ -30,6 +30,12 @@ def test_halt_during_a_slow_read_keeps_a_failed_probe():
     assert results(simulate(history)) == ["failed"]
 
 
+def test_fault_that_begins_during_an_earlier_verdict_fails_alone():
+    simulation = simulate(draw_history(312533935))
+    assert results(simulation) == ["passed", "failed"]
+    assert find_violations(simulation) == []
+
+
 def judged_at(simulation):
     (write,) = simulation.processes[0].ledger.outcomes
     return write.time
