@@ -46,6 +46,11 @@ KUBELETS = [f"system:node:{machine.name}" for machine in MACHINES]
 HOSTS = ["kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost", "127.0.0.1", "10.96.0.1", ADDRESS]
 GO_SETTINGS = {"GOGC": "300", "GOMAXPROCS": str(max(1, (os.cpu_count() or 1) // 2))}
 """Seven Go programs share the cores. By default, each would collect garbage often, and spin on every idle core."""
+RETRY_PENDING_PODS = "--pod-max-in-unschedulable-pods-duration=5s"
+"""The scheduler can miss that a pod's claim was bound (kubernetes/kubernetes#93552).
+
+By default, it retries such a pod only after five minutes. With this flag, its next sweep does, within about 30 s.
+"""
 TRANSIENT_KINDS = ("events", "pods", "componentstatuses")
 BUSYBOX = "docker.io/library/busybox:1.37"
 WEB = "trap 'exit 0' TERM; mkdir /tmp/www; echo $HOSTNAME > /tmp/www/index.html; httpd -f -p 8080 -h /tmp/www & wait"
@@ -237,7 +242,7 @@ class Node(Cluster):
         until("the API server to be ready", self._answers, 90)
         key = f"--service-account-private-key-file={self.folder}/sa.key"
         controllers = [key, f"--root-ca-file={self.ca}", "--node-monitor-grace-period=300s"]
-        for name, flags in (("controller-manager", controllers), ("scheduler", [])):
+        for name, flags in (("controller-manager", controllers), ("scheduler", [RETRY_PENDING_PODS])):
             self._run(name, [f"{plane}/kube-{name}", f"--kubeconfig={self._config_of(name)}", *CLIENT, *flags])
         for machine in self._machines:
             self._run(f"kubelet-{machine.name}", [f"{node}/kubelet", *self._kubelet_flags(machine)])
