@@ -49,7 +49,7 @@ class Release:
     def run(self, *words: str) -> str:
         """Run Helm and return what it prints."""
         done = self.helm.run(*words, "-n", HOME, KUBECONFIG=str(self.node.kubeconfig))
-        assert done.returncode == 0, f"{done.stdout}{done.stderr}\n{self.logs()}"
+        assert done.returncode == 0, f"{done.stdout}{done.stderr}\n{self.diagnosis()}"
         assert "would violate PodSecurity" not in done.stderr
         return done.stdout
 
@@ -123,6 +123,9 @@ class Release:
         """Return what the accounts of the release asked of the API server."""
         return [call for call in self.node.calls(since) if f":{HOME}:{FULL}-" in call.user]
 
-    def logs(self) -> str:
-        words = ("logs", "-n", HOME, "--prefix", "--tail=40", "-l", f"app.kubernetes.io/instance={RELEASE}")
-        return self.node.kubectl(*words)
+    def diagnosis(self) -> str:
+        """Return the release's logs, and the states and warnings that explain a pod without a log."""
+        states = self.node.kubectl("get", "pods,persistentvolumeclaims", "-n", HOME)
+        warnings = self.node.kubectl("events", "--types=Warning", "-n", HOME)
+        pods = ("-n", HOME, "-l", f"app.kubernetes.io/instance={RELEASE}")
+        return states + warnings + self.node.kubectl("logs", *pods, "--prefix", "--tail=40", "--ignore-errors")
