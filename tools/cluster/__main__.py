@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import argparse
 import signal
 import sys
 import threading
@@ -54,6 +55,7 @@ def shop(cluster: Cluster) -> Fleet:
 
 def main() -> int:
     """Run until Ctrl-C or SIGTERM; 1 when it could not start."""
+    argparse.ArgumentParser(description=__doc__).parse_args()
     ended = threading.Event()
     try:
         with Cluster() as cluster:
