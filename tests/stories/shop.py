@@ -44,7 +44,7 @@ from simian_army.engine.model import FiredRun
 from simian_army.recovery.watchdog.service import WatchdogService
 from simian_army.results.model import EXIT_CODES
 from tests.engine.fakes import FakeWatchdog
-from tools.cluster.waiting import until
+from tools.cluster.waiting import BUSY, until
 
 Json = dict[str, Any]
 NOON = datetime(2026, 11, 23, 12, tzinfo=UTC)
@@ -96,6 +96,7 @@ class Shop:
     folder: Path
     clock: Clock = field(default_factory=Clock)
     watchdogs: list[WatchdogService] = field(default_factory=list)
+    _watchdog_threads: list[threading.Thread] = field(default_factory=list)
 
     @property
     def config(self) -> Path:
@@ -144,7 +145,19 @@ class Shop:
 
     def start_watchdog(self, *, until_idle: bool = True) -> None:
         """Start a watchdog in a thread: the same code as in its process, and there at once."""
-        threading.Thread(target=self._run_watchdog, args=(until_idle,), name="watchdog", daemon=True).start()
+        thread = threading.Thread(target=self._run_watchdog, args=(until_idle,), name="watchdog", daemon=True)
+        thread.start()
+        self._watchdog_threads.append(thread)
+
+    def stop_watchdogs(self) -> None:
+        """Stop the watchdogs and wait for them, because a poll in progress could still revert a fault."""
+
+        def have_stopped() -> bool:
+            for watchdog in self.watchdogs:  # on every try, because one may still be starting
+                watchdog.stopping.set()
+            return not any(thread.is_alive() for thread in self._watchdog_threads)
+
+        until("the watchdogs to stop", have_stopped, BUSY, 0.02)
 
     def _run_watchdog(self, until_idle: bool) -> None:
         loaded = read_config(self.config)

@@ -199,7 +199,7 @@ def test_watchdog_and_recovery_wait_for_kured(shop):
         shop.annotate("Node", "a1", KURED, "2026-11-23T12:00:00Z")
         shop.clock.passed += 26  # the agent never ticks again
         until("the watchdog's reason", lambda: "kured reboots" in simian(shop, "status", "--json").stdout, 30)
-        shop.watchdogs[0].stopping.set()
+        shop.stop_watchdogs()
     with shop.app() as app:
         app.recovery.recover()
         skip_time(shop, app, 1)

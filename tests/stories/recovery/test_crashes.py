@@ -45,10 +45,7 @@ def crash_with_a_cordoned_node(shop: Shop, *, watchdog: bool = False) -> str:
     """Cordon node-a, and end without reverting it, as a killed agent does; returns the run."""
     with shop.app(watchdog=watchdog) as app:
         run = run_monkey(app, "nodes").run.id
-        if watchdog:
-            until("the watchdog runs", lambda: shop.watchdogs)
-        for process in shop.watchdogs:
-            process.stopping.set()
+        shop.stop_watchdogs()
     assert shop.cordoned() == ["node-a"]
     return run
 

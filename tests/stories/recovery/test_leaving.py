@@ -66,8 +66,7 @@ def fleet(shop: Shop) -> Fleet:
 def hold_and_crash(shop: Shop) -> None:
     with shop.app(watchdog=True) as app:
         assert run_monkey(app, "nodes").taken
-    for watchdog in shop.watchdogs:
-        watchdog.stopping.set()
+    shop.stop_watchdogs()
     assert shop.cordoned() == ["node-a"]
 
 

@@ -70,8 +70,7 @@ def crash(shop: Shop, *, watchdog: bool = False) -> str:
     """Cordon node-a, end as a killed agent does, and return the run."""
     with shop.app(watchdog=watchdog) as app:
         run = run_monkey(app, "nodes").run.id
-    for process in shop.watchdogs:
-        process.stopping.set()
+    shop.stop_watchdogs()
     assert shop.cordoned() == ["node-a"]
     return run
 
