@@ -20,6 +20,7 @@ from tests.stories.shop import (
     run_monkey,
     running_agent,
 )
+from tools.cluster.waiting import until
 
 
 def give_up(shop: Shop, run: str, *, as_json: bool = False) -> int:
@@ -73,7 +74,8 @@ def test_a_running_agent_gives_up_too(shop: Shop, capsys: pytest.CaptureFixture[
     with stuck_cordon(shop) as (app, run), running_agent(app):
         assert give_up(shop, run, as_json=True) == 0
         assert json.loads(capsys.readouterr().out)["data"]["author"] == actor()
-        assert app.fault_holder.active.open() == []
+        # The command returns once the ledger has the event, and the agent drops the fault after writing it.
+        until("the agent to drop the fault", lambda: not app.fault_holder.active.open())
 
 
 @pytest.mark.slow
