@@ -35,7 +35,7 @@ from simian_army.core.payloads.runs import FailureData, SkipData
 from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.core.reasons import Code, Reason
 from simian_army.core.text import suggest
-from simian_army.core.threads import LEAVE, PeriodicTask, PeriodicWork
+from simian_army.core.threads import LEAVE, PeriodicTask, PeriodicWork, run_logged
 from simian_army.core.values import Value, replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.engine import Engine
@@ -193,7 +193,7 @@ class Agent(Struct):
         clock = self.context.clock
         lease = self.context.lease
         with ExitStack() as closing:
-            requests = RequestReader(self._request_handler, self._begin_run, self._workers.submit)
+            requests = RequestReader(self._request_handler, self._begin_run, partial(self._workers.submit, run_logged))
             if not self._recover(requests, leader_since):
                 return
             trigger = self.make_trigger(self)
@@ -325,7 +325,7 @@ class Agent(Struct):
             raise Refused("the command that sent this request has ended, or the agent cannot see its lock")
         monkey = None if data.verb == INJECT else self._requested_monkey(request)
         self._request_handler.acknowledge(request)
-        self._workers.submit(self._run_once, monkey, request)
+        self._workers.submit(run_logged, self._run_once, monkey, request)
 
     def _requested_monkey(self, request: AuditEvent) -> ConfiguredMonkey:
         data = RequestData.of(request)

@@ -27,6 +27,9 @@ A third-party guard has time for a network request, but one that hangs holds up 
 IDLE = 10.0
 """Seconds after which an idle thread exits."""
 
+BACKGROUND_ERROR = "a background task failed"
+"""The message with which ``run_logged`` logs an exception."""
+
 T = TypeVar("T")
 
 
@@ -43,10 +46,19 @@ def in_background(work: Callable[[], T]) -> Future[T]:
     return result
 
 
+def run_logged(work: Callable[..., object], *arguments: object) -> None:
+    """Call ``work`` and log any exception. A thread pool would store it in a future that is never read."""
+    try:
+        work(*arguments)
+    except Exception:
+        logging.getLogger(__name__).exception(BACKGROUND_ERROR)
+
+
 class Executor:
     """Runs the engine's background work. A test can replace it, to choose the order in which that work finishes.
 
-    Each kind of work has its own thread pool, so that one kind cannot block another.
+    Each kind of work has its own thread pool, so that one kind cannot block another. No caller waits for the work given
+    to ``submit`` or ``start``, so its exceptions are logged.
     """
 
     def __init__(self) -> None:
@@ -59,13 +71,13 @@ class Executor:
     def submit(self, pool: str, work: Callable[[], None]) -> None:
         """Run ``work`` as soon as a thread in the named ``pool`` is free."""
         if self._pools:
-            self._pools[pool].submit(work)
+            self._pools[pool].submit(run_logged, work)
         else:
             work()
 
-    def start(self, work: Callable[[], T]) -> Future[T]:
+    def start(self, work: Callable[[], None]) -> Future[None]:
         """Run work that may hang in a thread of its own, which ``close`` does not wait for."""
-        return in_background(work)
+        return in_background(partial(run_logged, work))
 
     def wait(self, futures: Iterable[Future[Any]], seconds: float) -> None:
         """Wait up to ``seconds`` for all of these futures."""
@@ -73,7 +85,8 @@ class Executor:
 
     def call(self, work: Callable[[], T], seconds: float) -> T:
         """Return the result of work that may hang, or raise ``TimeoutError`` after ``seconds``."""
-        result = self.start(work)
+        result: Future[T] = Future()
+        self.start(partial(_resolve, result, work))
         self.wait([result], seconds)
         return result.result(timeout=0)
 
