@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import Annotated, Any, ClassVar
 
-from simian_army.config.key_types import Duration, KubernetesPatterns, Names, Some
+from simian_army.config.key_types import Duration, Names, NamespacePatterns, Some
 from simian_army.config.model import Field, Section
 from simian_army.config.steady_state import SteadyStateSection
 from simian_army.core.plugins import installed
@@ -20,7 +20,7 @@ class NamedProbe(SteadyStateSection):
 
     FOR_ALL: ClassVar[frozenset[str]] = SteadyStateSection.FOR_ALL | {"namespaces"}
 
-    namespaces: Annotated[KubernetesPatterns, Some] = Field(
+    namespaces: Annotated[NamespacePatterns, Some] = Field(
         default=("*",), description="Namespaces whose GameDays may use this probe."
     )
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import Annotated
 
-from simian_army.config.key_types import Duration, KubernetesPatterns, Names, Some, optional_section
+from simian_army.config.key_types import Duration, Names, NamespacePatterns, ObjectPatterns, Some, optional_section
 from simian_army.config.model import Field, LocatedError, SecretStr, Section, model_validator
 from simian_army.config.monkeys import Query
 from simian_army.config.probes import MAX_HEADERS, Headers, Token, Url, keyed, login_mistakes, shown
@@ -18,11 +18,11 @@ LONGEST = timedelta(hours=2)
 class WorkloadSelect(Section):
     """Selects the workloads to watch. A workload must match every key that is set."""
 
-    namespaces: Annotated[KubernetesPatterns, Some] = Field(default=(), description="Namespaces.")
+    namespaces: Annotated[NamespacePatterns, Some] = Field(default=(), description="Namespaces.")
     labels: Query = Field(
         default="", examples=["tier=web"], description="Selector for the workload's own labels, not those of its pods."
     )
-    names: Annotated[KubernetesPatterns, Some] = Field(default=(), description="Names of workloads.")
+    names: Annotated[ObjectPatterns, Some] = Field(default=(), description="Names of workloads.")
 
 
 class WatchEntry(Section):

@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from datetime import timedelta
 from typing import Annotated, Any
 
 from simian_army.config.model import AfterValidator, BeforeValidator, Field, LocatedError
+from simian_army.config.name_patterns import NameKind, pattern_mistakes
 from simian_army.core.durations import parse_duration
 from simian_army.core.plugins import installed
 from simian_army.core.text import check_length, quoted, suggest_or_list, typed
 from simian_army.scheduler.windows import DailyWindow, DateRange, parse_weekdays
-
-_KUBERNETES_PATTERN = re.compile(r"!?[a-z0-9.*?\[\]!-]+")
 
 
 def _duration(value: object) -> object:
@@ -92,30 +90,14 @@ def _percent(value: object) -> object:
     return typed(value).removesuffix("%").strip() if isinstance(value, str) else value
 
 
-def _check_kubernetes_names(patterns: tuple[str, ...]) -> tuple[str, ...]:
-    wrong = list[tuple[str, str, str]]()
-    for number, pattern in enumerate(patterns):
-        if not _KUBERNETES_PATTERN.fullmatch(pattern):
-            message = (
-                f"{quoted(pattern)} can never match: Kubernetes names contain only lower-case letters, digits, hyphens "
-                "and dots"
-            )
-            wrong.append((f"[{number}]", message, _suggest_pattern(pattern)))
-    LocatedError.raise_if_any(wrong)
-    return patterns
+def _matching_names_of(kind: NameKind) -> AfterValidator:
+    """Return a validator that rejects the patterns which cannot match a Kubernetes name of this kind."""
 
+    def check(patterns: Names) -> Names:
+        LocatedError.raise_if_any(list(pattern_mistakes(patterns, kind)))
+        return _check_exclusions(patterns)
 
-def _suggest_pattern(pattern: str) -> str:
-    """Suggest a list if an invalid pattern holds several names, and otherwise the closest valid pattern."""
-    names = re.split(r"(?<!!)[\s,;]+", pattern)  # split at spaces, commas and semicolons, but not right after a "!"
-    if len(names) > 1:
-        return f"use [{', '.join(names)}]"
-
-    # Replace anything other than a name's characters and wildcards with a hyphen.
-    corrected = re.sub(r"[^a-z0-9.*?\[\]]+", "-", typed(pattern).lower()).strip("-")
-    if pattern.startswith("!"):
-        corrected = f'"!{corrected}"'  # without quotes, YAML reads ! as a tag
-    return f"did you mean {corrected}?"
+    return AfterValidator(check)
 
 
 def _require_some(names: tuple[str, ...]) -> tuple[str, ...]:
@@ -139,10 +121,9 @@ PATTERNS = "patterns"
 
 Patterns = Annotated[Names, PATTERNS, AfterValidator(_check_exclusions)]
 """Name patterns with shell-style wildcards. A leading ``!`` excludes the matching names."""
-KubernetesPatterns = Annotated[
-    Names, PATTERNS, AfterValidator(_check_kubernetes_names), AfterValidator(_check_exclusions)
-]
-"""Wildcard patterns for Kubernetes names. A pattern is rejected if no valid name could match it."""
+NamespacePatterns = Annotated[Names, PATTERNS, _matching_names_of("namespace")]
+NodePatterns = Annotated[Names, PATTERNS, _matching_names_of("node")]
+ObjectPatterns = Annotated[Names, PATTERNS, _matching_names_of("object")]
 Regions = Annotated[
     Names, PATTERNS, AfterValidator(_check_exclusions), AfterValidator(lambda value: tuple(map(_anywhere, value)))
 ]

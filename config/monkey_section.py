@@ -28,6 +28,7 @@ from simian_army.config.monkeys import (
     announcement_mistakes,
     default_hold,
     hold_mistakes,
+    name_mistakes,
     restart_mistakes,
 )
 from simian_army.config.schedule import Schedule
@@ -158,10 +159,12 @@ class MonkeySection(Section):
             yield from self.judge.too_short(self.hold)
 
     def _fault_mistakes(self) -> Iterator[tuple[str, str, str]]:
-        """Check that ``hold`` and ``restart_callers`` suit the monkey's faults, if its plug-in was loaded."""
+        """Check that ``hold``, ``select.names`` and ``restart_callers`` suit the monkey's faults, if they are known."""
         if not self.plugin:
             return
         yield from hold_mistakes(self.plugin.needs.faults, self.hold)
+        if self.on == "kubernetes":
+            yield from name_mistakes(self.select.names, self.plugin.needs)
         if self.restart_callers:
             yield from restart_mistakes(self.plugin.needs.faults)
 

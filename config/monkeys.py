@@ -6,12 +6,24 @@ from collections.abc import Iterable, Iterator
 from datetime import timedelta
 from typing import Annotated, Any, ClassVar, Literal
 
-from simian_army.config.key_types import Duration, KubernetesPatterns, Names, Patterns, Percent, Regions, Seed, Some
+from simian_army.config.key_types import (
+    Duration,
+    Names,
+    NamespacePatterns,
+    NodePatterns,
+    Patterns,
+    Percent,
+    Regions,
+    Seed,
+    Some,
+)
 from simian_army.config.model import AfterValidator, BeforeValidator, Field, Section, model_validator
+from simian_army.config.name_patterns import NameKind, is_regex, regex_mistake
 from simian_army.core.amounts import Amount
 from simian_army.core.approvals import LONGEST_WAIT
 from simian_army.core.errors import PlatformError
 from simian_army.core.kubernetes.label_selectors import compile_query
+from simian_army.core.model import Needs
 from simian_army.core.params import ParamProblem
 from simian_army.core.plugins import installed
 from simian_army.core.proxy_faults import PROXY_POD_FAULTS
@@ -69,6 +81,16 @@ def hold_mistakes(faults: Iterable[str], hold: timedelta) -> Iterator[ParamProbl
     for name in faults:
         if plugin := installed("fault").get(name):
             yield from plugin.options.find_hold_problems(name, hold)
+
+
+def name_mistakes(names: Names, needs: Needs) -> Iterator[tuple[str, str, str]]:
+    """Yield an error for each regular expression among a Kubernetes monkey's ``select.names``."""
+    faults = (installed("fault").get(name) for name in needs.faults)
+    target_kinds = {*needs.kinds, *(fault.options.target_kind for fault in faults if fault)}
+    kind: NameKind = "node" if "node" in target_kinds else "object"
+    for number, name in enumerate(names):
+        if is_regex(name, kind):
+            yield f"select.names[{number}]", *regex_mistake(name, kind)
 
 
 def restart_mistakes(faults: Iterable[str]) -> Iterator[ParamProblem]:
@@ -201,7 +223,7 @@ class Segment(Section):
     """
 
     WORDS: ClassVar[tuple[str, ...]] = ("namespaces", "zones", "version", "percent")
-    namespaces: KubernetesPatterns = Field(default=(), description="Namespaces to include. Kubernetes only.")
+    namespaces: NamespacePatterns = Field(default=(), description="Namespaces to include. Kubernetes only.")
     zones: Patterns = Field(
         default=(), description="Availability zones to include. Not supported for toxiproxy targets."
     )
@@ -330,7 +352,7 @@ class Select(Section):
             "On Kubernetes, only the `resilience` monkey supports this key."
         ),
     )
-    namespaces: Annotated[KubernetesPatterns, Some] = Field(default=(), description="Namespaces. Kubernetes only.")
+    namespaces: Annotated[NamespacePatterns, Some] = Field(default=(), description="Namespaces. Kubernetes only.")
     namespace_labels: Query = Field(
         default="", description="Label selector for the target's namespace. Kubernetes only."
     )
@@ -350,7 +372,7 @@ class Select(Section):
         le=timedelta(days=MAX_DAYS),
         description="Select only targets that are at least this old. Not supported for toxiproxy targets.",
     )
-    nodes: Annotated[KubernetesPatterns, Some] = Field(
+    nodes: Annotated[NodePatterns, Some] = Field(
         default=(), description="Names of nodes. A pod matches if it runs on one of these nodes. Kubernetes only."
     )
     zones: Annotated[Patterns, Some] = Field(

@@ -9,7 +9,7 @@ from fnmatch import fnmatchcase
 from itertools import product
 from typing import Annotated, Any
 
-from simian_army.config.key_types import Duration, KubernetesPatterns, Names, Patterns, Some, optional_section
+from simian_army.config.key_types import Duration, Names, NamespacePatterns, Patterns, Some, optional_section
 from simian_army.config.model import (
     AfterValidator,
     Field,
@@ -151,7 +151,7 @@ class Kubernetes(Section):
     server: str = Field(
         default="", description="Expected API server URL. A kubeconfig context with a different URL is rejected."
     )
-    namespaces: Annotated[KubernetesPatterns, Some] = Field(
+    namespaces: Annotated[NamespacePatterns, Some] = Field(
         default=("*",), description="Namespaces to search for targets."
     )
     page_size: int = Field(

@@ -9,7 +9,7 @@ from typing import Annotated, Any, Literal
 from simian_army.config.blackouts import BlackoutSection
 from simian_army.config.budget import FleetBudget
 from simian_army.config.by_hand import ByHandSection
-from simian_army.config.key_types import Duration, KubernetesPatterns, Names, optional_section
+from simian_army.config.key_types import Duration, Names, NamespacePatterns, optional_section
 from simian_army.config.model import (
     AfterValidator,
     BeforeValidator,
@@ -242,7 +242,7 @@ class Safety(Section):
     min_age: Duration = Field(
         default=timedelta(0), description="Minimum age at which a target becomes eligible for faults."
     )
-    protected: Annotated[KubernetesPatterns, AfterValidator(_check_protected)] = Field(
+    protected: Annotated[NamespacePatterns, AfterValidator(_check_protected)] = Field(
         default=("kube-system", "kube-public", "kube-node-lease"),
         description="Namespaces in which faults are never injected.",
     )
