@@ -16,6 +16,7 @@ from typing import Any
 from simian_army.core.errors import Refused, UsageError
 from simian_army.core.model import Evidence, Fault, Json, Mark, Target
 from simian_army.core.reasons import Code
+from simian_army.core.text import maybe_quoted
 from simian_army.core.values import replace
 
 LABEL = "simian-army/held"
@@ -124,6 +125,17 @@ def mark_text(obj: Json) -> str | None:
     """Return the raw, unverified value of the object's ``simian-army/fault`` annotation, or None if it is not set."""
     text = _metadata_part(obj, "annotations").get(ANNOTATION)
     return text if isinstance(text, str) else None
+
+
+def describe(obj: Json) -> str:
+    """Name the run, fault and fleet of an object's mark. The undo data is omitted, because it may hold a password."""
+    text = mark_text(obj)
+    if text is None:
+        return f"found label {LABEL}"
+    mark = from_text(text)
+    if mark is None:
+        return f"found a malformed annotation {ANNOTATION}"
+    return f"run {maybe_quoted(mark.run)} ({maybe_quoted(mark.kind)}) of fleet {maybe_quoted(mark.fleet)}"
 
 
 def has_mark_label(obj: Json) -> bool:

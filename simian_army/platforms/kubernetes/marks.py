@@ -26,7 +26,7 @@ def add_mark(obj: Json, mark: Mark) -> list[Json]:
         Refused: the object is already marked.
     """
     if marks.is_marked(obj):
-        raise Refused(f"another fault is already active: {marks.mark_text(obj) or 'found label ' + marks.LABEL}")
+        raise Refused(f"another fault is already active: {marks.describe(obj)}")
     metadata = obj["metadata"]
     operations: list[Json] = [same_version(obj)]
     if metadata.get("labels") is None:
