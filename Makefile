@@ -25,7 +25,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 IMAGE ?= simian-army:$(shell sed -n 's/^version = "\(.*\)"/\1/p' pyproject.toml)
 ARCHIVE := dist/image.tar
-QUICK_TESTS := $(addprefix tests/,core engine measuring recovery results safety config/test_load.py released/test_offered.py released/test_field_order.py) \
+QUICK_TESTS := $(addprefix tests/,core engine measuring recovery results safety config/test_load.py released/test_offered.py) \
 	$(patsubst %,tests/stories/%.py,chaos/test_flow chaos/test_held_faults guards/test_guards guards/test_halting recovery/test_crashes)
 # collecting every test file to find these would take longer than running them
 REGISTRY_TESTS = $(shell grep -rl --include='test_*.py' 'pytest.mark.registry' tests)

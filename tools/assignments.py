@@ -11,9 +11,6 @@ import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-FROZEN = "tests/released/plugins/"
-"""These plug-ins were written against released versions, and must stay as they were."""
-
 
 def main(arguments: Sequence[str]) -> int:
     """Check the named files, or all Python files that Git does not ignore. Return 1 if any line must be split."""
@@ -40,7 +37,7 @@ def _python_files() -> Iterator[Path]:
     command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "*.py"]
     names = subprocess.check_output(command, text=True, timeout=60).split("\0")
     for name in names:
-        if Path(name).is_file() and not name.startswith(FROZEN):
+        if Path(name).is_file():
             yield Path(name)
 
 

@@ -1,7 +1,6 @@
 """Compare a release's public interface with the current one, as described by `offered.py`.
 
-Each incompatibility is reported on one line. Additions are allowed, and so are renames if the older name still
-works, which `test_older_names.py` checks.
+Each incompatibility is reported on one line. Additions are allowed.
 """
 
 from __future__ import annotations
@@ -9,14 +8,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from simian_army.core.older_names import ATTRIBUTES, COMMANDS, EXPECTATIONS, OPTIONS, PYTHON_NAMES, Names
-
 Described = Mapping[str, Any]
 
 
 def problems(released: Described, today: Described) -> Iterator[str]:
     """Yield everything that is gone or has become incompatible."""
-    released = with_todays_names(released)
     yield from _each(released["commands"], today["commands"], "command `{}`", _command)
     for file, keys in released["keys"].items():
         yield from _each(keys, today["keys"].get(file, {}), f"{file}: key {{}}", _key)
@@ -35,32 +31,6 @@ def _each(
             yield from compare(what, one, today[name])
         else:
             yield f"{what} is gone"
-
-
-def with_todays_names(released: Described) -> dict[str, Any]:
-    """Return a description with today's names of commands, options, values, attributes and parameters."""
-    options = {f"--{older}": f"--{today}" for older, today in OPTIONS.items()}
-    commands = {
-        " ".join(COMMANDS.get(word, word) for word in name.split()): _renamed(command, options)
-        for name, command in released["commands"].items()
-    }
-    modules = {
-        module: {
-            name: _renamed(described, ATTRIBUTES.get(PYTHON_NAMES.get(name, name), {}))
-            for name, described in names.items()
-        }
-        for module, names in released["names"].items()
-    }
-    keys = {file: _renamed(keys, EXPECTATIONS) for file, keys in released["keys"].items()}
-    return {**released, "commands": commands, "keys": keys, "names": modules}
-
-
-def _renamed(described: Any, older: Names) -> Any:
-    if isinstance(described, Mapping):
-        return {older.get(key, key): _renamed(value, older) for key, value in described.items()}
-    if isinstance(described, list):
-        return [_renamed(value, older) for value in described]
-    return older.get(described, described) if isinstance(described, str) else described
 
 
 # --- commands

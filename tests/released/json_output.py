@@ -1,13 +1,11 @@
 """Describe the JSON that commands print by its keys, types and enumerated values, and compare two such descriptions.
 
-`recorded_json/` has one description for each release. To add one, check the released commit out into its own worktree,
-install it, and run `python -m tests.released.json_output COMMIT` there.
+After a release, `python -m tests.released.json_output` rewrites the snapshot, `json_output.json`.
 """
 
 from __future__ import annotations
 
 import json
-import sys
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
@@ -16,8 +14,8 @@ from typing import Any
 
 from tests.loopback import only_loopback
 from tests.released.json_sessions import Output, run_sessions
+from tests.released.snapshot import JSON_OUTPUT
 
-RECORDINGS = Path(__file__).with_name("recorded_json")
 ENUMERATED = frozenset(
     {
         *("cause", "end", "event", "expect", "fault", "for", "guard", "kind", "order", "outcome", "phase", "platform"),
@@ -52,8 +50,8 @@ def _facts(output: Output) -> Iterator[str]:
         yield ONE_DOCUMENT
     for document in output.documents:
         for key, value in document.items():
-            # the data of an event depends on its phase
-            yield from _walk(f"data({document['phase']})" if key == "data" else key, value)
+            # the data of an event depends on its name
+            yield from _walk(f"data({document['event']})" if key == "data" else key, value)
 
 
 def _walk(path: str, value: Any) -> Iterator[str]:
@@ -67,16 +65,15 @@ def _walk(path: str, value: Any) -> Iterator[str]:
         yield from _walk(f"{path}[]", item)
 
 
-def _record(commit: str, repeats: int = 5) -> None:
+def _record(repeats: int = 5) -> None:
     """Record the facts that hold in every repetition. The others depend on timing or on random ids."""
     descriptions = []
     for _ in range(repeats):
         with TemporaryDirectory() as folder, only_loopback():
             descriptions.append(describe(run_sessions(Path(folder))))
     stable = {name: sorted(set.intersection(*(set(each[name]) for each in descriptions))) for name in descriptions[0]}
-    RECORDINGS.mkdir(exist_ok=True)
-    (RECORDINGS / f"{commit}.json").write_text(json.dumps(stable, indent=1) + "\n", encoding="utf-8")
+    JSON_OUTPUT.write_text(json.dumps(stable, indent=1) + "\n", encoding="utf-8")
 
 
 if __name__ == "__main__":
-    _record(sys.argv[1])
+    _record()

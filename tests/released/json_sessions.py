@@ -1,6 +1,6 @@
 """Run every command that has ``--json`` against the embedded shop, in the situations that change its output.
 
-The recordings of the releases depend on these sessions: add situations, but do not change the existing ones.
+The snapshot depends on these sessions: add situations, but do not change the existing ones.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
 """Describe the installed version's public interface as JSON.
 
-The tests compare the current version with the files in `descriptions/`, one for each release. To add one, check the
-released commit out into its own worktree, install it, and run `python -m tests.released.offered COMMIT` there.
+The tests compare it with `interface.json`. After a release, `python -m tests.released.offered` rewrites that file.
 """
 
 from __future__ import annotations
@@ -13,7 +12,6 @@ import json
 import sys
 from collections.abc import Iterator, Mapping
 from importlib.metadata import distribution
-from pathlib import Path
 from typing import Any
 
 import typer
@@ -28,8 +26,8 @@ from simian_army.core.fault_options import FaultOptions
 from simian_army.core.plugins import KINDS, installed
 from simian_army.engine.decisions.guard_options import GuardOptions
 from tests.released.json_schema import schema_of
+from tests.released.snapshot import INTERFACE
 
-DESCRIPTIONS = Path(__file__).with_name("descriptions")
 WIDTH = 120
 PUBLIC_MODULES = ("simian_army", "simian_army.testing", "simian_army.copies")
 FILES: Mapping[str, type[Section]] = {"simian.yaml": Settings, "a game day": GameDay, "an analysis": Analysis}
@@ -220,6 +218,4 @@ def _text(value: Any, indent: str = "") -> str:
 
 
 if __name__ == "__main__":
-    (DESCRIPTIONS / f"{sys.argv[1]}.json").write_text(
-        _text({"commit": sys.argv[1], **offered()}) + "\n", encoding="utf-8"
-    )
+    INTERFACE.write_text(_text(offered()) + "\n", encoding="utf-8")

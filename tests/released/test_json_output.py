@@ -1,16 +1,13 @@
-"""Scripts that read a release's JSON output keep working: no key, type or enumerated value changes."""
+"""Scripts that read the last release's JSON output keep working: no key, type or enumerated value changes."""
 
 from __future__ import annotations
 
-import json
-
 import pytest
 
-from tests.released.json_output import RECORDINGS, describe, differences
+from tests.released.json_output import describe, differences
 from tests.released.json_sessions import Output, run_sessions
-from tests.released.offered import DESCRIPTIONS, offered
-
-RELEASES = sorted(RECORDINGS.iterdir())
+from tests.released.offered import offered
+from tests.released.snapshot import INTERFACE, JSON_OUTPUT, assert_only_intended, read
 
 
 def uncovered(description, outputs):
@@ -28,15 +25,11 @@ def uncovered(description, outputs):
 def test_json_of_every_command_is_compatible(tmp_path):
     today = describe(run_sessions(tmp_path))
     assert not uncovered(offered(), today), "add these commands to json_sessions.py"
-    for release in RELEASES:
-        missing = differences(json.loads(release.read_text()), today)
-        assert not missing, f"printed by {release.stem}, but missing today:\n" + "\n".join(missing)
+    assert_only_intended(differences(read(JSON_OUTPUT), today))
 
 
-@pytest.mark.parametrize("release", RELEASES, ids=lambda file: file.stem)
-def test_recording_covers_every_command(release):
-    description = json.loads((DESCRIPTIONS / release.name).read_text())
-    assert not uncovered(description, json.loads(release.read_text()))
+def test_snapshot_covers_every_command():
+    assert not uncovered(read(INTERFACE), read(JSON_OUTPUT))
 
 
 @pytest.mark.parametrize(

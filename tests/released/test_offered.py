@@ -1,36 +1,34 @@
-"""The current version supports every release's public interface, so users can upgrade without changes."""
+"""The current version supports the last release's public interface, so users can upgrade without changes."""
 
 from __future__ import annotations
 
-import copy
-import json
-from pathlib import Path
 from typing import Any
 
 import pytest
 
-from tests.released.comparison import problems, with_todays_names
-from tests.released.offered import DESCRIPTIONS, offered
+from tests.released.comparison import problems
+from tests.released.offered import offered
+from tests.released.snapshot import INTERFACE, assert_only_intended, read
 
 Described = dict[str, Any]
 GONE = object()
 LOSSES: list[tuple[str, object, str]] = [
     ("commands/simian why", GONE, "command `simian why` is gone"),
-    ("commands/simian once/options/2/names/1", GONE, "command `simian once`: option -c is gone"),
-    ("commands/simian once/options/6/takes a value", True, "command `simian once`: option --json now takes a value"),
-    ("commands/simian once/options/6/required", True, "command `simian once`: option --json is now required"),
-    ("commands/simian demo/options", [{"names": ["--x"], "required": True}], "command `simian demo` now needs --x"),
+    ("commands/simian once/options/4/names/1", GONE, "command `simian once`: option -c is gone"),
+    ("commands/simian once/options/12/takes a value", True, "command `simian once`: option --json now takes a value"),
+    ("commands/simian once/options/12/required", True, "command `simian once`: option --json is now required"),
+    ("commands/simian demo/options/1", {"names": ["--x"], "required": True}, "command `simian demo` now needs --x"),
     ("commands/simian once/arguments/0", GONE, "command `simian once` takes 0 arguments, and took 1"),
     ("commands/simian demo/arguments", [{"required": True}], "command `simian demo`: argument 1 is now required"),
     ("keys/simian.yaml/monkeys[].schedule.every", GONE, "simian.yaml: key monkeys[].schedule.every is gone"),
     ("keys/simian.yaml/seed/required", True, "simian.yaml: key seed is now required"),
-    ("keys/simian.yaml/leashed/default", False, "simian.yaml: key leashed now defaults to False instead of True"),
+    ("keys/simian.yaml/dry_run/default", False, "simian.yaml: key dry_run now defaults to False instead of True"),
     ("keys/simian.yaml/monkeys[].on/words/0", GONE, "simian.yaml: key monkeys[].on no longer accepts 'aws'"),
     ("names/simian_army/Verdict", GONE, "simian_army.Verdict is gone"),
     ("names/simian_army/Verdict/attributes/0", GONE, "simian_army.Verdict.allowed is gone"),
-    ("names/simian_army/Verdict/parameters/final", GONE, "simian_army.Verdict: parameter final is gone"),
+    ("names/simian_army/Level/parameters/labels", GONE, "simian_army.Level: parameter labels is gone"),
     ("names/simian_army/Verdict/parameters/final", "required", "simian_army.Verdict: parameter final is now required"),
-    ("names/simian_army/Verdict/parameters/fix", "required", "simian_army.Verdict needs the new parameter fix"),
+    ("names/simian_army/Verdict/parameters/why", "required", "simian_army.Verdict needs the new parameter why"),
     ("names/simian_army/AwsPort/methods/stop", GONE, "simian_army.AwsPort.stop is gone"),
     ("names/simian_army/AwsPort/methods/stop/target", GONE, "simian_army.AwsPort.stop: parameter target is gone"),
     ("names/simian_army/Guard/attributes/9", "price", "simian_army.Guard.price is new: released plug-ins lack it"),
@@ -42,16 +40,19 @@ LOSSES: list[tuple[str, object, str]] = [
 """A place in the description of the release, what stands there today, and the line that must tell it."""
 
 
-@pytest.mark.parametrize("release", sorted(DESCRIPTIONS.iterdir()), ids=lambda file: file.stem)
-def test_nothing_of_a_release_is_missing(release: Path) -> None:
-    missing = list(problems(json.loads(release.read_text(encoding="utf-8")), offered()))
-    assert not missing, "\n".join(missing)
+def test_released_interface_is_compatible() -> None:
+    assert_only_intended(problems(read(INTERFACE), offered()))
+
+
+def test_unlisted_break_fails() -> None:
+    with pytest.raises(AssertionError, match="command `simian fly` is gone"):
+        assert_only_intended(["command `simian fly` is gone"])
 
 
 @pytest.mark.parametrize(("place", "value", "line"), LOSSES, ids=[line for *_, line in LOSSES])
 def test_each_loss_is_told_in_one_line(place: str, value: object, line: str) -> None:
-    released = json.loads((DESCRIPTIONS / "baa5e88.json").read_text(encoding="utf-8"))
-    today = with_todays_names(copy.deepcopy(released))
+    released = read(INTERFACE)
+    today = read(INTERFACE)
     _change(today, place, value)
     assert list(problems(released, today)) == [line]
 

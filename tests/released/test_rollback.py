@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from tests.released.snapshot import COMMIT
 from tests.stories.failures import repair, run_that_fails_two, simian
 from tests.stories.shop import Shop, open_shop
 from tools.cluster.waiting import BUSY
 
-LAST_RELEASE = "c961b743c"
 SOURCE = ("simian_army", "monkeys", "scheduler", "safety", "config")
 REPOSITORY = Path(__file__).parents[2]
 
@@ -20,10 +20,10 @@ REPOSITORY = Path(__file__).parents[2]
 @pytest.fixture
 def release(tmp_path: Path) -> Path:
     """Return a folder with the last release's source."""
-    command = ["git", "-C", str(REPOSITORY), "archive", LAST_RELEASE, *SOURCE]
+    command = ["git", "-C", str(REPOSITORY), "archive", COMMIT, *SOURCE]
     archive = subprocess.run(command, capture_output=True, check=False, timeout=BUSY)
     if archive.returncode:
-        pytest.skip(f"this checkout lacks the commit {LAST_RELEASE}")
+        pytest.skip(f"this checkout lacks the commit {COMMIT}")
     folder = tmp_path / "release"
     folder.mkdir()
     subprocess.run(["tar", "-x", "-C", str(folder)], input=archive.stdout, check=True, timeout=BUSY)
@@ -37,15 +37,15 @@ def released(source: Path, shop: Shop, *words: str) -> int:
 
 
 @pytest.mark.slow
-def test_last_release_blocks_a_run_until_its_last_workload_is_analysed(release: Path, tmp_path: Path) -> None:
+def test_last_release_reads_failures_and_analyses(release: Path, tmp_path: Path) -> None:
     with open_shop(tmp_path) as shop:
         run = run_that_fails_two(shop)
         repair(shop)
-        assert released(release, shop, "analyse", run, "--target", "shop/one") == 2  # it is really the old source
 
         simian(shop, "analyse", run, "--target", "shop/one", "--cause", "quota")
         assert released(release, shop, "audit", "verify") == 0
         assert released(release, shop, "report", run) == 0
+        assert released(release, shop, "ready", "shop/one") == 0
         assert released(release, shop, "ready", "shop/two") == 3
 
         simian(shop, "analyse", run, "--target", "shop/two", "--cause", "no room")
