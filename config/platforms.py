@@ -148,6 +148,11 @@ class Kubernetes(Section):
         default="",
         description="UID of the kube-system namespace, as shown by `simian check`. Required except for dry runs.",
     )
+    cluster_network: bool = Field(
+        default=False,
+        description="Set to true if this machine is on the cluster's network, so that test requests may be sent to "
+        "Services and pods. Implied by `context: in-cluster`.",
+    )
     server: str = Field(
         default="", description="Expected API server URL. A kubeconfig context with a different URL is rejected."
     )

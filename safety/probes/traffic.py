@@ -125,9 +125,18 @@ def _is_from_mesh(response: HttpResponse) -> bool:
 
 
 def reachable(address: ServiceAddress | Reason, cluster: Kubernetes) -> ServiceAddress | Reason:
-    """Reject an address that a simulated cluster made up, because it may belong to a real host on the network."""
-    if isinstance(address, ServiceAddress) and cluster.settings.is_simulated and not ip_address(address.ip).is_loopback:
+    """Return an address from the cluster's API if it may get requests from this process, or else the reason why not.
+
+    On any network but the cluster's own, the address may belong to an unrelated host. Trying it would prove nothing,
+    because that host may respond too.
+    """
+    if isinstance(address, Reason) or ip_address(address.ip).is_loopback:
+        return address
+    if cluster.settings.is_simulated:
         return Reason(Code.NO_SERVICE, "the simulated cluster has no real containers to send requests to")
+    if not cluster.settings.is_on_cluster_network:
+        text = "test requests are sent only from inside the cluster, or with `cluster_network: true`"
+        return Reason(Code.OUTSIDE_CLUSTER, text)
     return address
 
 

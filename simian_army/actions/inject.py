@@ -25,9 +25,7 @@ from simian_army.core.threads import in_background
 from simian_army.core.values import Value
 from simian_army.engine.find import find_candidates
 from simian_army.engine.model import CheckedFault
-from simian_army.platforms.kubernetes.settings import IN_CLUSTER
 
-OUTSIDE = "this process runs outside the cluster, where Services are usually unreachable"
 NOT_BY_HAND = "not listed in safety.by_hand.faults"
 
 
@@ -85,13 +83,9 @@ def find_unmeasured(app: App, monkey: ConfiguredMonkey, fault: Fault) -> Iterato
     """Yield the reasons why a prepared fault's target or callers would get no test requests, without sending any."""
     run = app.engine.new_run(monkey, app.context.clock.now())
     routes = app.fault_holder.evidence.measurements.find_routes(run, fault)
-    gaps = [route.text for route in routes if isinstance(route, Reason)]
-    yield from gaps
+    yield from (route.text for route in routes if isinstance(route, Reason))
     if not (routes or monkey.name in app.engine.context.steady_states or app.engine_context.reads_counters(fault)):
         yield "this run sends no test requests"
-    cluster = app.context.loaded.settings.platforms.kubernetes
-    if len(gaps) < len(routes) and cluster and cluster.context != IN_CLUSTER and not cluster.embedded:
-        yield OUTSIDE
 
 
 def find_obstacles(fleet: Fleet) -> Mapping[str, str]:

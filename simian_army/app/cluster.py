@@ -56,6 +56,7 @@ def cluster_settings(loaded: LoadedConfig, url: str = "", home: str | None = Non
         context=kubernetes.context,
         url=url,
         embedded=kubernetes.embedded,
+        cluster_network=kubernetes.cluster_network,
         namespaces=kubernetes.namespaces,
         page_size=kubernetes.page_size,
         timeout=kubernetes.timeout.total_seconds(),

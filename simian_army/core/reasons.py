@@ -69,6 +69,7 @@ class Code(StrEnum):
 
     # Why clients were not measured
     NO_SERVICE = "no-service"
+    OUTSIDE_CLUSTER = "outside-cluster"  # on this process's network, a cluster IP may belong to another host
     INVALID_PATH = "invalid-path"
     BASELINE_FAILED = "baseline-failed"
     TOO_MANY_WORKLOADS = "too-many-workloads"

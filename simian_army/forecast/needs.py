@@ -29,7 +29,7 @@ from simian_army.engine.prepare import with_reach
 from simian_army.engine.screen import OPT_IN
 from simian_army.extensions.restarts.measurable import no_callers_denial, route_denials
 from simian_army.extensions.restarts.plan import eviction_denials, running_callers
-from simian_army.platforms.kubernetes.settings import IN_CLUSTER, SANDBOX
+from simian_army.platforms.kubernetes.settings import SANDBOX
 from simian_army.safety.blast_radius import BlastRadiusGuard, harmed_targets
 
 if TYPE_CHECKING:
@@ -258,13 +258,7 @@ def _measuring_needs(
         if context.kinds.options[fault.kind].uses_proxy_pods and not caller.evidence.restart_objection:
             needs += _restart_needs(context, labelled, monkey, pods)
         choices.append(needs)
-    easiest = min(choices, key=lambda needs: (any(need.kind == "note" for need in needs), len(needs)))
-
-    settings = cast("Kubernetes", monkey.platform).settings
-    if settings.context != IN_CLUSTER and not settings.embedded:
-        text = "test requests rarely reach a Service from outside the cluster; `kubectl simian` sends them from inside"
-        easiest.append(Need("note", text))
-    return easiest
+    return min(choices, key=lambda needs: (any(need.kind == "note" for need in needs), len(needs)))
 
 
 def _restart_needs(

@@ -77,7 +77,7 @@ WITHOUT_REQUESTS = (
     "to run without test requests, use `simian inject --no-measure`, or turn off the monkey's `traffic` and `callers`"
 )
 
-BASELINE_HINT = "run Simian Army inside the cluster, and check network policies, the service mesh and authentication"
+BASELINE_HINT = "check network policies, the service mesh and authentication"
 
 
 class SteadyStateRecord(Struct):

@@ -16,9 +16,12 @@ _BALANCER_METRICS = Advice(
     "To measure the requests that a load balancer counts, set `platforms.aws.load_balancer_metrics: true`"
 )
 _BY_OBSTACLE = {
+    Code.OUTSIDE_CLUSTER: Advice(
+        "To measure requests, run the fault inside the cluster, for example with `kubectl simian`. If this machine "
+        "is on the cluster's network, set `platforms.kubernetes.cluster_network: true`"
+    ),
     Code.BASELINE_FAILED: Advice(
-        "To measure requests, run the fault where the Service is reachable, for example with `kubectl simian`, and "
-        "use a route that responds without a login"
+        "To measure requests, let the agent reach the Service, and use a route that responds without a login"
     ),
     Code.CALLER_NOT_OPTED_IN: Advice("To measure a caller, give it the same opt-in label as the target"),
     Code.NO_ROUTE: Advice("To measure requests, annotate an opted-in caller with `simian-army/request=/PATH`"),

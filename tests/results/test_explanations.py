@@ -225,7 +225,8 @@ def test_workloads_have_short_names(text, short):
         ((), (), "pods", "set `traffic`"),
         ((), (), BY_INJECT, "--no-measure"),
         ((route(requests=0, only_connects=True),), (), BY_INJECT, "deployment web -n shop simian-army/request=/PATH"),
-        ((), (Code.BASELINE_FAILED,), BY_INJECT, "kubectl simian"),
+        ((), (Code.BASELINE_FAILED,), BY_INJECT, "without a login"),
+        ((), (Code.OUTSIDE_CLUSTER,), BY_INJECT, "kubectl simian"),
     ],
 )
 def test_unmeasured_pass_says_how_to_measure(probes, obstacles, entry, advice):

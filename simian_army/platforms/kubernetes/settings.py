@@ -78,6 +78,7 @@ class ClusterSettings(Value):
     """Settings for one cluster. Set ``context`` (a name in the kubeconfig, or ``in-cluster``) or ``url``, not both.
 
     - ``url``: an API server to connect to without credentials; neither the kubeconfig nor the environment is read.
+    - ``cluster_network``: whether this machine is on the cluster's network, although it uses a kubeconfig.
     - ``namespaces``: glob patterns for the namespaces to use. A leading ``!`` excludes the matching namespaces.
     - ``timeout``: the request timeout in seconds. ``page_size``: the number of objects per page of a list.
     - ``keep``: how many pods of a workload must stay ready.
@@ -109,6 +110,7 @@ class ClusterSettings(Value):
     context: str = ""
     url: str = ""
     embedded: bool = False
+    cluster_network: bool = False
     namespaces: tuple[str, ...] = ("*",)
     page_size: int = PAGE_SIZE
     timeout: float = 10.0
@@ -145,6 +147,11 @@ class ClusterSettings(Value):
     def is_simulated(self) -> bool:
         """True for an embedded cluster, and for the sandbox's, which is configured like a real one."""
         return self.embedded or self.context == SANDBOX
+
+    @property
+    def is_on_cluster_network(self) -> bool:
+        """True if the addresses of Services and pods lead to them from this process."""
+        return self.context == IN_CLUSTER or self.cluster_network
 
     __repr__ = object.__repr__  # the default repr would reveal the key
 

@@ -54,7 +54,8 @@ fleet: {name}
 dry_run: false
 key: {KEY}
 ledger: sqlite:///traffic-{name}.db
-platforms: {{kubernetes: {{context: {node.context}, cluster_uid: {node.uid}, namespaces: [{SPACE}]}}}}
+platforms:
+  kubernetes: {{context: {node.context}, cluster_uid: {node.uid}, cluster_network: true, namespaces: [{SPACE}]}}
 safety: {{budget: {{max_percent: 100}}}}
 monkeys:
   - name: pods

@@ -1,13 +1,15 @@
 """A caller or a pod that can get no test requests has a reason instead of a route. A retest needs its routes."""
 
-from types import SimpleNamespace
+import pytest
 
 from simian_army.core.errors import PlatformError
 from simian_army.core.model import Level
 from simian_army.core.reasons import Code
 from simian_army.core.targets import MOST_WORKLOADS
+from simian_army.platforms.kubernetes.settings import IN_CLUSTER, ClusterSettings
 from simian_army.safety.probes.callers import CallerTraffic
 from simian_army.safety.probes.pod_traffic import find_pod_traffic
+from simian_army.safety.probes.traffic import find_traffic
 from simian_army.testing import FakeClock
 from tests.safety.scenes import WEB, pod
 
@@ -23,7 +25,8 @@ class FakeCluster:
 
     def __init__(self, *addresses):
         self.clock = FakeClock()
-        self.settings = SimpleNamespace(is_simulated=True)
+        self.settings = ClusterSettings(embedded=True)
+        self.service = SERVICE
         self.pods = [running_pod(f"web-{number}", address) for number, address in enumerate(addresses)]
 
     def get(self, _target):
@@ -34,7 +37,7 @@ class FakeCluster:
         return {"kind": "Deployment", "metadata": metadata, "spec": {"template": TEMPLATE}}
 
     def list_namespace(self, kind, _namespace):
-        return {"service": [SERVICE], "pod": self.pods}[kind]
+        return {"service": [self.service], "pod": self.pods}[kind]
 
 
 def running_pod(name, address):
@@ -104,3 +107,40 @@ def test_unreadable_pod_has_not_left():
     assert route.has_left()
     cluster.find_by_name = unreachable
     assert not route.has_left(), "its failed requests must still end the fault"
+
+
+def routes_to(address, settings):
+    """Return the routes to a Service, to a caller and to a pod at this address. Nothing is sent to them."""
+    cluster = FakeCluster(address)
+    cluster.settings = settings
+    cluster.service = {**SERVICE, "spec": {**SERVICE["spec"], "clusterIP": address}}
+    cluster.find = lambda _: [pod_of("web")]
+    return [
+        *find_traffic(cluster, cluster.clock, [pod_of("web")]),
+        *CallerTraffic(cluster, has_opted_in=lambda _: True).find([WEB]),
+        *pod_routes(cluster),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("address", "settings"),
+    [
+        ("10.96.0.20", ClusterSettings(context=IN_CLUSTER)),
+        ("10.96.0.20", ClusterSettings(context="staging", cluster_network=True)),
+        ("127.0.0.1", ClusterSettings(context="staging")),
+        ("::1", ClusterSettings(context="staging")),
+    ],
+)
+def test_address_on_this_network_gets_requests(address, settings):
+    assert [route.group for route in routes_to(address, settings)] == [WEB] * 3
+
+
+@pytest.mark.parametrize(
+    ("settings", "code"),
+    [
+        (ClusterSettings(context="staging"), Code.OUTSIDE_CLUSTER),
+        (ClusterSettings(embedded=True, cluster_network=True), Code.NO_SERVICE),
+    ],
+)
+def test_address_that_may_belong_to_another_host_gets_none(settings, code):
+    assert [gap.code for gap in routes_to("10.96.0.20", settings)] == [code] * 3

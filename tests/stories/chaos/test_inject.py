@@ -227,12 +227,11 @@ def test_only_callers_are_measured_if_the_service_goes_down(shop, fault, params,
     assert (measures.traffic, measures.callers, measures.restart_callers) == (measures_target, True, False)
 
 
-def test_dry_run_sends_nothing_and_warns_that_it_is_outside_the_cluster(shop, serve):
+def test_dry_run_sends_nothing(shop, serve):
     server = serve("web")
     shop.server.writes.clear()
     done = inject(shop, "pod-delete", "shop/web", "--dry-run", "--json")
     assert (done.returncode, json.loads(done.stdout)["verdict"]["result"]) == (DONE, "not tested")
-    assert "outside the cluster" in done.stderr
     assert (server.requests, len(shop.pods("web")), recorded(shop, Phase.INTENDED)) == ([], 4, [])
 
 

@@ -9,6 +9,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from simian_army.actions.inject import find_unmeasured
 from simian_army.cli.once import once
 from simian_army.core.events import Phase
 from simian_army.core.payloads.results import OutcomeData
@@ -272,3 +273,13 @@ def test_game_day_with_a_probe_names_the_workload_that_got_no_requests(shop, ser
     found = json.loads(report.read_text())
     for part in (found, found["runs"][0]):
         assert "could not be sent: shop/web: " in part["explanation"]["users"]
+
+
+@pytest.mark.parametrize(("setting", "is_measured"), [("", False), ("cluster_network: true", True)])
+def test_cluster_ip_is_used_only_on_the_cluster_network(shop, setting, is_measured):
+    shop.change("Service", "web", {"spec": {"clusterIP": "10.96.0.20"}})
+    shop.configure(EVICT_WEB, cluster=setting)
+    with shop.app(dry_run=True) as app:  # a dry run only looks up the routes
+        (checked,) = run_monkey(app, "pods").taken
+        gaps = list(find_unmeasured(app, app.monkeys_by_name["pods"], checked.fault))
+    assert any("cluster_network" in gap for gap in gaps) is not is_measured
