@@ -36,7 +36,6 @@ from simian_army.core.older_names import with_older_fields
 from simian_army.core.patterns import is_any_of
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.printed_commands import simian
-from simian_army.core.resilience.names import LOST_JOBS, TEST_POD
 from simian_army.core.targets import NamedScope, describe_selectors, find_by_name, group_label, is_called, owners_of
 from simian_army.core.times import TimeForm, format_time
 from simian_army.core.values import Value
@@ -436,7 +435,6 @@ class _Printer(Value):
         if len(shown) < len(denials(answer.decisions)):
             return
         _print_changes([each for each in advice(answer, self.commands).changes if each.guard not in repeated], 2)
-        _warn_about_jobs(answer, 2)
         for decision in answer.decisions:
             is_the_reason = answer.allowed and decision.guard == OPT_IN
             if decision.allowed and (self.verbose or is_the_reason):
@@ -525,7 +523,6 @@ class _Printer(Value):
     def _print_what_helps(self, answer: MonkeyAnswer) -> None:
         found = advice(answer, self.commands)
         _print_changes(found.changes, 4)
-        _warn_about_jobs(answer, 4)
         if found.at and not (answer.allowed and found.at == answer.later[0].at):
             output.say(f"    the run at {output.local(found.at, self.zone)} can inject a fault")
 
@@ -607,12 +604,6 @@ def _print_changes(needed: Sequence[Change], indent: int) -> None:
     first = "To allow the fault, first" if len(guards) > 1 else "To allow it"
     for number, (text, needing) in enumerate(guards.items()):
         output.remedy(with_short_names(text), f"{'then' if number else first} ({', '.join(needing)})", indent)
-
-
-def _warn_about_jobs(answer: MonkeyAnswer, indent: int) -> None:
-    """Print the risk of opting in to resilience tests, if that is one of the suggested changes."""
-    if answer.fault == TEST_POD and any(decision.guard == OPT_IN for decision in denials(answer.decisions)):
-        output.say(" " * indent + LOST_JOBS)
 
 
 def _print_decision(decision: Decision, indent: str = "") -> None:

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
+from simian_army.core.resilience.names import TEST_ENV
 from simian_army.embedded.kube.server import KubeServer
 from simian_army.embedded.resilience.demo_kubelet import DemoKubelet
 
@@ -22,22 +23,25 @@ START_TIMEOUT = 30.0
 @contextmanager
 def demo_cluster() -> Iterator[KubeServer]:
     """Start an embedded cluster with the demo shop, and yield it once all pods are running."""
-    with KubeServer(demo_objects({"simian-army/resilience": "enabled"})) as server:
+    with KubeServer(demo_objects({"simian-army/resilience": "enabled"}, {TEST_ENV: "{}"})) as server:
         server.manager.kubelet = DemoKubelet(server.cluster)
         server.settle(START_TIMEOUT)
         yield server
 
 
-def demo_objects(web_labels: dict[str, str] | None = None) -> list[Json]:
+def demo_objects(web_labels: dict[str, str] | None = None, web_annotations: dict[str, str] | None = None) -> list[Json]:
     """Return the demo cluster's Kubernetes objects, in the order in which to create them.
 
-    ``web_labels`` are extra labels for the ``web`` Deployment. That Deployment has opted in to faults, and is the only
-    workload on ``node-a`` apart from a DaemonSet.
+    The arguments are extra labels and annotations for the ``web`` Deployment. That Deployment has opted in to faults,
+    and is the only workload on ``node-a`` apart from a DaemonSet.
     """
+    web = _deployment("shop", "web", 4, OPT_IN, node="node-a", labels=web_labels)
+    if web_annotations:
+        web["metadata"]["annotations"] = web_annotations
     return [
         *(_node(name) for name in ("node-a", "node-b", "node-c")),
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}},
-        _deployment("shop", "web", 4, OPT_IN, node="node-a", labels=web_labels),
+        web,
         _deployment("shop", "cart", 3, OPT_IN, node="node-b", labels={"simian-army/opt-out": "true"}),
         _deployment("shop", "search", 2, {}, node="node-b"),
         _deployment("shop", "checkout", 2, OPT_IN, node="node-c"),

@@ -44,7 +44,7 @@ ANY_TEST = (RESILIENCE, TEST_POD)
 
 UNKNOWN_DEPENDENCIES = "no dependency is known, but none is ruled out; test with --request or --dependency"
 SCALED_TO_ZERO = "the workload is scaled to zero, so it has no pod to test"
-NO_LABEL = f"`simian test` requires the label simian-army/{RESILIENCE}=enabled; a queue consumer can lose real jobs"
+NO_LABEL = f"`simian test` requires the label simian-army/{RESILIENCE}=enabled"
 
 _new_scene = constructor(Scene)
 

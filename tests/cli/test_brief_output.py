@@ -62,7 +62,7 @@ def simian_test(tmp_path, monkeypatch):
         by_name = {test.name: test for test in results(app, is_local=False)}
         monkeypatch.setattr(Runner, "run_test", lambda runner, planned: runner._publish(by_name[planned.name]))
         with open_shop(tmp_path) as shop:
-            shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+            shop.opt_in_to_tests("web")
             with restricted_to(shop, DEVELOPER):
                 words = ["shop/web", "--context", "here", "--dependency", "db.example:5432"]
                 return run_simian("test", *words, "--external-host", "db.example", *options, cwd=tmp_path)

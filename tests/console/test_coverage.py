@@ -132,7 +132,7 @@ def test_button_starts_a_test_pod_that_ends_with_the_console(shop: Shop) -> None
         ]
 
     shop.configure(more=MAY_START)
-    shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+    shop.opt_in_to_tests("web")
     with visiting(shop) as visitor:
         address = visitor.get("/workload", id=WEB).buttons[TEST]
         visitor.post(address)

@@ -61,6 +61,7 @@ def _kubernetes(folder: Path) -> Site:
     (web,) = target_objects("deployment", "web")
     web["spec"]["replicas"] = 3
     web["metadata"]["labels"] = {**web["metadata"]["labels"], "simian-army/resilience": "enabled"}
+    web["metadata"]["annotations"] = {"simian-army/test-env": "{}"}
     opt_ins = {f"simian-army/chaos.{fault}": "enabled" for fault in installed("fault")}  # a blackhole needs its own
     web["spec"]["template"]["metadata"]["labels"] |= opt_ins
     (job,) = target_objects("job", "one")

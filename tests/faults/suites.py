@@ -68,7 +68,14 @@ def world_with_service(*more: Json) -> KubernetesWorld:
 
 
 class SettledWorld(KubernetesWorld):
-    """Waits for the scheduler before each snapshot, because a test pod has no node when it is created."""
+    """Lets its Deployments have test pods, and waits before each snapshot until those have a node."""
+
+    def target(self, kind: str) -> Target:
+        target = super().target(kind)
+        key = Key("deployments.apps", NAMESPACE, target.name)
+        self._server.cluster.write(key, lambda old: put(old, ("metadata", "annotations", "simian-army/test-env"), "{}"))
+        self._server.settle(SETTLE_TIME)
+        return target
 
     def look(self) -> Json:
         self._server.settle(10)

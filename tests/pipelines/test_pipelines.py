@@ -142,7 +142,7 @@ def test_a_workload_that_did_not_opt_in_is_not_tested(github, folder, strict, st
 
 def test_dry_run_fails_a_strict_job(tmp_path):
     with open_shop(tmp_path) as shop:
-        shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+        shop.opt_in_to_tests("web")
         shop.configure(dry_run=True)
         assert GitHub(tmp_path).use("test shop/web", {"fail-on-not-tested": "true"}).code == FAILED
         assert gitlab(yaml.safe_load(TEST_GITLAB)["resilience"], tmp_path).code == FAILED

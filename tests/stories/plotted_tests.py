@@ -26,7 +26,7 @@ def interruptions(shop: Shop, monkeypatch):
             raise error
 
     monkeypatch.setattr(Runner, "run_test", run_test)
-    shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+    shop.opt_in_to_tests("web")
     shop.configure()
     return interruptions
 

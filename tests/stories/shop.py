@@ -223,6 +223,11 @@ class Shop:
         """Set an annotation, or remove it with None."""
         self.change(kind, name, {"metadata": {"annotations": {key: value}}})
 
+    def opt_in_to_tests(self, name: str, kind: str = "Deployment") -> None:
+        """Allow a test pod of a workload, and state that it has no queue consumers."""
+        metadata = {"labels": {"simian-army/resilience": "enabled"}, "annotations": {"simian-army/test-env": "{}"}}
+        self.change(kind, name, {"metadata": metadata})
+
     @contextmanager
     def refusing(self, *words: str, code: int = 403, message: str = "forbidden") -> Iterator[None]:
         """Have the server refuse requests of which ``METHOD /path`` contains all these words."""

@@ -30,7 +30,11 @@ def deployment(name: str, service: Service, dns: Obj) -> Obj:
         pod["initContainers"] = [{**base, "name": "init", "command": list(service.init)}]
     template = {"metadata": {"labels": labels}, "spec": {**pod, "dnsPolicy": "None", "dnsConfig": dns, **service.pod}}
     return {
-        "metadata": {"name": name, "labels": {"simian-army/resilience": "enabled"}},
+        "metadata": {
+            "name": name,
+            "labels": {"simian-army/resilience": "enabled"},
+            "annotations": {"simian-army/test-env": "{}"},
+        },
         "spec": {"replicas": service.replicas, "selector": {"matchLabels": labels}, "template": template},
     }
 

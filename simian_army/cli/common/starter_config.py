@@ -109,8 +109,9 @@ KUBERNETES_MONKEYS = Template("""\
   #   restart_callers: true    # restart those callers, because existing connections are not delayed
   #   with: {latency: 300ms}
   # Repeat `simian test` on each opted-in workload, on an extra pod that gets no traffic.
-  # A test pod can lose real jobs, so switch off queue consumers when SIMIAN_TEST=1 is set. To opt in:
+  # To opt in a workload that has no queue consumers or cron jobs, or switches them off when SIMIAN_TEST=1 is set:
   #   $kubectl -n NAMESPACE label deployment NAME simian-army/resilience=enabled
+  #   $kubectl -n NAMESPACE annotate deployment NAME 'simian-army/test-env={}'
   # - {name: tests, use: resilience, on: kubernetes, dry_run: $is_dry_run, schedule: {every: 30m}}
 """)
 

@@ -9,15 +9,14 @@ RESILIENCE = "resilience"
 """The name of the monkey that runs resilience tests. Workloads opt in with the label ``simian-army/resilience``."""
 
 TEST_VARIABLE = "SIMIAN_TEST"
-"""The environment variable that is 1 in every test pod."""
+"""The environment variable that is 1 in every replica under test, except in a worker."""
 
 TEST_ENV = "simian-army/test-env"
-"""The annotation with a JSON object of further variables for a workload's test pods."""
+"""The annotation with a JSON object of further variables for a workload's test pods.
 
-CONSUMERS_OFF = f"Switch off consumers and cron jobs when {TEST_VARIABLE}=1 is set, or with the annotation {TEST_ENV}."
-
-LOST_JOBS = f"A test pod that consumes from a queue can lose real jobs. {CONSUMERS_OFF}"
-"""The warning that accompanies instructions for opting in."""
+It is required, even if empty, because only the owner knows whether a test pod would take real jobs: a queue in Redis,
+SQL or SQS looks like any other use of that server.
+"""
 
 # The names of the three resilience tests.
 STARTUP = "startup"

@@ -26,7 +26,6 @@ from simian_army.features.resilience.procedures.context import ExperimentContext
 from simian_army.features.resilience.procedures.writes import WriteBudget
 from simian_army.features.resilience.replica import Replicas, Stopped
 from simian_army.features.resilience.running.active_test import ActiveTest
-from simian_army.features.resilience.running.brokers import broker_warnings
 from simian_army.features.resilience.running.experimenting import (
     CANNOT_TEST,
     TestProcedure,
@@ -320,8 +319,7 @@ class Runner(Struct):
     def _announce(self, activity: str) -> None:
         """Show the current activity, together with the latest write count and warnings."""
         self._count_writes()
-        # Warn about the message broker now, because its jobs can be lost as soon as a dependency fails.
-        self._note(*broker_warnings(self.context), *self.context.warnings)
+        self._note(*self.context.warnings)
         if fixes := self.context.fixes_under_test:
             activity = f"trying {fixes[-1].summary}: {activity}"
         self._activity = activity.removesuffix(": ")  # left over if the activity was empty

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 from simian_army.core.kubernetes.label_selectors import compile_query
 from simian_army.core.model import Fault, Target
-from simian_army.core.resilience.names import TEST_POD
+from simian_army.core.resilience.names import TEST_ENV, TEST_POD
 from simian_army.core.resilience.settings import ResilienceSettings
 from simian_army.embedded.kube.patches import merge
 from simian_army.features.resilience.fault import ResilienceTests
@@ -32,7 +32,7 @@ def workload(name="web", kind="Deployment", *, app=None, pod=None, **fields):
     owner = obj(
         kind,
         name,
-        metadata={"generation": 3},
+        metadata={"generation": 3, "annotations": {TEST_ENV: "{}"}},
         spec={"replicas": 2, "template": {"metadata": {"labels": {"app": name, "team": "blue"}}, "spec": spec}},
         status={"observedGeneration": 3 if kind == "Deployment" else "3", "updatedReplicas": 2},
     )

@@ -51,6 +51,7 @@ class Web:
         """Create the Deployment, with two replicas and these labels and fields in its pod template, and its Service."""
         placement = {"nodeSelector": {POOL: "true"}, "tolerations": [{"key": POOL, "operator": "Exists"}]}
         deployment = world.deployment("web", 2, {"simian-army/resilience": "enabled"}, labels or {})
+        deployment["metadata"]["annotations"] = {"simian-army/test-env": "{}"}
         deployment = merge(deployment, {"spec": {"template": {"spec": {**placement, **pod}}}})
         self.cluster.admin.create(self.path("deployments"), deployment)
         self.create("services", {"selector": {"app": "web", **(labels or {})}, "ports": [{"port": 8080}]})

@@ -1,17 +1,14 @@
-"""A test pod may consume real jobs: the variables that switch consumers off, and the warning about brokers."""
+"""A test pod may consume real jobs: the required annotation, and the variables that switch consumers off."""
 
 import pytest
 
 from simian_army.core.errors import Refused
-from simian_army.core.resilience.names import SHUTDOWN, STARTUP, TEST_ENV
+from simian_army.core.resilience.names import TEST_ENV
 from simian_army.features.resilience.fixes import PreStopSleep
 from simian_army.features.resilience.harness.messages import Step
 from simian_army.features.resilience.replica import Setup
 from simian_army.features.resilience.replicas.kubernetes.pods import Pods
-from simian_army.features.resilience.running.brokers import BROKER_PORTS
 from tests.features.resilience.objects import web
-from tests.features.resilience.scripted_app import App
-from tests.features.resilience.simulation import World
 
 MARKER = {"name": "SIMIAN_TEST", "value": "1"}
 OFF = {"name": "WORKERS", "value": "0"}
@@ -25,8 +22,18 @@ def variables(pod):
     return pod["spec"]["containers"][0]["env"]
 
 
-def warnings(world):
-    return [note for note in world.reports[-1].notes if TEST_ENV in note]
+@pytest.mark.parametrize("attended", [True, False])
+def test_workload_without_the_annotation_gets_no_pod(attended):
+    cluster = annotated(None)
+    with pytest.raises(Refused, match=TEST_ENV):
+        cluster.first_pod(attended=attended)
+    assert cluster.tried is None
+
+
+def test_annotation_on_the_pod_template_is_enough():
+    cluster = annotated(None)
+    cluster.objects[1]["spec"]["template"]["metadata"]["annotations"] = {TEST_ENV: '{"WORKERS": "0"}'}
+    assert variables(cluster.first_pod()) == [OFF, MARKER]
 
 
 def test_every_pod_is_marked_as_a_test():
@@ -77,22 +84,3 @@ def test_fix_is_tried_with_the_variables_and_printed_without_them():
     assert variables(planned.manifest(Setup(Step(), fixes=fixes), {"annotations": {}}, 60)) == [OFF, MARKER]
     patch = repr(Pods(None, planned, None, None, None, None).patch(fixes))
     assert ("preStop" in patch, "WORKERS" in patch, "SIMIAN_TEST" in patch) == (True, False, False)
-
-
-@pytest.mark.slow
-def test_scheduled_test_warns_once_about_a_broker():
-    world = World(App())
-    world.peers = [("10.96.0.8", 5672), ("10.96.0.9", 5672), ("10.96.0.7", 6379), ("203.0.113.5", 443)]
-    world.run(STARTUP, SHUTDOWN)
-    [warning] = warnings(world)
-    assert "5672" in warning
-
-
-@pytest.mark.slow
-def test_proxied_broker_gets_a_warning(monkeypatch):
-    world = World(App())
-    # The dependency's port is known only once the run has begun.
-    world.stops_at = lambda *_: monkeypatch.setitem(BROKER_PORTS, "NATS", (world.store_port,))
-    world.run(SHUTDOWN)
-    [warning] = warnings(world)
-    assert str(world.store_port) in warning

@@ -108,7 +108,7 @@ def test_a_change_of_the_size_or_by_a_fault_is_no_rollout(shop: Shop) -> None:
 @pytest.mark.slow
 def test_a_rollout_after_a_resilience_test_counts(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ResilienceExtension, "start", lambda *_: None)
-    shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+    shop.opt_in_to_tests("web")
     tests = "{name: tests, use: resilience, on: kubernetes, schedule: {every: 1h}}"
     shop.configure(monkey("pods", "pod-evict", schedule="{after: rollout}"), tests)
     with leading(shop) as (app, look):

@@ -52,7 +52,7 @@ def results(shop, monkeypatch):
         return results.pop()
 
     replace_measurement(monkeypatch, measure)
-    shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+    shop.opt_in_to_tests("web")
     shop.label("Namespace", "shop", "simian-army/latency", "enabled")
     return results
 
@@ -127,7 +127,7 @@ def test_workloads_take_turns_after_a_running_test(shop, results):
     with shop.app() as app:
         run_monkey(app, "tests")
         shop.create(SEARCH_SERVICE)
-        shop.label("Deployment", "search", "simian-army/resilience", "enabled")
+        shop.opt_in_to_tests("search")
         waiting = answers(app, "shop/search")["tests"]
         assert [verdict.guard for verdict in denials(waiting.decisions)] == ["budget"]
         assert waiting.later[0].allowed

@@ -61,7 +61,7 @@ def test_agent_injects_on_schedule_and_halts(shop: Shop) -> None:
 def test_agent_reverts_what_a_crash_left_behind(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ResilienceExtension, "start", lambda *_: None)
     nodes = monkey("nodes", "node-cordon", schedule="{manual: true}", select="{names: [node-a]}", hold="5s")
-    shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+    shop.opt_in_to_tests("web")
     shop.configure(TESTS, nodes)
     with shop.app() as crashing:  # it registers nothing with the watchdog, so only the next agent can clean up
         run_monkey(crashing, "tests")
@@ -82,7 +82,7 @@ def test_missing_guard_denies_faults(shop: Shop) -> None:
 
 
 def test_no_test_pod_is_created(shop: Shop) -> None:
-    shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+    shop.opt_in_to_tests("web")
     shop.configure(TESTS)
 
     done = simian(shop, "once", "tests")

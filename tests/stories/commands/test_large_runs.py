@@ -30,7 +30,10 @@ def configure(fleet, fault, *, slots=100, limit="5m", **settings):
 
 def configure_tests(fleet, names):
     """Give every workload a Service, and opt it in to resilience tests."""
-    opt_in = b'{"metadata": {"labels": {"simian-army/resilience": "enabled"}}}'
+    opt_in = b"""{"metadata": {
+        "labels": {"simian-army/resilience": "enabled"},
+        "annotations": {"simian-army/test-env": "{}"}
+    }}"""
     server = fleet.shop.server
     for deployment in server.objects("Deployment"):
         metadata = {key: deployment["metadata"][key] for key in ("namespace", "name")}

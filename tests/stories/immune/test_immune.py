@@ -192,7 +192,8 @@ def test_a_fault_of_ours_rolls_nothing_back(shop: Shop, page: HealthPage) -> Non
 @pytest.mark.slow
 def test_a_test_pod_prevents_no_rollback(shop: Shop, page: HealthPage, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ResilienceExtension, "start", lambda *_: None)
-    shop.change("Deployment", "web", {"metadata": {"labels": {**OPTED_IN, "simian-army/resilience": "enabled"}}})
+    shop.change("Deployment", "web", {"metadata": {"labels": OPTED_IN}})
+    shop.opt_in_to_tests("web")
     tests = "{name: tests, use: resilience, on: kubernetes, schedule: {every: 1h}}"
     with watching(shop, page, "after_rollout: 10m, rollback: true", tests) as (app, system):
         assert run_monkey(app, "tests").taken

@@ -23,7 +23,7 @@ SECRET = re.compile("s3cret|czNjcmV0")  # also as base64
 def shop(tmp_path):
     with open_shop(tmp_path) as shop:
         shop.server.manager.kubelet = DemoKubelet(shop.server.cluster)
-        shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+        shop.opt_in_to_tests("web")
         shop.annotate("Deployment", "web", WRITES, "POST /orders")
         yield shop
 

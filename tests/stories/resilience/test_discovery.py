@@ -28,7 +28,7 @@ def web(shop: Shop):
         {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec},
         {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"url": "postgres://db/shop"}},
     )
-    shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+    shop.opt_in_to_tests("web")
     shop.configure()
 
 

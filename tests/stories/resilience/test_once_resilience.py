@@ -18,7 +18,7 @@ FAULT_WORDS = ("injected", "observed", "reverted", "held", "fault", "test-pod")
 
 @pytest.fixture(autouse=True)
 def opted_in(shop):
-    shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+    shop.opt_in_to_tests("web")
     shop.configure(TESTS)
 
 

@@ -302,7 +302,7 @@ def test_service_without_dependencies_misses_no_test(shop: Shop) -> None:
 
 
 def test_dependencies_that_are_not_ruled_out_remain_untested(shop: Shop) -> None:
-    shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+    shop.opt_in_to_tests("web")
     record_test(shop, STARTS, DRAINS)
     cell = web(shop).cells["dependency"]
     assert cell.state == "never run"

@@ -26,7 +26,6 @@ from tools.command import run_simian
 
 pytestmark = pytest.mark.slow
 
-OPT_IN = "simian-army/resilience"
 DEPENDENCIES = "simian-army/dependencies"
 TESTS = "{name: tests, use: resilience, on: kubernetes, schedule: {every: 30m}, with: {only: [shutdown]}}"
 EVICT = monkey("evict", "pod-evict", select="{names: [web-*]}")
@@ -51,7 +50,7 @@ def script(shop, monkeypatch):
     metadata = {"name": "search", "namespace": "shop"}
     spec = {"selector": {"app": "search"}, "ports": [{"port": 80}]}
     shop.create({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec})
-    shop.label("Deployment", "search", OPT_IN, "enabled")
+    shop.opt_in_to_tests("search")
     shop.label("Namespace", "shop", "simian-army/latency", "enabled")
     shop.annotate("Deployment", "search", DEPENDENCIES, "web")
     shop.configure(TESTS, EVICT, SCALE, SLOW, cluster="proxy_pods: {sidecar: 'simian-army:1'}")
@@ -93,7 +92,7 @@ def test_commands_say_why_the_test_waits(shop):
 
 def test_only_affected_workloads_wait(shop):
     shop.annotate("Deployment", "search", DEPENDENCIES, None)
-    shop.label("Deployment", "web", OPT_IN, "enabled")
+    shop.opt_in_to_tests("web")
     with shop.app() as app:
         inject(app, "evict")
     assert [each.fault.target.name for each in preview(shop).taken] == ["search"]
@@ -141,7 +140,7 @@ def test_attended_test_warns_of_a_fault_in_another_ledger(shop):
 
 @pytest.mark.parametrize(("overlaps", "first"), [(0, "search"), (1, "web"), (2, "search")])
 def test_overlapped_workload_goes_first_once(shop, overlaps, first):
-    shop.label("Deployment", "web", OPT_IN, "enabled")
+    shop.opt_in_to_tests("web")
     record_test(shop, DRAINS, name="search")
     record_test(shop, DRAINS)
     for _ in range(overlaps):

@@ -22,6 +22,7 @@ from tools.cluster.waiting import until
 from tools.command import run_simian
 
 OPT_IN = "simian-army/resilience"
+TEST_ENV = "simian-army/test-env"
 HALT = "simian-army/halt"
 TEST = ("test", "shop/web", "--only", "shutdown")
 HERE = ("--context", "here")
@@ -34,7 +35,7 @@ def shop(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     replace_measurement(monkeypatch, lambda _: PASSED)
     with open_shop(tmp_path) as shop:
-        shop.label("Deployment", "web", OPT_IN, "enabled")
+        shop.opt_in_to_tests("web")
         yield shop
 
 
@@ -98,6 +99,18 @@ def test_missing_label_prints_the_command_that_opts_in(shop, developer):
     command = re.search(r"kubectl .*", done.stdout)[0]
     assert json.loads(simian(shop, *TEST, *HERE, "--json").stdout)["denied"]["remedy"] == command
     assert command == f"kubectl --context here label deployment web --namespace shop {OPT_IN}=enabled --overwrite"
+
+
+@pytest.mark.slow
+def test_missing_annotation_prints_both_forms(shop, developer):
+    shop.annotate("Deployment", "web", TEST_ENV, None)
+    done = simian(shop, *TEST, *HERE)
+    assert (done.returncode, created_pods(shop)) == (3, 0), done
+    annotate = ["kubectl", *HERE, "-n", "shop", "annotate", "deployment", "web"]
+    assert [shlex.split(each) for each in re.findall(r"kubectl [^`\n]*", done.stdout)] == [
+        [*annotate, TEST_ENV + "={}"],
+        [*annotate, TEST_ENV + '={"RUN_WORKERS": "false"}'],
+    ]
 
 
 @pytest.mark.slow
@@ -189,7 +202,7 @@ def test_options_apply_to_one_run(shop, developer, monkeypatch):
 
 @pytest.mark.slow
 def test_annotated_variable_needs_the_option(shop):
-    shop.annotate("Deployment", "web", "simian-army/test-env", '{"WORKERS": "0"}')
+    shop.annotate("Deployment", "web", TEST_ENV, '{"WORKERS": "0"}')
     refused = simian(shop, *TEST, *HERE)
     assert (refused.returncode, "--allow-env" in refused.stdout, created_pods(shop)) == (3, True, 0)
     assert (simian(shop, *TEST, *HERE, "--allow-env", "WORKERS").returncode, created_pods(shop)) == (0, 1)
@@ -214,7 +227,7 @@ def test_cluster_is_identified_by_a_readable_namespace(shop, roles, identity):
 @pytest.mark.slow
 def test_namespaces_and_contexts_of_one_cluster_share_a_ledger(shop):
     api = workload("Deployment", "api", {}, replicas=1)
-    api["metadata"] |= {"namespace": "billing", "labels": {OPT_IN: "enabled"}}
+    api["metadata"] |= {"namespace": "billing", "labels": {OPT_IN: "enabled"}, "annotations": {TEST_ENV: "{}"}}
     spec = {"selector": {"app": "api"}, "ports": [{"port": 80}]}
     service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "api", "namespace": "billing"}, "spec": spec}
     shop.create(namespace("billing"), api, service)

@@ -24,7 +24,7 @@ def measures(shop: Shop, monkeypatch):
     """Opt shop/web in. Its test has the last result in the returned list; a function in that place is called."""
     results = [DROPS_REQUESTS]
     replace_measurement(monkeypatch, lambda progress: last(progress) if callable(last := results[-1]) else last)
-    shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+    shop.opt_in_to_tests("web")
     shop.configure()
     return results
 

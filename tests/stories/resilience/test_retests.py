@@ -42,7 +42,7 @@ def fixed(shop, monkeypatch):
     monkeypatch.setattr(Runner, "run", run)
     metadata = {"name": "cart", "namespace": "shop"}
     shop.create({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": {"ports": [{"port": 6379}]}})
-    shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+    shop.opt_in_to_tests("web")
     shop.configure(more="resilience: {rate: 5}")
     return shop
 

@@ -18,7 +18,7 @@ from tools.command import run_simian
 
 @pytest.fixture(autouse=True)
 def opted_in(shop: Shop):
-    shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+    shop.opt_in_to_tests("web")
     shop.configure()
 
 

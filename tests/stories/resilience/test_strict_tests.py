@@ -29,7 +29,7 @@ def untested(shop: Shop, monkeypatch):
     monkeypatch.setattr(Runner, "run_test", run_test)
     spec = {"clusterIP": "10.96.0.77", "ports": [{"port": 5432}]}
     shop.create({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "db", "namespace": "shop"}, "spec": spec})
-    shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+    shop.opt_in_to_tests("web")
     shop.configure()
     return titles
 

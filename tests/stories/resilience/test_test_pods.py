@@ -56,7 +56,7 @@ def results(shop: Shop, monkeypatch):
 
     replace_measurement(monkeypatch, measure)
     monkeypatch.setattr(hold, "CONSENT_EVERY", 0.05)
-    shop.label("Deployment", "web", OPT_IN, "enabled")
+    shop.opt_in_to_tests("web")
     shop.configure(TESTS, EVICT_PODS)
     return results
 
@@ -153,7 +153,7 @@ def test_concurrent_tests_are_limited(shop):
     shop.create(
         {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "search", "namespace": "shop"}, "spec": spec}
     )
-    shop.label("Deployment", "search", OPT_IN, "enabled")
+    shop.opt_in_to_tests("search")
     shop.configure(TESTS, more="resilience: {concurrent: 1}")
     with running_test(shop) as (app, _):
         again = run_monkey(app, "tests", 1)
@@ -275,7 +275,7 @@ def test_game_day_refuses_a_test(shop, results, step):
 @pytest.mark.parametrize(("monkey", "names"), [(TESTS, {"web"}), (WITH_ROLLOUTS, {"web", "app"})])
 def test_rollouts_are_selected_on_request(shop, monkey, names):
     shop.create(ROLLOUT_CRD, workload("Rollout", "app", {}) | {"apiVersion": "argoproj.io/v1alpha1"})
-    shop.label("Rollout", "app", OPT_IN, "enabled")
+    shop.opt_in_to_tests("app", "Rollout")
     shop.configure(monkey, dry_run=True)
     with shop.app() as app:
         assert {target.name for target in run_monkey(app, "tests").candidates.eligible} == names

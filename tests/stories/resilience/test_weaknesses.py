@@ -29,7 +29,7 @@ def measures(shop: Shop, monkeypatch):
     """Opt shop/web in, and replace the measurement, which takes real time, with the last item of the returned list."""
     results = [WEAK]
     replace_measurement(monkeypatch, lambda _progress: results[-1])
-    shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+    shop.opt_in_to_tests("web")
     shop.configure(MONKEY)
     return results
 
@@ -124,7 +124,7 @@ def test_new_revisions_and_oldest_results_come_first(shop):
             "spec": {"selector": {"app": "search"}, "ports": [{"port": 80}]},
         }
     )
-    shop.label("Deployment", "search", "simian-army/resilience", "enabled")
+    shop.opt_in_to_tests("search")
     shop.configure(MONKEY, more="resilience: {concurrent: 1}")
 
     def tested():

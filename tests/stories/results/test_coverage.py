@@ -153,7 +153,7 @@ def test_fault_that_was_cut_short_tests_nothing(shop: Shop, monkeypatch: pytest.
 
 @pytest.mark.slow
 def test_resilience_tests_have_columns(shop: Shop) -> None:
-    shop.label("Deployment", "search", "simian-army/resilience", "enabled")
+    shop.opt_in_to_tests("search")
     record_test(shop, DROPS_REQUESTS, ResilienceTest("startup", is_complete=True))
 
     found = rows(shop)
@@ -305,7 +305,7 @@ def test_table_omits_unused_tests_and_is_never_split(shop: Shop) -> None:
     assert max(map(len, screen.splitlines())) <= 100
     assert [fault for fault in faults if fault not in screen] == []
 
-    shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+    shop.opt_in_to_tests("web")
     assert "SHUTDOWN" in simian(shop, "coverage", "-n", "shop").stdout
 
 

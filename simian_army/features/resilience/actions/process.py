@@ -13,7 +13,7 @@ from shutil import which
 from simian_army.core.errors import ConfigError, UsageError
 from simian_army.core.printed_commands import as_called
 from simian_army.core.resilience.discovery import Need
-from simian_army.core.resilience.names import KIND
+from simian_army.core.resilience.names import KIND, TEST_VARIABLE
 from simian_army.core.text import join_first, quoted, whole_number
 from simian_army.core.values import replace
 from simian_army.features.resilience.actions.options import check_options, check_probes
@@ -97,7 +97,8 @@ def _service(options: TestOptions) -> Service:
         raise UsageError(f"the command {quoted(options.command[0])} was not found, or is not executable")
     liveness, readiness = (Probe(path) if path else None for path in (options.liveness, options.readiness))
     loaded = read_env_files(Path(), options.env_file, options.command, os.environ)
-    command = Command(options.command, dict(os.environ), loaded)
+    marker = {} if options.job else {TEST_VARIABLE: "1"}  # a worker would switch its consumer off
+    command = Command(options.command, {**os.environ, **marker}, loaded)
     stop_signal = _signal(options.stop_signal)
     return Service(command, port, options.routes.requests, options.header, liveness, readiness, stop_signal)
 

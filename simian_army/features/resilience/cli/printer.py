@@ -9,7 +9,7 @@ from msgspec import Struct, field
 
 from simian_army.core.model import Decision
 from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness, is_local
-from simian_army.core.resilience.names import LOST_JOBS
+from simian_army.core.resilience.names import TEST_ENV
 from simian_army.core.resilience.nouns import CONTAINER
 from simian_army.core.text import counted
 from simian_army.core.values import replace
@@ -31,7 +31,8 @@ from simian_army.terminal.runs import print_summary
 
 OPTING_IN = (
     "Opting in allows one extra pod of this workload. The pod gets no traffic, but is a real replica: it runs the init "
-    f"containers and connects to the real dependencies. {LOST_JOBS} If one more replica is safe, run:"
+    f"containers and connects to the real dependencies. The test then asks for the annotation {TEST_ENV}. "
+    "If one more replica is safe, run:"
 )
 GITOPS = "If you deploy with GitOps, commit the label to the manifest instead, or the next sync may remove it."
 

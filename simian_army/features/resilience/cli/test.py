@@ -43,9 +43,9 @@ def test(context: typer.Context, workload: Subject = None, arguments: Arguments 
       simian test --compose web --request /products   # a Compose service
       simian test shop/web --context staging          # a workload in a cluster
 
-    The tests run on an extra replica that uses the real dependencies. It can lose real jobs if it consumes from a
-    queue. A test pod gets SIMIAN_TEST=1 so that you can switch consumers off, and its workload needs the label
-    simian-army/resilience=enabled.
+    The tests run on an extra replica that uses the real dependencies. It gets SIMIAN_TEST=1, so that it can switch off
+    its queue consumers and cron jobs. A workload needs the label simian-army/resilience=enabled and the annotation
+    simian-army/test-env.
 
     Exit code 1 means that a weakness was found, 3 that nothing could be tested, and 4 that the result is inconclusive.
     """  # noqa: D301 - the backspace character keeps the examples from being rewrapped

@@ -212,7 +212,6 @@ class Harness:
             missing_headers=client.spec.secret_headers,
             burst=self.burst.progress,
             is_busy=self.has_busy_peer or proxy.is_busy(),
-            proxied_ports=sorted(proxy.proxied_ports),
             writes=client.outgoing.count(is_idle=is_idle),
             protocol=proxy.traffic.protocol,
             database=proxy.taps.evidence.report() if proxy.taps else Database(),

@@ -276,7 +276,6 @@ class Tick(NamedTuple):
     - ``unsupported``: the modes that the proxy cannot imitate on this kernel.
     - ``missing_headers``: the names of the headers for which no Secret has a usable value.
     - ``is_busy``: True if a connection to a dependency awaits a reply, or carried data within ``BUSY_WINDOW``.
-    - ``proxied_ports``: the dependency's real ports to which the application has connected through the proxy.
     - ``protocol``: what the dependency has spoken on every connection so far; empty if that is unknown or mixed.
     """
 
@@ -296,7 +295,6 @@ class Tick(NamedTuple):
     missing_headers: Sequence[str] = ()
     burst: Burst = Burst()
     is_busy: bool = False
-    proxied_ports: Sequence[int] = ()
     writes: Writes = Writes()
     protocol: str = ""
     database: Database = Database()

@@ -82,7 +82,7 @@ def unsupported_modes(forwards: Sequence[Forward]) -> list[str]:
 class Proxy:
     """Forwards or breaks the application's connections to one dependency.
 
-    - ``opened``, ``unreachable``, ``proxied_ports``: see ``Tick``.
+    - ``opened``, ``unreachable``: see ``Tick``.
     - ``working``, ``peak``: the connections that are being relayed, and their highest number.
     - ``own_ports``, ``failed_attempts``: the local ports of the proxy's attempts to connect, and how many have failed.
     - ``taps``: if set, they watch the traffic to a database, and carry out a demotion.
@@ -97,7 +97,6 @@ class Proxy:
         self.working: dict[Connection, asyncio.Task[None]] = {}
         self.broken: list[Connection] = []
         self.own_ports: set[int] = set()
-        self.proxied_ports: set[int] = set()
         self._delay = 0.0
         self._servers: list[asyncio.Server] = []
 
@@ -170,7 +169,6 @@ class Proxy:
     async def _accept(self, forward: Forward, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         # A plain callback would run before the transport starts reading, when Python 3.9 ignores pause_reading().
         self.opened += 1
-        self.proxied_ports.add(forward.to_port)
         connection = Connection(reader, writer, self.traffic)
         if break_connection := BEHAVIOURS[self.mode].new:
             break_connection(connection)

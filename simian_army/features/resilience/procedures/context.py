@@ -124,7 +124,6 @@ class ExperimentContext(Struct):
     _idle: Replica | None = None
     _served: set[str] = field(default_factory=set)
     _peers: set[Peer] = field(default_factory=set)
-    _proxied_ports: set[int] = field(default_factory=set)
     _warnings: tuple[str, ...] = ()
 
     @property
@@ -157,11 +156,6 @@ class ExperimentContext(Struct):
     def peers(self) -> set[Peer]:
         """The servers to which any replica has connected without the proxy."""
         return self._peers | {Peer(*each) for each in (self._latest.tick.network.contacted if self._latest else ())}
-
-    @property
-    def proxied_ports(self) -> set[int]:
-        """The dependencies' ports to which any replica has connected through the proxy."""
-        return self._proxied_ports.union(self._latest.tick.proxied_ports if self._latest else ())
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -242,7 +236,6 @@ class ExperimentContext(Struct):
         """
         self.discard()
         self._peers = self.peers
-        self._proxied_ports = self.proxied_ports
         self._warnings = self.warnings
         fixes = (*self.needed, *self.fixes_under_test, *changes)
         step = step._replace(max_writes=self.writes.allowance(), headers=self.session.headers)

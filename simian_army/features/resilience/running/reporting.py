@@ -15,7 +15,6 @@ from simian_army.features.resilience.judging import JudgedExperiment, failures_i
 from simian_army.features.resilience.observations.traffic import Route
 from simian_army.features.resilience.planning.discovery import Discovery, Peer, describe_outside, describe_path
 from simian_army.features.resilience.procedures.context import ExperimentContext
-from simian_army.features.resilience.running.brokers import broker_warnings
 from simian_army.features.resilience.running.plots import plots_of
 
 
@@ -30,7 +29,7 @@ class ContextReporter(Struct):
         """Return the report with everything that has been found so far."""
         report = replace(report, inconclusive=self.context.breakdown)
         report = self._add_paths(report)
-        report = report.with_notes(*broker_warnings(self.context), *self.context.warnings)
+        report = report.with_notes(*self.context.warnings)
         if (timing := self.context.job_timing) and timing.problem:
             report = report.with_notes(f"The busy worker is not tested: {timing.problem}.")
         if not self.discovery:
