@@ -20,7 +20,7 @@ _EXCUSES: Mapping[Excuse, str] = {
     Excuse.NOT_OPTED_IN: "the pod is a client of the target, and its workload has not opted in",
     Excuse.OTHER_FAULT: "the pod is a client of the target, and another fault may have affected it",
     Excuse.SINGLE_POD: "only one pod of a client workload crashed, so the crash may be unrelated to the fault",
-    Excuse.UNCLEAR: "it is unknown whether the container crashed during the fault",
+    Excuse.UNCLEAR: "it is unknown whether the fault made the container crash",
 }
 
 

@@ -109,6 +109,7 @@ def excuses(listed, *changes, **circumstances):
 ERROR = {"exit_code": 1, "reason": "Error"}
 CLEAN = {"exit_code": 0, "reason": "Completed"}
 SMALL = pod(spec=size("1Gi"))
+WORKER = running_since(-40, 5, ran=40, **CLEAN)
 KILL = Stop(frozenset({"web-1"}), INJECTED, container="app")
 
 CRASHES = {
@@ -137,13 +138,25 @@ CRASHES = {
 
 EXCUSED = {
     "recent restart": (Excuse.UNCLEAR, pod(restarted(finished=-60)), pod(restarted(2))),
-    "every 20 minutes": (Excuse.UNSTABLE, running_since(-1190, 150, ran=1200), pod(restarted(151, started=-1190))),
-    "crash loop": (Excuse.UNSTABLE, running_since(-40, 5, ran=2), pod(restarted(6, started=-40))),
-    "cannot start": (Excuse.UNSTABLE, running_since(-40, 5, ran=2), pod(restarted(6, started=-INJECTED.timestamp()))),
+    "every 20 minutes": (Excuse.UNCLEAR, running_since(-1190, 150, ran=1200), pod(restarted(151, started=-1190))),
+    "crash loop": (Excuse.UNCLEAR, running_since(-40, 5, ran=2), pod(restarted(6, started=-40))),
+    "cannot start": (Excuse.UNCLEAR, running_since(-40, 5, ran=2), pod(restarted(6, started=-INJECTED.timestamp()))),
+    "worker": (Excuse.NO_ERROR, WORKER, pod(restarted(6, started=-40, **CLEAN))),
+    "worker that crashes": (Excuse.UNCLEAR, WORKER, pod(restarted(6, started=-40, **ERROR))),
+    "worker with a liveness probe, and unread Events": (
+        Excuse.UNCLEAR,
+        WORKER,
+        pod(restarted(6, started=-40, **CLEAN), spec={"livenessProbe": {"httpGet": {"port": 80}}}),
+    ),
+    "clean exit in a crash loop": (
+        Excuse.UNCLEAR,
+        running_since(-40, 5, ran=40),
+        pod(restarted(6, started=-40, **CLEAN)),
+    ),
     "pattern hidden by a new exit": (Excuse.UNCLEAR, pod(restarted(5, started=-20), ready=False, since=0)),
     "down after an exit": (Excuse.UNCLEAR, pod(restarted(finished=-20), ready=False, since=-20), pod(restarted(2))),
-    "unready": (Excuse.UNSTABLE, pod(ready=False, since=-30), pod(restarted())),
-    "starting": (Excuse.UNSTABLE, pod(ready=False, since=0, created=-5), pod(restarted())),
+    "unready": (Excuse.UNCLEAR, pod(ready=False, since=-30), pod(restarted())),
+    "starting": (Excuse.UNCLEAR, pod(ready=False, since=0, created=-5), pod(restarted())),
     "replacement that has not served": (Excuse.UNSTABLE, None, pod(ready=False), pod(restarted(), ready=False)),
     "job": (Excuse.BATCH, pod(policy="OnFailure"), pod(restarted(), policy="OnFailure")),
     "clean exit": (Excuse.NO_ERROR, pod(), pod(restarted(**CLEAN))),
@@ -251,7 +264,7 @@ def test_second_clean_exit_fails_only_a_long_running_container(age, excuse):
 
 @pytest.mark.parametrize(
     ("siblings_age", "end", "excuse"),
-    [(10, CLEAN, Excuse.UNSTABLE), (10, ERROR, None), (600_000, CLEAN, Excuse.UNCLEAR)],
+    [(10, CLEAN, Excuse.NO_ERROR), (10, ERROR, None), (600_000, CLEAN, Excuse.UNCLEAR)],
     ids=["worker", "errors", "start-up crashes last week"],
 )
 def test_new_pod_inherits_a_pattern_only_for_clean_exits(siblings_age, end, excuse):

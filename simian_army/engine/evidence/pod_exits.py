@@ -83,7 +83,8 @@ class Exit(Value):
     - ``is_dated``: it clearly followed the injection.
     - ``earlier``: the times of the container's earlier exits since the injection.
     - ``past``: how the container behaved before the injection.
-    - ``usual_run``: how long its runs lasted, if it was restarting regularly. ``is_regular``: this run was alike.
+    - ``usual_exit``: its last exit before the injection, if it was restarting regularly.
+    - ``is_regular``: this run lasted about as long as the usual one. ``is_routine``: both also ended with 0.
     - ``longest_run``: the longest of its runs that have ended since the injection.
     - ``is_updated``: its image or size had changed. ``may_be_updated``: that may have happened before it was seen.
     """
@@ -94,8 +95,9 @@ class Exit(Value):
     is_dated: bool
     earlier: tuple[datetime, ...]
     past: Past
-    usual_run: timedelta | None
+    usual_exit: Termination | None
     is_regular: bool
+    is_routine: bool
     longest_run: timedelta
     is_updated: bool
     may_be_updated: bool
@@ -131,6 +133,7 @@ def find_exits(pod: PodHistory, injection: Injection, siblings: Collection[PodHi
             longest_run = max(longest_run, length or timedelta(0))
             inherits = past == "new" and restart.is_clean
             patterns = (_find_pattern(each, name, injection) for each in siblings) if inherits else [pattern]
+            alike = [usual for usual in patterns if usual and _is_alike(length, run_length(usual))]
             ended = Exit(
                 pod,
                 restart,
@@ -138,8 +141,9 @@ def find_exits(pod: PodHistory, injection: Injection, siblings: Collection[PodHi
                 is_dated=not is_undated,
                 earlier=tuple(each.at for each in earlier),
                 past=past,
-                usual_run=pattern,
-                is_regular=any(_is_alike(length, usual) for usual in patterns),
+                usual_exit=pattern,
+                is_regular=bool(alike),
+                is_routine=restart.is_clean and any(usual.exit_code == 0 for usual in alike),
                 longest_run=longest_run,
                 is_updated=is_updated and not may_precede_update,
                 may_be_updated=may_precede_update or may_follow_it or (is_first and may_be_updated),
@@ -197,8 +201,8 @@ def _exits_before(pod: PodHistory, name: str, injection: Injection) -> tuple[int
     return (earlier[-1].number, earlier[-1].termination) if earlier else (0, None)
 
 
-def _find_pattern(pod: PodHistory, name: str, injection: Injection) -> timedelta | None:
-    """Return the length of a container's last run before the injection, if it was restarting regularly."""
+def _find_pattern(pod: PodHistory, name: str, injection: Injection) -> Termination | None:
+    """Return a container's last exit before the injection, if it was restarting regularly."""
     count, last = _exits_before(pod, name, injection)
     usual = run_length(last)
     if count < 2 or usual is None or usual > LONGEST_PATTERN:
@@ -206,7 +210,7 @@ def _find_pattern(pod: PodHistory, name: str, injection: Injection) -> timedelta
     # The pattern is over once a run has outlasted it, as after crashes at start-up.
     container = _container(injection.checked.get(pod.latest.target.id) or pod.first, name)
     age = injection.since - container.started if container.started and container.starts > count else usual
-    return usual if age <= usual or _is_alike(age, usual) else None
+    return last if age <= usual or _is_alike(age, usual) else None
 
 
 def _find_past(pod: PodHistory, name: str, injection: Injection) -> Past:

@@ -139,7 +139,7 @@ def find_unsettled(history: WorkloadHistory, fault: Circumstances) -> Iterator[P
         rulings = _judge_exits(pod, fault, history.pods.values())
         tolerated = [ended for ended, ruling in rulings if ruling.if_repeated or ruling is _AT_START_UP]
         last = {ended.restart.container: ended for ended in tolerated}
-        is_decided = any(ruling is CRASH or ruling.doubt for _, ruling in rulings)
+        is_decided = any(ruling is CRASH or (ruling.doubt and not ended.is_regular) for ended, ruling in rulings)
         if not (is_decided or all(_has_outlived(ended, fault.now) for ended in last.values())):
             yield pod
 
@@ -163,9 +163,9 @@ def with_recovery(workload: WorkloadEvidence, recovery: Recovery) -> WorkloadEvi
     return replace(workload, recovery="not checked", unexplained_restart=doubts)
 
 
-def needs_events(pod: PodHistory, fault: Circumstances) -> bool:
-    """Return True if a liveness kill in the pod's Events would turn one of its restarts into a crash."""
-    rulings = (_apply_rules(ended, fault) for ended in find_exits(pod, fault.injection))
+def needs_events(pod: PodHistory, history: WorkloadHistory, fault: Circumstances) -> bool:
+    """Return True if a liveness kill in the pod's Events would change the ruling on one of its restarts."""
+    rulings = (_apply_rules(ended, fault) for ended in find_exits(pod, fault.injection, history.pods.values()))
     return any(ruling.excuse is Excuse.NO_ERROR or ruling is _UNREAD_EVENTS for ruling in rulings)
 
 
@@ -189,9 +189,11 @@ def batch_job(ended: Exit, _fault: Circumstances) -> Ruling | None:
     return Ruling(Excuse.BATCH) if ended.pod.latest.is_batch else None
 
 
-def regular_restart(ended: Exit, _fault: Circumstances) -> Ruling | None:
-    """A container that kept exiting before the fault is excused for runs of about the same length."""
-    return Ruling(Excuse.UNSTABLE) if ended.is_regular else None
+def regular_restart(ended: Exit, fault: Circumstances) -> Ruling | None:
+    """A container that kept exiting after runs of about this length fails nothing. Only its clean exits can pass."""
+    if ended.is_routine:
+        return unread_events(ended, fault) or Ruling(Excuse.NO_ERROR)
+    return Ruling(Excuse.UNCLEAR, "was also restarting before the fault") if ended.is_regular else None
 
 
 def new_pod(ended: Exit, fault: Circumstances) -> Ruling | None:
@@ -204,8 +206,8 @@ def new_pod(ended: Exit, fault: Circumstances) -> Ruling | None:
 
 
 def unready_before(ended: Exit, _fault: Circumstances) -> Ruling | None:
-    """A container that was unready before the fault, but not because of an exit, is excused for all its exits."""
-    return Ruling(Excuse.UNSTABLE) if ended.past == "unready" else None
+    """A container that was unready before the fault, but not because of an exit, may have exited anyway."""
+    return Ruling(Excuse.UNCLEAR, "was already unready before the fault") if ended.past == "unready" else None
 
 
 def unread_events(ended: Exit, _fault: Circumstances) -> Ruling | None:
@@ -374,7 +376,7 @@ def _keeps_restarting(pod: PodHistory, history: WorkloadHistory, fault: Circumst
     """Return True if only containers that were restarting before the fault can be why a pod is unready."""
     restarting = set[str]()
     for ended in find_exits(pod, fault.injection, history.pods.values()):
-        if ended.is_regular or ended.usual_run is not None or ended.past == "unknown":
+        if ended.is_regular or ended.usual_exit is not None or ended.past == "unknown":
             restarting.add(ended.restart.container)
     down = {container.name for container in pod.latest.unready}
     return bool(restarting) and down <= restarting

@@ -470,7 +470,7 @@ class PodWatch(Struct):
             fault = self._circumstances(watched)
         for history in watched.involved.values():
             with self._lock:
-                pods = [pod for pod in history.restarted.values() if needs_events(pod, fault)]
+                pods = [pod for pod in history.restarted.values() if needs_events(pod, history, fault)]
                 pods.sort(key=lambda pod: pod.investigated - len(pod.restarts))
             if pods:
                 source = self._source(watched)
@@ -481,9 +481,10 @@ class PodWatch(Struct):
             return False  # the next tick looks again
         try:
             fault = self._circumstances(watched)
-            pods = [pod for history in watched.involved.values() for pod in history.restarted.values()]
-            if any(pod.investigated < len(pod.restarts) and needs_events(pod, fault) for pod in pods):
-                return True
+            for history in watched.involved.values():
+                pods = [pod for pod in history.restarted.values() if pod.investigated < len(pod.restarts)]
+                if any(needs_events(pod, history, fault) for pod in pods):
+                    return True
             watched.investigated_restarts = watched.restarts
             return False
         finally:

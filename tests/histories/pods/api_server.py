@@ -81,6 +81,7 @@ def _syncs(pod: Pod) -> list[float]:
     """Return when the kubelet reports the pod's status. It notices a change late, and then reports all of them."""
     changes = {pod.created}
     for container in pod.containers:
+        changes.update(container.blip)
         for run, following in zip(container.runs, [*container.runs[1:], None], strict=False):
             changes |= {run.started, min(run.ready, run.ended), run.ended}
             if not following or following.started > run.ended + BACK_OFF_SHOWN_AFTER:
@@ -132,7 +133,7 @@ def _spec(container: Container, at: float) -> dict:
 
 
 def _is_ready(pod: Pod, at: float) -> bool:
-    return all(any(run.ready <= at < run.ended for run in container.runs) for container in pod.containers)
+    return all(container.is_ready(at) for container in pod.containers)
 
 
 def _status(pod: Pod, at: float) -> dict:
@@ -153,6 +154,7 @@ def _status(pod: Pod, at: float) -> dict:
 def _changed(pod: Pod, at: float) -> float:
     """Return when the pod last became ready or unready."""
     moments = [time for each in pod.containers for run in each.runs for time in (run.ready, run.ended) if time <= at]
+    moments += [time for each in pod.containers for time in each.blip if time <= at]
     is_ready = _is_ready(pod, at)
     for moment in sorted(moments, reverse=True):
         if _is_ready(pod, moment - 1e-6) != is_ready:
@@ -172,7 +174,8 @@ def _container_status(container: Container, at: float, skew: float) -> dict:
     status["restartCount"] = container.forgotten + len(earlier)
     status["lastState"] = _terminated(earlier[-1], skew) if earlier else {}
     if at < run.ended:
-        return status | {"ready": run.ready <= at, "state": {"running": {"startedAt": timestamp(run.started + skew)}}}
+        state = {"running": {"startedAt": timestamp(run.started + skew)}}
+        return status | {"ready": container.is_ready(at), "state": state}
     if at < run.ended + BACK_OFF_SHOWN_AFTER or run.exit.cause == "deletion":
         return status | {"state": _terminated(run, skew)}
     return status | {"state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": _terminated(run, skew)}

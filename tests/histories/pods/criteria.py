@@ -16,6 +16,7 @@ from tests.histories.pods.driver import TICK, Agent, Outcome
 from tests.histories.pods.truth import API, CALLER, DISTURBANCES, RETEST, Container, History, Run, World, build_world
 
 HARM_PASSES = "harm gets any pass"
+EXCUSED_PASSES = "a container of the target that kept crashing crashes again, and the run passes"
 UNREPLACED_PASSES = "a removed pod gets no serving replacement, and the run passes"
 HARM_NOT_FAILED = "harm does not fail the run, without a disturbance"
 MISDATED = "a survivor's crash does not fail the run, with only clock skew or late lists"
@@ -33,6 +34,8 @@ NEEDLESS_DOUBT = "a harmless run does not pass, with only dead pods, old start-u
 
 TAKES_TWO = ("clean crash loop", "dying replacement")
 """The harms that only a container's second exit proves."""
+
+CLEAN_EXITS = "clean exit among clean exits"
 
 ABOUT_HARM = (HARM_PASSES, HARM_NOT_FAILED, MISDATED, ENDS_LATE)
 
@@ -58,19 +61,15 @@ class ShownExit:
             return "deletion under way"  # the container exits in the same way during its shutdown
         if self.stored.versions[-1].is_gone and self.stored.versions[-1].at <= self.world.taken_over:
             return "gone before a takeover"  # the pod was deleted without having crashed
-        return "in step with its restarts" if self._is_in_step else ""
+        return CLEAN_EXITS if self._is_among_clean_exits else ""
 
     @property
-    def _is_in_step(self) -> bool:
-        """True if the container kept exiting before the fault, after runs like this one and the one under way then."""
+    def _is_among_clean_exits(self) -> bool:
+        """True if the container exited with 0 unprompted, as it kept doing before the fault."""
         earlier = [run for run in self.container.runs if run.ended < 0]
         if not earlier or self.container.forgotten + len(earlier) < 2:
             return False
-        usual = earlier[-1].ended - earlier[-1].started
-        length = self.run.ended - self.run.started
-        age = -self.container.runs[len(earlier)].started
-        is_alike = max(usual, length) <= max(60, 2 * min(usual, length)) + 2  # timestamps are rounded
-        return usual < 4500 and is_alike and age <= max(60, 2 * usual) + 7  # the node's clock may be off
+        return earlier[-1].exit.code == self.run.exit.code == 0 and self.run.exit.cause != "liveness kill"
 
     @property
     def _merges_until(self) -> float:
@@ -118,6 +117,13 @@ class Trial:
         return [shown for shown in self.exits if shown.run.exit.is_harm]
 
     @property
+    def usual_crashes(self) -> list[ShownExit]:
+        """The crashes that would have happened without the fault."""
+        return [
+            each for each in self.exits if each.run.exit.cause in ("regular restart", "leak") and each.run.exit.code
+        ]
+
+    @property
     def evicted(self) -> list[str]:
         """The survivors whose eviction by the kubelet had been shown."""
         return [pod.name for pod in self.world.pods if pod.is_evicted and 0 < pod.deleted <= self.outcome.at]
@@ -138,7 +144,9 @@ class Trial:
         """Return why no judge could meet a criterion in this history, or an empty string."""
         if criterion.name == WRONGLY_CLOSED:  # a failure must stay open even if the crash looks regular
             disguises = [shown.disguise for shown in self.crashes]
-            return "" if {"", "in step with its restarts"}.intersection(disguises) else disguises[0]
+            return "" if {"", CLEAN_EXITS}.intersection(disguises) else disguises[0]
+        if criterion.name in (UNDECIDED, STAYS_OPEN) and self.usual_crashes:
+            return "crashed as usual"  # the fault could have caused the very same crash
         needs_disguised = self.harm_shown() < self.harm_shown(undisguised=True)
         is_hidden = self.harm_shown(undisguised=True) == inf or criterion.name == ENDS_LATE
         if criterion.name in ABOUT_HARM and needs_disguised and is_hidden:
@@ -164,6 +172,10 @@ def _did_not_fail(trial: Trial) -> bool:
 
 def _is_undisturbed(trial: Trial) -> bool:
     return not trial.history.disturbances
+
+
+def _has_usual_crash(trial: Trial) -> bool:
+    return any(shown.stored.pod.workload == API and not shown.disguise for shown in trial.usual_crashes)
 
 
 def _has_only_clock_problems(trial: Trial) -> bool:
@@ -213,6 +225,7 @@ def _false_failures(disturbance: str, limit: float) -> Criterion:
 
 CRITERIA = (
     Criterion(HARM_PASSES, 0, lambda trial: trial.has_harm, _passed),
+    Criterion(EXCUSED_PASSES, 0, _has_usual_crash, _passed),
     Criterion(UNREPLACED_PASSES, 0, lambda trial: trial.is_unreplaced, _passed),
     Criterion(HARM_NOT_FAILED, 0.01, lambda trial: trial.has_harm and _is_undisturbed(trial), _did_not_fail),
     Criterion(MISDATED, 0.01, _has_only_clock_problems, _did_not_fail),

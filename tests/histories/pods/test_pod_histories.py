@@ -143,6 +143,14 @@ DISABLED = {
     ),
     "new pod": (without(pod_rules.new_pod), like("evict", harm="crash", background="replacement crashes once")),
     "regular restart": (without(pod_rules.regular_restart), like("delay", background="regular restarts")),
+    "a regular crash is no pass": (
+        excusing(lambda ended, _: ended.is_regular),
+        like("delay", "restarting victims", harm="crash"),
+    ),
+    "an unready container's crash is no pass": (
+        excusing(lambda ended, _: ended.past == "unready"),
+        like("delay", "readiness blip", harm="crash", harms_caller=True),
+    ),
     "only the unstable container": (
         excusing(lambda ended, fault: any(each.at < fault.injection.since for each in ended.pod.restarts)),
         like("delay", harm="crash", background="regular restarts"),
@@ -157,7 +165,10 @@ DISABLED = {
     "unsettled replacement": ((pod_rules, "_has_outlived", returning(True)), like("evict", harm="dying replacement")),
     "last list": ((driver.PodWatch, "start_last_lists", returning(None)), like("delay", "silent watch", harm="crash")),
     "dead pods": ((pod_exits.Injection, "_had_left", returning(False)), like("delay", "dead pods")),
-    "repeated crash": ((retests, "_find_repeated_crash", returning("")), like("delay", harm="crash loop")),
+    "repeated crash": (
+        (retests, "_find_repeated_crash", returning("")),
+        like("delay", harm="crash", harms_caller=True),
+    ),
     "unread Events": (without(pod_rules.unread_events), like("delay", "unreadable Events", harm="liveness kill")),
     "unknown reason": (
         excusing(lambda ended, _: ended.restart.termination is None),

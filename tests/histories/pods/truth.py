@@ -47,6 +47,8 @@ DISTURBANCES = (
     "recent restart",
     "old start-up crashes",
     "slow restarts",
+    "restarting victims",
+    "readiness blip",
     "dead pods",
     "kubelet eviction",
     "silent watch",
@@ -127,7 +129,8 @@ class Container:
     """A container, and all that is going to happen to it.
 
     From ``loop.at`` on, each run ends after ``lifetime`` seconds. It needs ``stop_takes`` seconds to stop after
-    SIGTERM, and then exits with ``stop_code``. ``forgotten`` counts the runs before the first one in ``runs``.
+    SIGTERM, and then exits with ``stop_code``. ``forgotten`` counts the runs before the first one in ``runs``. Its
+    readiness probe fails from the start to the end of ``blip``.
     """
 
     name: str
@@ -141,12 +144,20 @@ class Container:
     lifetime: float = inf
     back_off: float = 0.0
     forgotten: int = 0
+    blip: tuple[float, float] = (inf, inf)
     runs: list[Run] = field(default_factory=list)
 
     @property
     def is_quiet(self) -> bool:
         """True if the container has not exited before the fault."""
         return all(each.at >= 0 for each in (*self.exits, self.loop) if each)
+
+    @property
+    def is_victim(self) -> bool:
+        return any(each.is_harm for each in self.exits)
+
+    def is_ready(self, at: float) -> bool:
+        return any(run.ready <= at < run.ended for run in self.runs) and not self.blip[0] <= at < self.blip[1]
 
     def simulate(self, deleted: float, pre_stop: float) -> None:
         """Fill in ``runs`` as the kubelet would, which restarts nothing in a deleted pod."""
@@ -439,7 +450,7 @@ def _is_spared(history: History, pod: Pod) -> bool:
     return is_retest and history.harms_caller and random.Random(f"{history.seed} {pod.name}").random() < 0.3
 
 
-def _disturb(world: World, disturbance: str) -> None:  # noqa: C901, PLR0912 - a table
+def _disturb(world: World, disturbance: str) -> None:  # noqa: C901, PLR0912, PLR0915 - a table
     draw = world.random
     at = world.moment()
     replicas = world.wanted[-1][1]
@@ -474,7 +485,15 @@ def _disturb(world: World, disturbance: str) -> None:  # noqa: C901, PLR0912 - a
             for container in world.quiet_containers():
                 container.exits += [Exit(container.started + after, "first start") for after in (2, 5, 20)]
         case "slow restarts":
-            _restart_slowly(world)
+            _restart_slowly(world, world.quiet_containers(), draw.uniform(300, 3600), Exit(0, "leak", 137))
+        case "restarting victims":
+            victims = [each for pod in world.pods for each in pod.containers if each.is_victim and each.is_quiet]
+            usual = draw.choice((Exit(0, "leak", 137), Exit(0, "regular restart"), Exit(0, "batch done", 0)))
+            _restart_slowly(world, victims, draw.uniform(60, draw.choice((480, 3600))), usual)
+        case "readiness blip":
+            pods = world.survivors(CALLER)
+            for pod in draw.sample(pods, min(len(pods), draw.choice((1, 1, 3)))):
+                draw.choice(pod.containers).blip = (-draw.uniform(1, 20), draw.uniform(0, 10))
         case "dead pods":
             for workload in (API, CALLER):
                 dead = world.add_pod(workload, OLD)
@@ -492,17 +511,16 @@ def _disturb(world: World, disturbance: str) -> None:  # noqa: C901, PLR0912 - a
     world.wanted.sort()
 
 
-def _restart_slowly(world: World) -> None:
-    """Make containers run out of memory up to an hour apart. For half of them, the next time is during the fault."""
+def _restart_slowly(world: World, containers: list[Container], period: float, usual: Exit) -> None:
+    """Make containers exit about every ``period`` seconds. For half of them, the next time is during the fault."""
     draw = world.random
-    period = draw.uniform(300, 3600)
-    for container in world.quiet_containers():
+    for container in containers:
         previous, current = (period * draw.uniform(0.8, 1.2) for _ in range(2))
         due = world.moment() if draw.random() < 0.5 else draw.uniform(0, current - 30)
         container.forgotten = draw.choice((1, 3, 150))
         container.started = due - current - previous
-        container.exits.append(Exit(due - current, "leak", 137))
-        container.exits.append(Exit(due, "leak", 137, started_by=0))
+        container.exits.append(replace(usual, at=due - current))
+        container.exits.append(replace(usual, at=due, started_by=0))
 
 
 def _first_to_delete(world: World, at: float) -> Pod:

@@ -183,10 +183,8 @@ def test_crash_ends_a_game_day(shop, agent):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("earlier", "result", "excuse"), [(1, "inconclusive", Excuse.UNCLEAR), (2, "clean", Excuse.UNSTABLE)]
-)
-def test_only_a_pattern_of_restarts_excuses_a_crash(shop, earlier, result, excuse):
+@pytest.mark.parametrize("earlier", [1, 2], ids=["once", "regularly"])
+def test_crash_of_a_container_that_had_crashed_before_is_inconclusive(shop, earlier):
     crash(shop, "api", 4, restarts=earlier, ago=60)
     with shop.app() as app:
         run = inject(app, "held")
@@ -199,8 +197,8 @@ def test_only_a_pattern_of_restarts_excuses_a_crash(shop, earlier, result, excus
 
         judged = hold_to_the_end(shop, app, run, before + 1)
 
-    assert judged.outcome == result
-    assert [event.excuse for event in crashes(judged)] == [excuse]
+    assert judged.outcome == "inconclusive"
+    assert [event.excuse for event in crashes(judged)] == [Excuse.UNCLEAR]
 
 
 def back_off(shop, app):
@@ -240,8 +238,9 @@ def test_recovery_does_not_wait_for_an_unstable_container(shop, name):
 
         judged = outcome(app, run)
 
-    assert judged.outcome == "clean"
-    assert [event.excuse for event in crashes(judged)] == [Excuse.UNSTABLE]
+    assert judged.evidence.workloads[0].recovery == "in time"
+    assert judged.outcome == "inconclusive"
+    assert [event.excuse for event in crashes(judged)] == [Excuse.UNCLEAR]
 
 
 @pytest.mark.slow
