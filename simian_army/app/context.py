@@ -31,6 +31,7 @@ from simian_army.core.waivers import Waiver, new_waiver
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.schema import is_up_to_date
 from simian_army.ledger.spool import FileSpool
+from simian_army.ledger.url import is_postgres
 from simian_army.monitoring.event_listeners import NotifyingSpool
 from simian_army.platforms.kubernetes.settings import IN_CLUSTER
 
@@ -267,6 +268,6 @@ def parse_ledger_url(loaded: LoadedConfig, url: str) -> tuple[str, Path] | None:
     if url.startswith(SQLITE) and url not in (SQLITE, f"{SQLITE}:memory:"):
         file = (folder / url.removeprefix(SQLITE)).absolute()
         return f"{SQLITE}{file}", file
-    if url.startswith("postgresql"):
+    if is_postgres(url):
         return url, (folder / loaded.settings.fleet).absolute()
     return None

@@ -18,6 +18,7 @@ from simian_army.app.day_locks import LOCK_LASTS, DayLocks
 from simian_army.core.clock import Clock
 from simian_army.core.errors import ConfigError
 from simian_army.core.values import Value
+from simian_army.ledger.url import is_postgres
 from simian_army.platforms.kubernetes.settings import IN_CLUSTER, ClusterSettings, own_namespace
 
 if TYPE_CHECKING:
@@ -60,7 +61,7 @@ def day_locks_of(fleet: str, url: str, file: Path, actor: str, clock: Clock) -> 
         # losing the lock in a server restart is harmless, because the ledger lets only one leader write
         return PostgresLeaseStore(url, f"{fleet} {name}", actor, clock, LOCK_LASTS, waits_for_new_server=False)
 
-    return DayLocks(file, actor, clock, on_server if url.startswith("postgresql") else None)
+    return DayLocks(file, actor, clock, on_server if is_postgres(url) else None)
 
 
 def uses_kubernetes_lease(loaded: LoadedConfig) -> bool:
@@ -79,7 +80,7 @@ def _store(loaded: LoadedConfig, place: LeasePlace, clock: Clock, duration: floa
         namespace = settings.leader.namespace or own_namespace()
         connect = partial(_connect, loaded, namespace, ClusterSettings(context=context, timeout=timeout), clock)
         return KubernetesLeaseStore(connect, namespace, settings.fleet, identity, clock, duration)
-    if place.ledger.startswith("postgresql"):
+    if is_postgres(place.ledger):
         from simian_army.agent.leader.postgres import PostgresLeaseStore
 
         return PostgresLeaseStore(place.ledger, settings.fleet, place.actor, clock, duration, timeout)

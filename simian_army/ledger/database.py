@@ -211,6 +211,7 @@ _SERVER_GONE = "the connection to the server was lost; the next operation will r
 _SERVER_HANGS = (
     "the server is not responding; check the server and the network (the next operation will try to reconnect)"
 )
+_STANDBY = "this is a standby server: connect to the primary, or list both, as in HOST:PORT,HOST:PORT"
 _ADVICE = (
     (
         "locked",
@@ -236,10 +237,8 @@ _ADVICE = (
         "permission denied",
         "allow this user to create tables, or GRANT it SELECT and INSERT on events and ALL on the other tables",
     ),
-    (
-        "read-only transaction",
-        "this is a standby server: connect to the primary, or add ?target_session_attrs=read-write to the URL",
-    ),
+    ("read-only", _STANDBY),
+    ("during recovery", _STANDBY),
     ("too many clients", "increase max_connections: each Simian Army process uses up to 16 connections"),
     ("connection slots", "increase max_connections: each Simian Army process uses up to 16 connections"),
     ("resolve host", "correct the host name, or check DNS"),

@@ -40,6 +40,9 @@ Without it, a call to an unreachable server could block until TCP gives up, whic
 would make a busy database look unavailable, and no fault starts without the ledger.
 """
 
+WRITABLE = {"target_session_attrs": "read-write"}
+"""The connection option that rejects a standby server."""
+
 _CHECK_INTERVAL = 0.1  # seconds between two checks of the time limit while the server is silent
 _CONNECT_OPTIONS = {
     "connect_timeout": 2,  # seconds for one address; the driver allows no less
@@ -137,17 +140,27 @@ class PostgresDatabase(Database):
 def connect_options(url: DatabaseUrl) -> dict[str, Any]:
     """Convert a database URL to psycopg connection arguments.
 
-    A URL can list several servers, as ``?host=a,b&port=1,2`` or as ``?host=a:1&host=b:2``.
+    A URL can list several servers, as ``a:1,b:2``, ``?host=a,b&port=1,2`` or ``?host=a:1&host=b:2``. Only the writable
+    one is then used, because libpq would otherwise choose the first that responds, which may be a standby.
     """
-    parts = {"user": url.user, "password": url.password, "host": url.host, "port": url.port, "dbname": url.database}
+    parts = {"user": url.user, "password": url.password, **_split_servers(url.servers), "dbname": url.database}
     options = {name: value for name, value in (*parts.items(), *url.options) if value}
     hosts = [value for name, value in url.options if name == "host"]
     if len(hosts) > 1 or any(host.count(":") == 1 for host in hosts):  # an IPv6 address has more
-        names, _, ports = zip(*(host.partition(":") for host in hosts), strict=True)
-        options["host"] = ",".join(names)
-        if any(ports):
-            options["port"] = ",".join(ports)
-    return options
+        options |= _split_servers(",".join(hosts))
+    return options | WRITABLE if "," in options.get("host", "") else options
+
+
+def _split_servers(servers: str) -> dict[str, str]:
+    """Convert ``a:1,[::1]:2`` to libpq's lists of hosts and ports. Omit the ports if no server has one."""
+    hosts = []
+    ports = []
+    for server in servers.split(","):
+        has_port = ":" in server.rpartition("]")[2]
+        host, _, port = server.rpartition(":") if has_port else (server, "", "")
+        hosts.append(host.strip("[]"))
+        ports.append(port)
+    return {"host": ",".join(hosts), "port": ",".join(ports)} if any(ports) else {"host": ",".join(hosts)}
 
 
 def secrets_in(url: DatabaseUrl) -> tuple[str, ...]:

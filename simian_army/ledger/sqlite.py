@@ -128,7 +128,7 @@ def _decode(text: bytes) -> str:
 
 
 def _database_file(url: DatabaseUrl) -> Path:
-    if url.host or url.database in {"", ":memory:"} or url.database.startswith("file:"):
+    if url.servers or url.database in {"", ":memory:"} or url.database.startswith("file:"):
         raise LedgerError("an SQLite ledger must be a file: use sqlite:///simian.db or sqlite:////full/path.db")
     file = Path(url.database)
     if not file.parent.is_dir():

@@ -1,6 +1,7 @@
 """Parse a database URL.
 
-The format is ``sqlite:///FILE`` or ``postgresql://USER:PASSWORD@HOST:PORT/DATABASE?OPTION=VALUE``.
+The format is ``sqlite:///FILE`` or ``postgresql://USER:PASSWORD@HOST:PORT/DATABASE?OPTION=VALUE``. As in libpq, the
+scheme may be ``postgres``, and several servers may be listed as ``HOST:PORT,HOST:PORT``.
 """
 
 from __future__ import annotations
@@ -11,12 +12,12 @@ from urllib.parse import parse_qsl, quote, unquote
 from simian_army.core.errors import LedgerError
 from simian_army.core.values import Value
 
+_SERVER = r"(?:\[[^/?,]+\]|[^/:?,]*)(?::\d*)?"
 _PATTERN = re.compile(
-    r"""
+    rf"""
     (?P<backend>\w+)(?:\+(?P<driver>\w+))?://
     (?:(?P<user>[^:/]*)(?::(?P<password>[^@]*))?@)?
-    (?P<host>\[[^/?]+\]|[^/:?]+)?
-    (?::(?P<port>\d*))?
+    (?P<servers>{_SERVER}(?:,{_SERVER})*)
     (?:/(?P<database>[^?]*))?
     (?:\?(?P<options>.*))?
     """,
@@ -31,25 +32,28 @@ _DRIVERS = {"sqlite": "pysqlite", "postgresql": "psycopg"}
 class DatabaseUrl(Value):
     """A parsed database URL. Any part that the URL does not include is empty.
 
-    ``options`` holds the query parameters as ``(name, value)`` pairs, because a name may appear more than once.
-    ``str()`` masks the password and omits the options.
+    ``servers`` is the text between the login and the database. ``options`` holds the query parameters as
+    ``(name, value)`` pairs, because a name may appear more than once. ``str()`` masks the password and omits the
+    options.
     """
 
     backend: str
     user: str
     password: str
-    host: str
-    port: str
+    servers: str
     database: str
     options: tuple[tuple[str, str], ...]
 
     def __str__(self) -> str:
         user = quote(self.user, safe=" +") + (":***" if self.password else "") + "@" if self.user else ""
-        host = f"[{self.host}]" if ":" in self.host else self.host
-        port = f":{self.port}" if self.port else ""
-        return f"{self.backend}://{user}{host}{port}/{self.database}"
+        return f"{self.backend}://{user}{self.servers}/{self.database}"
 
     __repr__ = __str__
+
+
+def is_postgres(url: str) -> bool:
+    """Return whether a ledger URL has one of PostgreSQL's schemes."""
+    return url.startswith("postgres")
 
 
 def parse_url(url: str) -> DatabaseUrl:
@@ -62,8 +66,9 @@ def parse_url(url: str) -> DatabaseUrl:
     match = _PATTERN.fullmatch(url)
     if match is None:
         raise LedgerError("`ledger` is not a valid database URL: use a URL such as sqlite:///simian.db")
-    backend, driver, user, password, host, port, database, options = (part or "" for part in match.groups())
-    if host and url.count("@") > 1:  # messages would show the end of the password as the host
+    backend, driver, user, password, servers, database, options = (part or "" for part in match.groups())
+    backend = "postgresql" if backend == "postgres" else backend
+    if servers and url.count("@") > 1:  # messages would show the end of the password as the host
         raise LedgerError(
             "ledger: percent-encode special characters in the user name and password (use %40 for @ and %25 for %)"
         )
@@ -71,4 +76,4 @@ def parse_url(url: str) -> DatabaseUrl:
         name = f"{backend}+{driver}" if driver else backend
         raise LedgerError(f"ledger: {name} is not supported: use sqlite:///FILE or postgresql://USER:PASSWORD@HOST/DB")
     login = unquote(user), unquote(password)
-    return DatabaseUrl(backend, *login, host.strip("[]"), port, unquote(database), tuple(parse_qsl(options)))
+    return DatabaseUrl(backend, *login, servers, unquote(database), tuple(parse_qsl(options)))

@@ -19,7 +19,7 @@ from simian_army.core.events import Phase
 from simian_army.engine.outbox import Outbox
 from simian_army.ledger.head import Head
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.ledger.postgres import _connect, connect_options
+from simian_army.ledger.postgres import WRITABLE, _connect, connect_options
 from simian_army.ledger.url import parse_url
 from tests.ledger.places import NOW, Served, filled, intent, note, opened, verified
 from tools.cluster.postgres import PASSWORD, Postgres
@@ -60,8 +60,10 @@ def test_a_wrong_url_is_refused_without_its_password(
         ),
         ("postgresql:///fleet?host=/run/postgresql", {"dbname": "fleet", "host": "/run/postgresql"}),
         ("postgresql://[::1]/fleet", {"dbname": "fleet", "host": "::1"}),
-        ("postgresql:///fleet?host=a:1&host=b:2", {"dbname": "fleet", "host": "a,b", "port": "1,2"}),
-        ("postgresql:///fleet?host=a,b&port=1,2", {"dbname": "fleet", "host": "a,b", "port": "1,2"}),
+        ("postgresql:///fleet?host=a:1&host=b:2", {"dbname": "fleet", "host": "a,b", "port": "1,2", **WRITABLE}),
+        ("postgresql:///fleet?host=a,b&port=1,2", {"dbname": "fleet", "host": "a,b", "port": "1,2", **WRITABLE}),
+        ("postgresql://a:1,[::1],c:3/fleet", {"dbname": "fleet", "host": "a,::1,c", "port": "1,,3", **WRITABLE}),
+        ("postgres://db/fleet", {"dbname": "fleet", "host": "db"}),
     ],
 )
 def test_a_url_says_how_to_connect(url: str, options: dict[str, str]) -> None:

@@ -96,6 +96,12 @@ class Postgres:
         """Kill the server as a power cut would. The next start runs crash recovery."""
         self._end(signal.SIGQUIT)
 
+    def demote(self) -> None:
+        """Restart the server as a standby, as happens to the old primary in a failover."""
+        self.stop()
+        (self._data / "standby.signal").touch()
+        self.start()
+
     def freeze(self) -> None:
         """Freeze the server: connections stay open, but get no response."""
         self._signal_all(signal.SIGSTOP)

@@ -18,7 +18,7 @@ import psycopg
 from simian_army.core.clock import Clock
 from simian_army.core.errors import LedgerError
 from simian_army.core.log import mask_secrets
-from simian_army.ledger.postgres import connect_options, has_no_input, secrets_in
+from simian_army.ledger.postgres import WRITABLE, connect_options, has_no_input, secrets_in
 from simian_army.ledger.postgres_tls import connect_with_intermediate_cas
 from simian_army.ledger.url import parse_url
 
@@ -176,21 +176,26 @@ class PostgresLeaseStore:
             yield
         except (psycopg.Error, OSError) as error:
             text = mask_secrets(" ".join(str(error).split()), secrets_in(parse_url(self.url)))
-            hint = "check that the PostgreSQL server is running and has not reached its connection limit"
+            hint = (
+                "check that the PostgreSQL server is running, is the primary, and has not reached its connection limit"
+            )
             raise LedgerError(f"{self.place} cannot be read: {text}; {hint}") from None
 
 
 def connect(url: str, name: str, timeout: float, clock: Clock) -> psycopg.Connection[Any]:
     """Connect to PostgreSQL in autocommit mode, with ``name`` as the application name.
 
-    A statement fails after ``timeout`` seconds without a response, even if the network is down.
+    A statement fails after ``timeout`` seconds without a response, even if the network is down. A standby server is
+    rejected, because it grants advisory locks that no other server knows of.
 
     Raises:
         psycopg.Error, OSError: the connection failed.
     """
     # PostgreSQL limits an application name to 63 bytes.
     options = {**connect_options(parse_url(url)), "connect_timeout": _CONNECT_TIMEOUT, "application_name": name[:63]}
-    connection: Any = connect_with_intermediate_cas(_TimeLimitedConnection.connect, autocommit=True, **options)
+    connection: Any = connect_with_intermediate_cas(
+        _TimeLimitedConnection.connect, autocommit=True, **options | WRITABLE
+    )
     connection.answer_timeout = timeout
     connection.clock = clock
     return connection  # type: ignore[no-any-return]

@@ -128,5 +128,5 @@ def _workload(events: Sequence[AuditEvent]) -> Target:
 
 
 def _unpublished(context: Context, outcome: PublicationState, reason: str) -> Publication:
-    is_shared = context.loaded.settings.ledger.get_secret_value().startswith("postgresql")
+    is_shared = context.ledger.database.file is None
     return Publication(outcome, f"The result stays {'in the ledger' if is_shared else 'on this machine'}: {reason}.")
