@@ -10,6 +10,7 @@ The functions here take a run ID, ``run``. Pass an empty string to revert the fa
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING
 
 from simian_army.actions.lead_fleet import LAST_REVERTS
@@ -17,10 +18,11 @@ from simian_army.actions.wrong_place import still_open, stuck_elsewhere
 from simian_army.agent.client import AgentClient, no_answer
 from simian_army.app.build import build_app
 from simian_army.app.context import Context
+from simian_army.app.platforms import connect
 from simian_army.app.without_ledger import open_without_ledger
 from simian_army.core.approvals import deny_pending
 from simian_army.core.clock import wait_until
-from simian_army.core.errors import SimianError, UsageError
+from simian_army.core.errors import PlatformError, SimianError, UsageError
 from simian_army.core.events import ENDS, AuditEvent, Phase, target_name
 from simian_army.core.payloads.base import EventData
 from simian_army.core.payloads.faults import IntentData
@@ -30,6 +32,7 @@ from simian_army.core.payloads.runs import SkipData
 from simian_army.core.printed_commands import simian
 from simian_army.core.values import Value, replace
 from simian_army.recovery.ledger_warnings import UNREADABLE
+from simian_army.recovery.mark_scan import describe_unverified
 from simian_army.recovery.without_ledger import RevertedFault
 from simian_army.results.record import reverted_by
 
@@ -42,7 +45,7 @@ class Reverted(Value):
 
     - ``held``: the number of faults that are still active.
     - ``ended``: the last event of each fault that has ended.
-    - ``doubts``: reasons why some faults may have been missed, such as a read failure or a refusal by the agent.
+    - ``doubts``: reasons why some faults may have been missed, such as a read failure or an unverifiable mark.
     - ``others``: faults from other runs that were reverted too, because no process was managing them.
     - ``elsewhere``: a message for each fault that is active in another cluster, account or server.
     - ``rejected``: the denial of each fault that was awaiting approval.
@@ -89,6 +92,8 @@ def revert_faults(context: Context, run: str, reason: str, *, by_agent: bool) ->
         reverted = _ask_agent(context, run, reason)
     else:
         reverted = _revert_here(context, run, reverted_by(context.event_factory.actor, reason))
+    if not (run or reverted.held or reverted.doubts):
+        reverted = replace(reverted, doubts=_unverified_marks(context))
     return replace(reverted, rejected=rejected)
 
 
@@ -97,6 +102,18 @@ def nothing_held(run: str) -> NothingHeld:
     return NothingHeld(
         f"run {run} has no active fault; see `{simian('status')}` for active faults or `{simian('audit')}` for all runs"
     )
+
+
+def _unverified_marks(context: Context) -> list[str]:
+    """Describe the marks that name this fleet, but that its key did not sign. Their faults may still be active."""
+    found = []
+    with suppress(SimianError), ExitStack() as closing:  # only the agent may have access to the platforms
+        for platform in connect(context.loaded, context.clock, closing).platforms.values():
+            with suppress(PlatformError):
+                for target, mark in platform.marked():
+                    if mark is None:
+                        found.append(describe_unverified(target))
+    return found
 
 
 def _reject(context: Context, run: str, reason: str) -> list[AuditEvent]:

@@ -149,8 +149,7 @@ def _result(options: _Options, reverted: Reverted) -> FleetResult:
         return FleetResult(f"{output.count(held, 'fault')} not reverted yet: see `{simian('status')}`", 1)
     if unreadable:
         return FleetResult(
-            "all recorded faults have been reverted, but the search for unrecorded faults was incomplete, so some "
-            "may still be active; fix the reported errors and retry",
+            "all recorded faults have been reverted, but others may still be active; see the warnings above",
             1,
         )
     if reverted.rejected:

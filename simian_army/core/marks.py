@@ -118,6 +118,11 @@ def from_text(text: str) -> Mark | None:
         return None
 
 
+def describe(mark: Mark) -> str:
+    """Name a mark's run, fault and fleet. Messages never show its undo data, which may hold a replaced password."""
+    return f"run {maybe_quoted(mark.run)} ({maybe_quoted(mark.kind)}) of fleet {maybe_quoted(mark.fleet)}"
+
+
 # Kubernetes objects that carry marks
 
 
@@ -127,15 +132,13 @@ def mark_text(obj: Json) -> str | None:
     return text if isinstance(text, str) else None
 
 
-def describe(obj: Json) -> str:
-    """Name the run, fault and fleet of an object's mark. The undo data is omitted, because it may hold a password."""
+def describe_mark_on(obj: Json) -> str:
+    """Describe the mark of a marked object, even if it is incomplete or malformed."""
     text = mark_text(obj)
     if text is None:
         return f"found label {LABEL}"
     mark = from_text(text)
-    if mark is None:
-        return f"found a malformed annotation {ANNOTATION}"
-    return f"run {maybe_quoted(mark.run)} ({maybe_quoted(mark.kind)}) of fleet {maybe_quoted(mark.fleet)}"
+    return describe(mark) if mark else f"found a malformed annotation {ANNOTATION}"
 
 
 def has_mark_label(obj: Json) -> bool:

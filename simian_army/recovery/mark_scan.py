@@ -151,6 +151,16 @@ def mark_text(target: Target) -> str:
     return "\n".join(f"{key}={target.labels[key]}" for key in sorted(target.labels) if key.startswith(marks.ANNOTATION))
 
 
+def describe_unverified(target: Target) -> str:
+    """Name a target whose mark cannot be verified, and the fault that the mark claims to belong to."""
+    mark = marks.from_text(mark_text(target))
+    claim = f", from {marks.describe(mark)}" if mark else ""
+    return (
+        f"{target} has a mark that this configuration's key did not sign{claim}; revert it with the configuration that "
+        f"injected it, or undo any changes yourself and remove {marks.LABEL} and {marks.ANNOTATION}"
+    )
+
+
 def scopes_by_platform(pairs: Iterable[tuple[str, str]]) -> dict[str, frozenset[str]]:
     """Group (platform, scope) pairs by platform. A scope is, for example, a Kubernetes namespace.
 

@@ -27,7 +27,7 @@ from simian_army.core.reasons import Code
 from simian_army.core.times import TimeForm, format_time
 from simian_army.core.values import Value
 from simian_army.engine.revert import verify_revert
-from simian_army.recovery.mark_scan import scopes_by_platform
+from simian_army.recovery.mark_scan import describe_unverified, scopes_by_platform
 from simian_army.recovery.orphans import MARK, RECORD, OrphanedFault, run_of_mark
 from simian_army.recovery.watchdog.record import SignedRecords
 
@@ -171,7 +171,7 @@ class LedgerlessRevert(Value):
             try:
                 for target, mark in platform.marked(scopes.get(name, frozenset())):
                     if mark is None:
-                        doubts.append(f"{target} has an invalid fault annotation or tag; check for leftover changes")
+                        doubts.append(describe_unverified(target))
                         continue
                     fault = Fault(mark.kind, target, undo=mark.undo)
                     yield OrphanedFault(run_of_mark(mark), fault, mark, MARK)

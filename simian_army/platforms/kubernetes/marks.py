@@ -26,7 +26,7 @@ def add_mark(obj: Json, mark: Mark) -> list[Json]:
         Refused: the object is already marked.
     """
     if marks.is_marked(obj):
-        raise Refused(f"another fault is already active: {marks.describe(obj)}")
+        raise Refused(f"another fault is already active: {marks.describe_mark_on(obj)}")
     metadata = obj["metadata"]
     operations: list[Json] = [same_version(obj)]
     if metadata.get("labels") is None:

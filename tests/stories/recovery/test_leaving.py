@@ -110,7 +110,7 @@ def test_what_an_installation_with_another_key_left_is_named_with_what_to_do(fle
     fleet.shop.config.write_text(re.sub(r"^key: .*$", "key: another-key-0123456789", text, flags=re.MULTILINE))
     with pytest.raises(
         UninstallError,
-        match="(?s)delete the record from the Secrets in namespace.*node-a has an invalid fault annotation",
+        match="(?s)delete the record from the Secrets in namespace.*node-a has a mark that",
     ):
         fleet.leave()
     assert fleet.shop.cordoned() == ["node-a"], "anybody could have written that"

@@ -41,7 +41,7 @@ def expect_unmarked(name: str, obj: Json) -> None:
         Refused: the object has a fault's label or annotation.
     """
     if marks.is_marked(obj):
-        raise NotYet(f"{name}: another fault is already active: {marks.describe(obj)}")
+        raise NotYet(f"{name}: another fault is already active: {marks.describe_mark_on(obj)}")
 
 
 def read_pod(port: KubernetesPort, fault: Fault) -> dict[str, Any]:
