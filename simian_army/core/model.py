@@ -463,6 +463,9 @@ class Mark(PublicValue):
     """The signed record that an active fault leaves on its target: who injected it, its deadline, and how to undo it.
 
     ``about`` is a human-readable summary. It is written next to the record, and is neither signed nor read back.
+
+    ``is_first_revert`` is never stored. The engine sets it for a revert if no process can have reverted the fault yet,
+    so that a field which still has the fault's value can be restored even though the mark was removed.
     """
 
     fleet: str
@@ -472,6 +475,7 @@ class Mark(PublicValue):
     undo: Json
     mac: str
     about: str = ""
+    is_first_revert: bool = False
 
 
 class Needs(PublicValue):

@@ -31,7 +31,7 @@ from simian_army.engine.momentary import end_of_momentary
 from simian_army.engine.observe import EffectCheck, is_followed
 from simian_army.engine.open_fault import OpenFault
 from simian_army.engine.outbox import LedgerRetries, Outbox
-from simian_army.engine.revert import FaultUpdate, batches, restore_first, revert_batch, update_of
+from simian_army.engine.revert import FaultUpdate, batches, is_first_revert, restore_first, revert_batch, update_of
 from simian_army.engine.tracker import EvidenceSources, FaultTracker
 from simian_army.results.record import TIME_IS_OVER
 
@@ -333,11 +333,12 @@ class FaultHolder:
 
     def _revert(self, batch: Sequence[OpenFault]) -> None:
         started = self.context.clock.monotonic()
+        is_first = all(is_first_revert(open_fault, self.context.clock) for open_fault in batch)
         for open_fault in batch:
             open_fault.revert_started = open_fault.revert_started or started
         results = list[Evidence]()
         try:
-            results = revert_batch(self.context.kinds, batch)
+            results = revert_batch(self.context.kinds, batch, is_first_revert=is_first)
         finally:
             finish = partial(self._finish_revert, batch, results, self.context.clock.monotonic())
             if any(open_fault.hooks for open_fault in batch):

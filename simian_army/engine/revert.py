@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol, TypeAlias, TypeVar
 
+from simian_army.core.clock import Clock
 from simian_army.core.errors import Forbidden, Gone, PlatformError, SimianError
 from simian_army.core.events import HeldFault, Phase
 from simian_army.core.fault_options import FaultKinds
@@ -34,6 +35,14 @@ UNDER_WAY_EVERY = 1.0
 
 UNDER_WAY_LIMIT = 600.0
 """Seconds after which a revert in progress counts as failed. AWS takes minutes to stop and start an instance."""
+
+HEAD_START = 1.5
+"""Seconds that the watchdog waits after a deadline, so that the agent normally reverts the fault first."""
+
+_NOT_HELD_THROUGHOUT = frozenset(
+    {Code.INJECTION_UNKNOWN, Code.CONSENT_UNCHECKED, Code.LEASE_LOST, Code.WATCHDOG_LOST, Code.BY_WATCHDOG}
+)
+"""The endings after which the fault may never have been injected, or another process may have reverted it."""
 
 
 FaultUpdate: TypeAlias = tuple[OpenFault, Phase, EndData]
@@ -66,7 +75,9 @@ def batches(faults: Iterable[F], kinds: FaultKinds) -> list[list[F]]:
     return list(by_key.values())
 
 
-def revert_batch(kinds: FaultKinds, batch: Sequence[RevertibleFault], *, by_address: bool = False) -> list[Evidence]:
+def revert_batch(
+    kinds: FaultKinds, batch: Sequence[RevertibleFault], *, by_address: bool = False, is_first_revert: bool = False
+) -> list[Evidence]:
     """Try once to revert these faults, and return one result per fault.
 
     If an exception occurs, a single fault gets a failed result. A batch of several gets an empty list instead, because
@@ -74,9 +85,11 @@ def revert_batch(kinds: FaultKinds, batch: Sequence[RevertibleFault], *, by_addr
 
     A revert counts as successful only if it was sent to the cluster where the fault was injected. With ``by_address``,
     that cluster may be identified by its server address and CA instead of its UID.
+
+    ``is_first_revert`` is passed on in each fault's ``Mark``.
     """
     faults = [revertible.held.fault for revertible in batch]
-    with_marks = [(revertible.held.fault, revertible.held.mark) for revertible in batch]
+    with_marks = [(each.held.fault, replace(each.held.mark, is_first_revert=is_first_revert)) for each in batch]
     kind = kinds[faults[0].kind]
     revert_all = kinds.options[faults[0].kind].revert_all
     has_several = len(faults) > 1
@@ -91,6 +104,18 @@ def revert_batch(kinds: FaultKinds, batch: Sequence[RevertibleFault], *, by_addr
         return confirm_reverts(platform, faults, verified, by_address=by_address)
     except Exception as error:  # noqa: BLE001 - a fault kind may raise anything, and must be tried again all the same
         return [] if has_several else [failed_revert(error)]
+
+
+def is_first_revert(open_fault: OpenFault, clock: Clock) -> bool:
+    """Return whether neither this process nor any other can have tried to revert a fault yet.
+
+    After an earlier revert, a field that has the fault's value may have been set to it on purpose.
+    """
+    held = open_fault.held
+    if open_fault.is_adopted or open_fault.revert_started or open_fault.end_reason.code in _NOT_HELD_THROUGHOUT:
+        return False
+    seconds_late = max(clock.monotonic() - held.until, (clock.now() - held.end).total_seconds())
+    return seconds_late < HEAD_START
 
 
 def restore_first(

@@ -12,6 +12,7 @@ from simian_army.core.model import Evidence, Fault, Json, Mark, Selector
 from simian_army.core.params import read_params
 from simian_army.core.pass_criteria import PassCriteria
 from simian_army.core.ports.kubernetes import KubernetesBatchPort
+from simian_army.core.values import replace
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
 from simian_army.faults.kubernetes.common.kured import RebootLock, expect_no_reboot
 from simian_army.faults.kubernetes.common.nodes import (
@@ -79,6 +80,7 @@ class NodeCordon(KubernetesFault):
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         undo = fault.undo or mark.undo
         lock = RebootLock(self.port)
+        mark = replace(mark, is_first_revert=False)  # whoever removed the mark may have cordoned the node too
         return restore(self.port, fault, mark, lambda node: plan_uncordon(self.port, node, mark, undo, lock))
 
     def revert_all(self, held: Sequence[tuple[Fault, Mark]]) -> list[Evidence]:

@@ -18,7 +18,7 @@ from simian_army.core.events import HeldFault
 from simian_army.core.fault_options import FaultKinds
 from simian_army.core.model import Evidence
 from simian_army.core.reasons import Code
-from simian_army.engine.revert import STUCK_AFTER, batches, revert_batch
+from simian_army.engine.revert import HEAD_START, STUCK_AFTER, batches, revert_batch
 from simian_army.recovery.watchdog.heartbeat import (
     CLOCK_TOLERANCE,
     HeartbeatReader,
@@ -28,9 +28,6 @@ from simian_army.recovery.watchdog.heartbeat import (
 from simian_army.recovery.watchdog.record import Record, from_text, record_name
 from simian_army.recovery.watchdog.store import RecordsError, RecordStore, StoredRecord
 from simian_army.results.revert_failures import RevertFailure
-
-HEAD_START = 1.5
-"""Seconds that the watchdog waits after a deadline, so that the agent normally reverts the fault first."""
 
 AGENT_TIMEOUT = 60.0
 """If no agent sends a heartbeat for this many seconds, the watchdog reverts every fault.

@@ -3,7 +3,8 @@
 - A fault is injected once, after its intent and the watchdog's acknowledgement, and not while another holds its node.
 - A node without an active fault has its original fields, or those that other writers set.
 - A held fault ends on time, and ends early only for a reason.
-- A fault whose mark was removed completely keeps its effect, and is reported as stuck, never as reverted.
+- A fault whose mark was removed completely keeps its effect, and is reported as stuck, never as reverted. Only the
+  process that injected it may still restore its field, once, before the watchdog is due, and never for a cordon.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from typing import Any
 from simian_army.core import marks
 from simian_army.core.marks import verify_for_id  # by name: a test replaces it for the product
 from simian_army.core.model import Mark
-from simian_army.engine.revert import BACKOFF
+from simian_army.engine.revert import BACKOFF, HEAD_START
 from simian_army.faults.kubernetes.common import nodes
 from simian_army.recovery.watchdog.client import HEARTBEAT_TIMEOUT
 from simian_army.recovery.watchdog.service import AGENT_TIMEOUT
@@ -79,7 +80,8 @@ class Expectations:
     ``objection`` returns why a fault must not be injected, ``is_expected`` whether the ledger or a record names a fault
     on a node. ``unmarked`` are the faults that have lost their mark and whose effect nobody has touched since.
     ``taken_over`` are the nodes on which a fault can no longer be found: another mark has replaced its own, or it was
-    injected after its run had ended and then lost its mark.
+    injected after its run had ended and then lost its mark. ``restorable`` are the faults that the process which
+    injected them, identified by the first item, may still revert without a mark.
     """
 
     clock: FakeClock
@@ -88,6 +90,7 @@ class Expectations:
     fields: dict[str, dict[str, Any]] = field(default_factory=dict)
     held: dict[str, HeldFault] = field(default_factory=dict)
     unmarked: dict[str, HeldFault] = field(default_factory=dict)
+    restorable: dict[str, tuple[str, HeldFault]] = field(default_factory=dict)
     taken_over: set[str] = field(default_factory=set)
     foreign_marks: dict[str, set[str]] = field(default_factory=dict)
     foreign_labels: set[str] = field(default_factory=set)
@@ -121,6 +124,8 @@ class Expectations:
         times = (now, now + remaining, write.delayed)
         fault = HeldFault(mark.run, mark.kind, text, before, [before], *times, undisturbed=self.undisturbed)
         self.held[write.uid] = fault
+        if mark.kind != "cordon" and not write.delayed:
+            self.restorable[write.uid] = (write.sender, fault)
         self.known_marks[text] = (write.uid, fault)
 
     def after_write(self, write: Write, node: Node | None) -> None:
@@ -130,6 +135,9 @@ class Expectations:
         if write.mark:
             return
         fault = self.held.get(write.uid)
+        injector, restorable = self.restorable.pop(write.uid, ("", None))
+        if fault is None and restorable and write.sender == injector and self._note_restored(restorable, node):
+            return
         if fault is None:
             self._check_cleaned(write, node)
             return
@@ -140,6 +148,18 @@ class Expectations:
             self.foreign_marks.pop(write.uid, None)
             self.foreign_labels.discard(write.uid)
             self.end(node)
+
+    def _note_restored(self, fault: HeldFault, node: Node) -> bool:
+        """Accept a write that restored the field of a fault without a mark in time. Return False for any other."""
+        uid = uid_of(node)
+        had_effect = self.fields[uid][fault.field] == CHANGED[fault.kind][1]
+        is_in_time = self.clock.monotonic() < fault.deadline + HEAD_START
+        is_unmarked = uid not in self.foreign_marks and uid not in self.foreign_labels
+        if not (had_effect and is_in_time and is_unmarked and fields_of(node)[fault.field] == fault.before):
+            return False
+        self.fields[uid][fault.field] = fault.before
+        self.unmarked.pop(uid, None)
+        return True
 
     def _check_cleaned(self, write: Write, node: Node) -> None:
         """Check a write to a node that no fault holds, which is allowed only where a fault may still have to end.
@@ -175,7 +195,7 @@ class Expectations:
 
     def forget(self, uid: str) -> None:
         """Forget a node that is gone."""
-        for known in (self.fields, self.held, self.unmarked, self.foreign_marks):
+        for known in (self.fields, self.held, self.unmarked, self.restorable, self.foreign_marks):
             known.pop(uid, None)
         self.foreign_labels.discard(uid)
 

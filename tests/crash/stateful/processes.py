@@ -14,6 +14,7 @@ from enum import StrEnum
 from functools import partial
 from pathlib import Path
 from typing import Any, cast
+from uuid import uuid4
 from zoneinfo import ZoneInfo
 
 from simian_army.agent.agent import GRACE
@@ -248,7 +249,7 @@ class AgentProcess:
         self.closing = ExitStack()
         clock = environment.clock
         real_ledger = ledger or self.closing.enter_context(SqlLedger.open(environment.ledger_url, KEY))
-        self.kinds = fault_kinds(Port(environment.server, "agent", self.countdown.step))
+        self.kinds = fault_kinds(Port(environment.server, f"agent {uuid4()}", self.countdown.step))
         self.ledger = cast("Ledger", LinkedLedger(real_ledger, environment.link, self.countdown))
         self.event_factory = EventFactory(clock, "agent")
         self.platform = cast("Platform", MemoryPlatform(environment.server))

@@ -104,7 +104,7 @@ def change_old_mark(simulation: Simulation) -> None:
 
 
 def remove_marks(simulation: Simulation) -> None:
-    fire(simulation)
+    fire(simulation, "cordon")
     for node in simulation.server.nodes.values():
         simulation.tenant.remove_mark(node, label=True, annotation=True)
     simulation.pass_time(60)

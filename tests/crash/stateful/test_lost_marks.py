@@ -46,7 +46,8 @@ def test_half_a_mark_is_enough(simulation, kind, label):
     assert open_phases(simulation) == []
 
 
-def test_a_fault_without_a_mark_is_stuck(simulation, kind):
+@pytest.mark.parametrize("kind", ["cordon"])
+def test_a_cordon_without_a_mark_is_stuck(simulation, kind):
     node = affected(simulation, kind)[0]
     simulation.tenant.remove_mark(node, label=True, annotation=True)
     simulation.stop_agent()
@@ -55,10 +56,20 @@ def test_a_fault_without_a_mark_is_stuck(simulation, kind):
     assert open_phases(simulation) == [Phase.STUCK]
 
 
+@pytest.mark.parametrize("kind", ["resize"])
+def test_a_field_without_a_mark_is_restored_by_its_injector(simulation, kind):
+    simulation.tenant.remove_mark(affected(simulation, kind)[0], label=True, annotation=True)
+    simulation.stop_agent()
+    assert affected(simulation, kind) == []
+    assert open_phases(simulation) == []
+
+
 def test_a_stuck_fault_is_reverted_once_it_is_marked_again(simulation, kind):
     node = affected(simulation, kind)[0]
     simulation.tenant.remove_mark(node, label=True, annotation=True)
+    simulation.kill_agent()
     simulation.repair()
+    assert affected(simulation, kind) == [node]
     simulation.tenant.write_mark(node, "")
     simulation.pass_time(40)
     assert affected(simulation, kind) == []

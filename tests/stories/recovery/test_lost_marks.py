@@ -8,9 +8,19 @@ import pytest
 from simian_army.cli.status import status
 from simian_army.core import marks
 from simian_army.core.events import Phase
-from simian_army.core.reasons import Code, read_reason
-from simian_army.engine.revert import STUCK_AFTER
-from tests.stories.shop import CORDON_NODES, OPT_IN, events, monkey, open_shop, run_monkey, skip_time, workload
+from simian_army.core.reasons import Code, Reason, read_reason
+from simian_army.engine.revert import HEAD_START, STUCK_AFTER
+from tests.stories.shop import (
+    CORDON_NODES,
+    OPT_IN,
+    events,
+    monkey,
+    open_shop,
+    revert_all,
+    run_monkey,
+    skip_time,
+    workload,
+)
 from tools.cluster.waiting import until
 
 
@@ -106,3 +116,56 @@ def test_own_revert_without_a_mark_is_not_credited_to_others(shop):
         (reverted,) = events(app, Phase.REVERTED)
     assert read_reason(reverted.data, "why").code is Code.MARK_REMOVED
     assert not shop.get("Node", taken.fault.target.name)["spec"].get("taints")
+
+
+def scale_down_and_remove_mark(shop, app):
+    """Scale web down to 2 replicas, and remove the mark. Return the fault's state in this process."""
+    run_monkey(app, "fewer")
+    (open_fault,) = app.fault_holder.active.faults.values()
+    unmarked = {"labels": {marks.LABEL: None}, "annotations": {marks.ANNOTATION: None}}
+    shop.change("Deployment", "web", {"metadata": unmarked})
+    return open_fault
+
+
+@pytest.fixture
+def scaled(shop):
+    shop.label("Deployment", "web", OPT_IN, "enabled")
+    shop.configure(monkey("fewer", "scale-down, params: {to: 2}", select="{names: [web]}", hold="1h"))
+    return shop
+
+
+def replicas(shop):
+    return shop.get("Deployment", "web")["spec"]["replicas"]
+
+
+def try_revert(app, open_fault):
+    """Request a revert, and wait until that attempt has failed."""
+    failures = open_fault.tries
+    app.fault_holder.end("", "the test is over")
+    until("a failed revert", lambda: app.fault_holder.tick() or open_fault.tries > failures, 30)
+
+
+def test_injector_restores_a_field_without_its_mark(scaled):
+    original = replicas(scaled)
+    with scaled.app() as app:
+        scale_down_and_remove_mark(scaled, app)
+        revert_all(app)
+        assert len(events(app, Phase.REVERTED)) == 1
+    assert replicas(scaled) == original
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("doubt", ["adopted", "retried", "watchdog due", "paused"])
+def test_field_without_its_mark_is_kept_if_a_revert_may_have_preceded(scaled, doubt):
+    with scaled.app() as app:
+        open_fault = scale_down_and_remove_mark(scaled, app)
+        open_fault.is_adopted = doubt == "adopted"
+        if doubt == "retried":
+            with scaled.refusing("PATCH", "deployments"):
+                try_revert(app, open_fault)
+        if doubt == "watchdog due":
+            skip_time(scaled, app, 3600 + HEAD_START)
+        if doubt == "paused":
+            app.fault_holder.end("", Reason(Code.CONSENT_UNCHECKED, "the agent was unresponsive"))
+        try_revert(app, open_fault)
+    assert replicas(scaled) == 2

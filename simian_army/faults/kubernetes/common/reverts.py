@@ -10,7 +10,7 @@ from simian_army.core.errors import Conflict, Gone, Refused, SimianError, Unknow
 from simian_army.core.model import Evidence, Fault, Json, Mark, Target
 from simian_army.core.ports.kubernetes import KubernetesPort
 from simian_army.core.reasons import Code
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
 from simian_army.platforms.kubernetes.marks import same_version
 
 TRIES = 5
@@ -51,8 +51,8 @@ def restore(port: KubernetesPort, fault: Fault, mark: Mark, make_undo: MakeUndo)
     """Undo the fault and remove its ``mark`` in a single write, then read the target back to verify the result.
 
     The target counts as marked if it still has either the mark's label or its annotation. If both have been removed,
-    the target is restored only if nothing but a fault could have made the change. A change of uncertain origin is left
-    in place, and ``unmarked_evidence`` determines the result.
+    the target is restored only if nothing but a fault could have made the change, or if this is the fault's first
+    revert. A change of uncertain origin is left in place, and ``unmarked_evidence`` determines the result.
     """
     summary = ""
     for _ in range(TRIES + 1):  # the extra round verifies the previous write
@@ -60,6 +60,8 @@ def restore(port: KubernetesPort, fault: Fault, mark: Mark, make_undo: MakeUndo)
         if obj is None:
             return Evidence(holds=True, detail=f"the {fault.target.kind} was deleted, so there is nothing to revert")
         undo = make_undo(obj)
+        if mark.is_first_revert and undo.operations and not summary:
+            undo = replace(undo, certain=True)
         if obstacle := find_obstacle(port, obj, mark, undo):
             return obstacle
         patch = with_unmark(port, obj, mark, undo)
