@@ -8,16 +8,14 @@ from contextlib import AbstractContextManager, nullcontext
 from simian_army.actions.recovered_faults import close_recovered_faults
 from simian_army.app.context import Context
 from simian_army.app.notices import sending_notices
-from simian_army.core.analyses import WORKLOAD_ANALYSED
 from simian_army.core.attempts import Attempt
 from simian_army.core.errors import SimianError, UsageError
-from simian_army.core.events import AuditEvent, Phase, Run, owners_by_workload
+from simian_army.core.events import AuditEvent, Phase, Run
 from simian_army.core.payloads.findings import WriteOffData
-from simian_army.core.payloads.results import AnalysisData, CauseRow, OutcomeData
+from simian_army.core.payloads.results import AnalysisData, CauseRow
 from simian_army.core.printed_commands import simian
-from simian_army.core.severity import is_bad_outcome
+from simian_army.results.analyses import analysis_event, unblock_closed, without_outcome
 from simian_army.results.failures import WRITTEN_OFF, FailureLog, failures_in, find_workload
-from simian_army.results.waits import read_waits
 
 
 def record_analysis(
@@ -30,26 +28,8 @@ def record_analysis(
     Raises:
         LedgerError: the ledger could not be read or written, so the analysis was not recorded.
     """
-    blocks = [attempt for attempt in blocking_faults(context) if attempt.run == run.id]
-    waiting = {name for attempt in blocks for name in attempt.to_analyse} | _without_outcome(context, run)
-    is_last = not workload or waiting <= {workload}
-    unblocked = {name for attempt in blocks for name in attempt.blocked if is_last or name == workload}
-    bad = filter(is_bad_outcome, context.ledger.query(run=run.id))
-    data = AnalysisData(
-        author=context.event_factory.actor,
-        causes=causes,
-        groups=sorted(unblocked),
-        workload=workload,
-        detail="; ".join(cause.describe() for cause in causes),
-        owners=sorted({owner for outcome in bad for owner in _owners_of(outcome, workload)}),
-    )
-    if is_last:
-        analysis = context.event_factory.create(Phase.ANALYSED, run, payload=data)
-    else:
-        key = f"{WORKLOAD_ANALYSED}/{run.id}/{context.ledger.last_seq()}/{workload}"
-        detail = f"the failure of {workload} was analysed by {data.author}: {data.detail}"
-        data |= AnalysisData(rule=WORKLOAD_ANALYSED, severity="info", detail=detail)
-        analysis = context.event_factory.create(Phase.FOUND, run, payload=data, key=key)
+    data = AnalysisData(author=context.event_factory.actor, causes=causes, workload=workload)
+    analysis = analysis_event(context.ledger, context.event_factory, run, data)
     with _notifying(context, note):
         (event,) = context.ledger.append(analysis)
     close_recovered_faults(context)
@@ -59,7 +39,7 @@ def record_analysis(
 def find_target(context: Context, run: Run, name: str) -> str:
     """Return the workload that ``name`` identifies. Raise ``UsageError`` unless it can be analysed in this run."""
     failed = {workload for _, workload in failures_in(context.ledger.query(run=run.id, phase=Phase.JUDGED))}
-    return find_workload(name, failed | _without_outcome(context, run), run.id)
+    return find_workload(name, failed | without_outcome(context.ledger, run.id, context.clock.now()), run.id)
 
 
 def write_off(context: Context, run: Run, route: str, reason: str) -> Sequence[AuditEvent]:
@@ -99,7 +79,9 @@ def write_off(context: Context, run: Run, route: str, reason: str) -> Sequence[A
         events.append(
             context.event_factory.create(Phase.FOUND, run, payload=data, key=f"{WRITTEN_OFF}/{fault}/{route}")
         )
-    return ledger.append(*events)
+    stored = ledger.append(*events)
+    unblock_closed(ledger, context.event_factory, [run.id])
+    return stored
 
 
 def blocking_faults(context: Context) -> list[Attempt]:
@@ -108,18 +90,6 @@ def blocking_faults(context: Context) -> list[Attempt]:
     The affected workloads are excluded from faults until a user records the cause with `simian analyse`.
     """
     return [attempt for attempt in context.ledger.attempts(context.clock.now()) if attempt.stopped]
-
-
-def _without_outcome(context: Context, run: Run) -> set[str]:
-    """Return the workloads whose releases are blocked because one of the run's faults has no outcome."""
-    waits = [wait for wait in read_waits(context.ledger, (), context.clock.now()) if wait.run == run.id]
-    unjudged = [wait for wait in waits if wait.state in ("recovering", "unchecked")]
-    return {name for wait in unjudged for name in wait.groups or [str(wait.target)]}
-
-
-def _owners_of(outcome: AuditEvent, workload: str) -> Sequence[str]:
-    """Return the owners to notify of an analysis. If it is for one workload, other teams must not receive it."""
-    return owners_by_workload(outcome).get(workload, ()) if workload else OutcomeData.of(outcome).notified_owners
 
 
 def _notifying(context: Context, note: Callable[[str], None]) -> AbstractContextManager[None]:
