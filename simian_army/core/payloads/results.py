@@ -202,12 +202,15 @@ class AnalysisData(EventData):
     """The payload of an event that records why a run failed; see ``core/analyses.py``.
 
     ``groups`` lists the workloads that the analysis unblocked. If ``workload`` is set, the causes are only its own.
+    If its owner recorded them, ``annotation`` is the annotation's key, and ``digest`` identifies its value.
     """
 
     author: str = text("author")
     causes: Sequence[CauseRow] = rows("whys", CauseRow)
     groups: Sequence[str] = texts("lines")
     workload: str = text("workload", optional=True)
+    annotation: str = text("annotation", optional=True)
+    digest: str = text("digest", optional=True)
     rule: str = text("rule", optional=True)
     severity: str = text("severity", optional=True)
     detail: str = text("detail")

@@ -13,6 +13,7 @@ from simian_army.core.conversion import Decoder, convert, create_decoder
 from simian_army.core.kubernetes.do_not_disrupt import DO_NOT_DISRUPT, SAFE_TO_EVICT
 from simian_army.core.marks import ANNOTATION, CREATED_FOR, LABEL
 from simian_army.core.resilience.names import POD_PREFIX
+from simian_army.core.retest_requests import ANALYSED, RETEST
 from simian_army.core.spare import SPARE_ON
 from simian_army.core.targets import OPT_OUT, annotation_key
 from simian_army.core.text import MAX_NAME, limited, limited_texts
@@ -41,6 +42,8 @@ class ReadAnnotations(Struct, gc=False):
     spare_on: str | None = field(default=None, name=SPARE_ON)
     do_not_disrupt: str | None = field(default=None, name=DO_NOT_DISRUPT)
     safe_to_evict: str | None = field(default=None, name=SAFE_TO_EVICT)
+    retest: str | None = field(default=None, name=RETEST)
+    analysed: str | None = field(default=None, name=ANALYSED)
 
 
 class Meta(Struct, gc=False, rename="camel"):
@@ -126,13 +129,15 @@ class SharedLabels:
         meta.namespace = self._scopes.setdefault(meta.namespace, meta.namespace)
 
 
-_REFUSALS = (
+_OWNERS_ANNOTATIONS = (
     ("opt_out", annotation_key(OPT_OUT)),
     ("spare_on", annotation_key(SPARE_ON)),
     ("do_not_disrupt", annotation_key(DO_NOT_DISRUPT)),
     ("safe_to_evict", annotation_key(SAFE_TO_EVICT)),
+    ("retest", annotation_key(RETEST)),
+    ("analysed", annotation_key(ANALYSED)),
 )
-"""The annotations that protect an object from faults.
+"""The annotations that protect an object from faults, and those with which its owner acts on a failure.
 
 The parser stores them with the object's labels, so that the same code can check both. In each pair, the first item is
 the ``ReadAnnotations`` attribute to read, and the second is the label key to write.
@@ -142,15 +147,15 @@ the ``ReadAnnotations`` attribute to read, and the second is the label key to wr
 class MetadataParser:
     """Parses object metadata, skipping most annotations because they can be as large as the object itself.
 
-    Only the ``ReadAnnotations`` and those listed in ``annotations`` are parsed. The listed annotations and the
-    opt-out annotations are also copied into the parsed labels, so that they can be checked like labels.
+    Only the ``ReadAnnotations`` and those listed in ``annotations`` are parsed. The listed annotations and
+    ``_OWNERS_ANNOTATIONS`` are also copied into the parsed labels, so that they can be checked like labels.
     """
 
     def __init__(self, annotations: tuple[str, ...] = ()) -> None:
         # A selector may name an annotation that is always parsed, and msgspec rejects two fields with one name.
         annotations = tuple(key for key in annotations if key not in ReadAnnotations.__struct_encode_fields__)
         others = [(f"other{number}", annotation_key(key)) for number, key in enumerate(annotations)]
-        self._notes = (*_REFUSALS, *others)
+        self._notes = (*_OWNERS_ANNOTATIONS, *others)
         self.annotations: type[ReadAnnotations] = _annotations_with(annotations) if annotations else ReadAnnotations
         entry: Any = _entry_with(self.annotations) if annotations else Entry
         quick: list[tuple[str, Any] | tuple[str, Any, Any]] = [
@@ -165,7 +170,7 @@ class MetadataParser:
     def with_annotations(self, entry: Entry) -> Entry:
         """Copy some of an object's annotations into its labels, so that callers only need to check the labels.
 
-        Only the opt-out annotations and the annotations named in the parser's constructor are copied. ``entry`` is
+        Only ``_OWNERS_ANNOTATIONS`` and the annotations named in the parser's constructor are copied. ``entry`` is
         modified in place.
         """
         if entry.metadata.labels:
