@@ -8,7 +8,7 @@ inputs:
     description: Arguments for `simian`, such as `conform -f manifests/`. No shell expansion is performed
     required: true
   fail-on-not-tested:
-    description: If `true`, the step fails when `test`, `once` or `gameday` tested nothing, or `test` left out something that you named. By default, the step only warns if nothing was tested
+    description: If `true`, the step fails when `test`, `once` or `gameday` tested nothing, or `test` left out something that an annotation names. By default, the step only warns if nothing was tested
     default: "false"
 
 outputs:

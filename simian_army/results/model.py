@@ -43,6 +43,9 @@ REPORTED = "reported"
 SKIPPED = "skipped"
 """The ``Result.state`` and label of a game day's step that a user has skipped."""
 
+INCOMPLETE = "incomplete"
+"""The ``Result.state`` of a `simian test` that is inconclusive only because it left out something that was named."""
+
 INTERRUPTED = 130
 """The exit code for a stopped game day, following the shell convention for Ctrl-C."""
 

@@ -17,7 +17,7 @@ from simian_army.core.errors import Refused
 from simian_army.core.resilience.model import ResilienceReport
 from simian_army.core.text import join_first
 from simian_army.core.values import Value
-from simian_army.results.model import EXIT_CODES, Result, result
+from simian_army.results.model import EXIT_CODES, INCOMPLETE, Result, result
 from simian_army.results.resilience.untested import untested_found
 from simian_army.terminal import output
 
@@ -68,7 +68,8 @@ class Strictness(Value):
 
     def exit_code(self, found: Result, reports: Iterable[ResilienceReport] = ()) -> int:
         """Return the result's exit code, or 1 after printing what should have been tested."""
-        if self.fail_on is None or found.exit_code not in (EXIT_CODES["passed"], EXIT_CODES["not tested"]):
+        found_nothing = found.kind in ("passed", "not tested") or found.state == INCOMPLETE
+        if self.fail_on is None or not found_nothing:
             return found.exit_code
         if found.kind == "not tested":
             output.print_error(f"--fail-on {self.fail_on}: nothing was tested")

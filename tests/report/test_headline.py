@@ -13,7 +13,7 @@ from simian_army.core.resilience.dependency_facts import (
     Pool,
     RouteFacts,
 )
-from simian_army.core.resilience.discovery import Source
+from simian_army.core.resilience.discovery import RequestPath, Source
 from simian_army.core.resilience.experiments import Conditions, Experiment, ExperimentResult
 from simian_army.core.resilience.model import CheckResult, ResilienceReport, ResilienceTest, Weakness
 from simian_army.core.values import replace
@@ -29,6 +29,7 @@ from simian_army.results.resilience import dependency_table
 from simian_army.results.resilience.dependency_effects import effects_of
 from simian_army.results.resilience.published import parse_summary, write_summary
 from simian_army.results.resilience.result import report_result
+from simian_army.results.resilience.untested import misses_command_line
 from simian_army.results.runs import run_result
 from simian_army.terminal.fail_on import FailTestOn, Strictness
 from simian_army.terminal.result import print_result
@@ -46,6 +47,8 @@ FACTS = DependencyFacts(
 )
 DB = ResilienceTest("dependency", "db", is_complete=True, facts=FACTS)
 NAMED = ResilienceTest("dependency", "cache", source=Source("option", "--dependency"))
+ANNOTATION = Source("annotation")
+ANNOTATED_CART = (RequestPath("/cart", ANNOTATION),)
 WEAK = ResilienceTest("shutdown", weaknesses=(Weakness("ignores-sigterm", "was killed", ""),))
 NO_PROBE = CheckResult("killed-while-starting", "not tested", "no liveness probe", applies=False)
 STARTS = ResilienceTest("startup", is_complete=True, checks=(NO_PROBE,), ruled_out=(NO_PROBE.id,))
@@ -82,6 +85,13 @@ def show(request, capsys):
         (ran(STARTS, NAMED), "incomplete", (0, 1), False),
         (ran(STARTS, unused_paths=("/cart",)), "incomplete", (0, 1), False),
         (ran(STARTS, selected=("startup", "dependency")), "incomplete", (0, 1), False),
+        (ran(STARTS, NAMED, is_attended=True), "inconclusive", (4, 1), False),
+        (ran(NAMED, is_attended=True), "inconclusive", (4, 1), False),
+        (ran(STARTS, unused_paths=("/cart",), is_attended=True), "inconclusive", (4, 1), False),
+        (ran(STARTS, selected=("startup", "dependency"), is_attended=True), "inconclusive", (4, 1), False),
+        (ran(STARTS, replace(NAMED, source=ANNOTATION), is_attended=True), "incomplete", (0, 1), False),
+        (ran(STARTS, unused_paths=("/cart",), paths=ANNOTATED_CART, is_attended=True), "incomplete", (0, 1), False),
+        (ran(WEAK, NAMED, is_attended=True), "failed", (1, 1), False),
         (ran(STARTS, no_request_succeeded=True), "not tested", (3, 1), False),
         (ran(STARTS, inconclusive="/ stopped working"), "inconclusive", (4, 4), False),
         (ran(WEAK, inconclusive="/ stopped working"), "failed", (1, 1), True),
@@ -100,6 +110,16 @@ def test_incomplete_run_names_what_is_missing(show):
     assert "incomplete" in text.lower()
     assert "Not tested: dependency cache." in text
     assert "Passed" not in text
+
+
+def test_command_leads_with_what_it_could_not_test():
+    found = report_result(ran(STARTS, NAMED, is_attended=True))
+    assert found.reason.startswith("Not tested: dependency cache. 1 test passed")
+
+
+def test_interrupted_command_is_not_blamed_on_its_options():
+    report = replace(ran(STARTS, NAMED, is_attended=True), finished=1)
+    assert not misses_command_line(report)
 
 
 def test_pass_states_its_limits(show):

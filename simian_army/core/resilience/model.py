@@ -175,6 +175,7 @@ class ResilienceReport(Value, omit_defaults=True):
     - ``selected``: the tests that ``--only`` names, and the titles of the named dependencies that it excludes.
     - ``overlap``: describes one of our faults that has kept the tests from finishing; otherwise empty.
     - ``is_worker``: the service is a queue worker, which was tested with jobs instead of requests.
+    - ``is_attended``: `simian test` created the test pod, rather than a monkey.
     - ``writes``: None unless the run has begun, and has a route that writes.
     - ``position``: the experiments that are running, and how many are left; None once the tests have finished.
     - ``nouns``: the terms for the kind of replica that was tested.
@@ -205,6 +206,7 @@ class ResilienceReport(Value, omit_defaults=True):
     position: Position | None = None
     opening_notes: tuple[str, ...] = ()
     details: tuple[str, ...] = ()
+    is_attended: bool = False
 
     def with_notes(self, *notes: str) -> ResilienceReport:
         """Return the report with these notes appended, without duplicates."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from simian_army.core.resilience.dependency_facts import AFTER_DEMOTION, Cell, DependencyFacts
-from simian_army.core.resilience.model import CheckResult, ResilienceReport, ResilienceTest
+from simian_army.core.resilience.model import CheckResult, ResilienceReport, ResilienceTest, is_local
 from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP
 from simian_army.core.text import counted
 
@@ -37,6 +37,16 @@ def untested_named(report: ResilienceReport) -> Iterator[str]:
     for title in report.selected:
         if title not in tested:
             yield f"the {title} test" if title in (STARTUP, SHUTDOWN, DEPENDENCY) else title
+
+
+def misses_command_line(report: ResilienceReport) -> bool:
+    """Return whether a finished `simian test` has no result for something that its options named."""
+    is_command = report.is_attended or is_local(report)
+    if not is_command or report.finished < len(report.tests):
+        return False
+    annotated_routes = {f"route {each.path}" for each in report.paths if each.source.kind == "annotation"}
+    annotated_tests = {test.title for test in report.tests if test.source and test.source.kind == "annotation"}
+    return bool(set(untested_named(report)) - annotated_routes - annotated_tests)
 
 
 def untested_unnamed(report: ResilienceReport) -> list[str]:

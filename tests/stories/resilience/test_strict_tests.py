@@ -57,11 +57,11 @@ def test_whatever_was_named_must_be_tested(shop, untested, words, titles, code):
     assert (done.returncode, json.loads(done.stdout)["complete"]) == (code, code == 0), done
 
 
-def test_stored_run_is_still_incomplete(shop):
+def test_untested_option_makes_the_run_and_its_report_inconclusive(shop):
     done = simian(shop, "test", "shop/web", "--dependency", "db", "--only", "startup", "--json")
     document = json.loads(done.stdout)
-    assert (done.returncode, document["verdict"]["result"]) == (0, "passed")
-    assert "**Incomplete.** Not tested: dependency db." in simian(shop, "report", document["run"]).stdout
+    assert (done.returncode, document["verdict"]["result"]) == (4, "inconclusive")
+    assert "**Inconclusive.** Not tested: dependency db." in simian(shop, "report", document["run"]).stdout
 
 
 def test_annotated_dependency_fails_only_a_strict_run(shop, untested):

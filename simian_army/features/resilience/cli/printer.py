@@ -31,7 +31,7 @@ from simian_army.terminal.runs import print_summary
 
 OPTING_IN = (
     "Opting in allows one extra pod of this workload. The pod gets no traffic, but is a real replica: it runs the init "
-    f"containers and connects to the real dependencies. The test then asks for the annotation {TEST_ENV}. "
+    f"containers and connects to the real dependencies. The workload also needs the annotation {TEST_ENV}. "
     "If one more replica is safe, run:"
 )
 GITOPS = "If you deploy with GitOps, commit the label to the manifest instead, or the next sync may remove it."

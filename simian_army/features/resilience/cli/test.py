@@ -47,7 +47,8 @@ def test(context: typer.Context, workload: Subject = None, arguments: Arguments 
     its queue consumers and cron jobs. A workload needs the label simian-army/resilience=enabled and the annotation
     simian-army/test-env.
 
-    Exit code 1 means that a weakness was found, 3 that nothing could be tested, and 4 that the result is inconclusive.
+    Exit code 1 means that a weakness was found, and 3 that nothing could be tested. Exit code 4 means that the result
+    is inconclusive, for example because a route, dependency or test that you named was not tested.
     """  # noqa: D301 - the backspace character keeps the examples from being rewrapped
     options = normalise(_parse(context, [] if workload is None else [workload, *(arguments or ())], typed))
     strictness = Strictness(typed["fail_on"])

@@ -157,7 +157,7 @@ def test_a_named_dependency_that_is_not_tested_fails_a_strict_run(laptop):
     words = ("--request", "/", "--only", "startup", "--only", "dependency", "--dependency", "cache.invalid:6379")
     with laptop.start(*words, "--readiness", "/", "--fail-on", "not-tested", "--json", "--", *server) as simian:
         out, err = simian.communicate()
-    assert (json.loads(out)["verdict"]["exit_code"], simian.returncode, "cache.invalid" in err) == (0, 1, True), err
+    assert (json.loads(out)["verdict"]["exit_code"], simian.returncode, "cache.invalid" in err) == (4, 1, True), err
 
 
 def test_an_unexpected_exit_shows_the_last_lines(laptop):
@@ -175,7 +175,7 @@ def test_requests_that_fail_through_the_healthy_proxy_are_not_tested(laptop):
         words = ("--request", "/products", "--dependency", address, "--only", "dependency", "--", *FIXED)
         document, _ = laptop.run(*words, PRICES_URL=prices.url)
     assert seen
-    assert (document["verdict"]["exit_code"], document["weaknesses"]) == (3, [])
+    assert (document["verdict"]["exit_code"], document["weaknesses"]) == (4, [])
     assert "--compose" in document["tests"][0]["evidence"]
 
 

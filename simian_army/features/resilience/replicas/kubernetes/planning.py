@@ -164,6 +164,7 @@ def plan_tests(
         longest_time_limit=plan.longest_time_limit,
         paths=plan.endpoint.given,
         successors=options.routes.successors,
+        is_attended=options.attended,
     )
     report = report.with_notes(*notes, *plan.notes())
     redirects = {each.name: each for each in (*dependencies, *delayable)}
