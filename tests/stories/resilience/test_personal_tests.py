@@ -84,10 +84,10 @@ def test_missing_context_prints_the_command_with_the_current_one(shop, developer
     assert (simian(shop, *suggested(done)).returncode, created_pods(shop)) == (0, 1)
 
 
-@pytest.mark.parametrize("header", [["--header", "Token: secret"], ["--header=Token: secret"]])
+@pytest.mark.parametrize("header", [["--header", "Tenant: secret"], ["--header=Tenant: secret"]])
 def test_suggested_command_omits_header_values(shop, header):
     done = simian(shop, *TEST, *header)
-    assert ("Token" in done.stderr, "secret" in done.stderr) == (True, False)
+    assert ("Tenant" in done.stderr, "secret" in done.stderr) == (True, False)
 
 
 def test_missing_label_prints_the_command_that_opts_in(shop, developer):

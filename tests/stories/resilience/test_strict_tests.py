@@ -80,9 +80,23 @@ def test_discovered_dependency_only_warns(shop, untested):
 
 
 def test_audit_masks_header_values(shop):
-    assert simian(shop, "test", "shop/web", "--only", "startup", "--header", "Token: s3cret").returncode == 0
+    assert simian(shop, "test", "shop/web", "--only", "startup", "--header", "X-Tenant: s3cret").returncode == 0
     printed = simian(shop, "audit", "--json").stdout
-    assert ("Token" in printed, "s3cret" in printed) == (True, False)
+    assert ("X-Tenant" in printed, "s3cret" in printed) == (True, False)
+
+
+@pytest.mark.parametrize("name", ["Authorization", "cookie", "X-API-Key", "X-Auth-Request-User", "Private-Token"])
+def test_credential_needs_a_secret_header(shop, name):
+    done = simian(shop, "test", "shop/web", "--header", f"{name}: s3cret")
+    assert done.returncode == 2
+    assert f"--secret-header {name}=SECRET/KEY" in " ".join(done.stderr.split())
+    assert "s3cret" not in done.stdout + done.stderr
+    assert not shop.writes()
+
+
+@pytest.mark.parametrize("name", ["Idempotency-Key", "X-Author", "Host"])
+def test_ordinary_header_is_accepted(shop, name):
+    assert simian(shop, "test", "shop/web", "--header", f"{name}: a", "--dry-run").returncode == 0
 
 
 @pytest.mark.parametrize(

@@ -82,7 +82,7 @@ def _parse_loopback_url(text: str) -> tuple[int | None, str]:
     except ValueError:
         raise UsageError(f"a request's URL is not valid; {advice}") from None
     if url.username is not None:
-        raise UsageError("a request's URL contains credentials; pass them with --header 'Authorization: ...'")
+        raise UsageError("a request's URL contains credentials; pass them with --header or --secret-header")
     if Address(url.hostname or "", 0).canonical.host not in (LOOPBACK, "0.0.0.0"):  # noqa: S104 - servers print it
         raise UsageError(f"requests go only to the test's own replica, not to {quoted(url.hostname or '')}; {advice}")
     return port, (url.path or "/") + (f"?{url.query}" if url.query else "")

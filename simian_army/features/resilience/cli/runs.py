@@ -24,6 +24,7 @@ from simian_army.features.resilience.actions.workload import WorkloadTest
 from simian_army.features.resilience.cli.document import as_document
 from simian_army.features.resilience.cli.printer import ProgressPrinter, ineligible_json, print_ineligible
 from simian_army.features.resilience.planning.options import TestOptions
+from simian_army.features.resilience.replicas.kubernetes.secret_headers import reject_credentials
 from simian_army.features.resilience.report.formats import write
 from simian_army.report.runs import read_run
 from simian_army.results.denials import not_eligible
@@ -61,6 +62,7 @@ def show_cluster_run(options: TestOptions) -> TestedRun:
     name = options.workload
     options = resolve(options)
     check_options(options)
+    reject_credentials(options.header)
     personal = PersonalOptions(
         options.image, tuple(options.external_host), options.halt_namespace, tuple(options.allow_env)
     )

@@ -16,8 +16,8 @@ def rejection_remedy(route: Route, requests: Sequence[Request]) -> str:
     match sorted({request.status for request in requests}):
         case [HTTPStatus.UNAUTHORIZED | HTTPStatus.FORBIDDEN]:
             return (
-                "the route needs valid credentials, and perhaps a CSRF token; pass them as in --header "
-                "'Authorization: Bearer TOKEN', or outside a cluster with --login COMMAND"
+                "the route needs valid credentials, and perhaps a CSRF token; pass them with --secret-header in a "
+                "cluster, and otherwise with --login COMMAND or as in --header 'Authorization: Bearer TOKEN'"
             )
         case [HTTPStatus.NOT_FOUND]:
             return "the service has no such route; check --request and --port"

@@ -12,7 +12,7 @@ import pytest
 
 from simian_army.core.clock import SystemClock
 from simian_army.core.errors import ConfigError, UsageError
-from simian_army.features.resilience.actions.process import prepare_process
+from simian_army.features.resilience.actions.process import _service, prepare_process
 from simian_army.features.resilience.actions.resolution import resolve
 from simian_army.features.resilience.harness.messages import Step
 from simian_army.features.resilience.planning.options import TestOptions
@@ -66,6 +66,13 @@ def test_requests_reach_the_only_port_over_ipv6(replicas):
         replica = start()
         replica.begin(Step(rate=10, limits=[1]))
         assert replica.wait_until(lambda: any(each.status == 200 for each in replica.requests()), LIMIT)
+
+
+@pytest.mark.parametrize(("job", "expected"), [("", "1"), ("./submit", None)])
+def test_only_a_server_is_asked_to_switch_its_consumers_off(monkeypatch, job, expected):
+    monkeypatch.delenv("SIMIAN_TEST", raising=False)
+    service = _service(TestOptions(command=python(), job=job))
+    assert service.command.environment.get("SIMIAN_TEST") == expected
 
 
 def test_two_ports_need_the_option(replicas):
