@@ -20,7 +20,6 @@ from simian_army.config.schema import SHORTEST_KEY, Settings
 from simian_army.config.yaml_text import LARGEST, Lines, read_keys
 from simian_army.core.errors import ConfigError, Mistake
 from simian_army.core.manual_pages import manual_page
-from simian_army.core.older_names import KEYS
 from simian_army.core.text import decode
 from simian_army.core.values import Value, replace
 
@@ -280,11 +279,7 @@ def _is_about(path: str, keys: Iterable[str]) -> bool:
 def _is_to_revert(path: str) -> bool:
     """Return whether the given configuration key is in a section that is needed to revert faults."""
     where = _TOP_LEVEL_KEY.match(path)
-    if where is None:
-        return False
-    key = where[1]
-    current_name = KEYS["Settings"].get(key, key)  # the file may use the key's older name
-    return current_name in _TO_REVERT
+    return where is not None and where[1] in _TO_REVERT
 
 
 def insert_secrets(path: Path, lines: Lines, value: Any, where: str) -> Any:

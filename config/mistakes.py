@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from itertools import chain
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -12,12 +11,8 @@ from simian_army.config.model import LocatedError, Section
 from simian_army.config.reading import read_section
 from simian_army.config.yaml_text import InputFile, Lines, read_keys
 from simian_army.core.errors import ConfigError, Mistake
-from simian_army.core.older_names import KEYS
 
 S = TypeVar("S", bound=Section)
-
-_RENAMED_KEYS = tuple(chain.from_iterable(names.items() for names in KEYS.values()))
-OLDER_KEYS = {today: older for older, today in _RENAMED_KEYS}
 
 
 def read_model(
@@ -49,17 +44,7 @@ def locate(error: LocatedError, path: Path, lines: Lines) -> list[Mistake]:
 
 
 def line_of(lines: Lines, where: str) -> int:
-    """Return the line number of the key at the path ``where``, or of its closest parent if the key is missing.
-
-    A key that has been renamed is also looked up under its old name.
-    """
-    by_older_names = re.sub(r"\w+", lambda key: OLDER_KEYS.get(key[0], key[0]), where)
-    closest_key = max(_nearest(lines, where), _nearest(lines, by_older_names), key=len)
-    return lines.get(closest_key, 1)
-
-
-def _nearest(lines: Lines, where: str) -> str:
-    """Remove the path's last key or index until the file has that path."""
+    """Return the line number of the key at the path ``where``, or of its closest parent if the key is missing."""
     while where and where not in lines:
         where = re.sub(r"(\.[^.\[]*|\[\d+\]|^[^.\[]+)$", "", where)
-    return where
+    return lines.get(where, 1)

@@ -14,7 +14,6 @@ from typing import Any, Literal, Self, TypeAlias, TypeVar, cast, get_type_hints
 
 from msgspec import to_builtins
 
-from simian_army.core.older_names import KEYS
 from simian_army.core.values import Value, replace
 
 Found: TypeAlias = tuple[str, str, str | None]
@@ -28,6 +27,9 @@ Vet: TypeAlias = Callable[[str, str, Mapping[str, Any], str], object]
 
 The function raises ``LocatedError`` if there are problems. For a monkey plug-in, it returns the monkey instance.
 """
+
+RENAMED_KEYS: Mapping[str, str] = {"leashed": "dry_run", "undertaker": "watchdog"}
+"""The former keys whose errors name their successors. Simply deleting one could make a fault real, or hide one."""
 
 ON = "true"
 """An alias for the key ``on``. YAML 1.1 tools such as PyYAML read ``on`` as a boolean and write it back as ``true``."""
@@ -275,9 +277,7 @@ def fields_of(section: type[Section]) -> dict[str, FieldInfo]:
             continue
         field = _declaration(section, name)
         alias = field.alias or name
-        # A key is also accepted under its former names, and `on` as "true", which is how YAML 1.1 tools rewrite it.
-        older = [key for key, today in KEYS.get(owner.__name__, {}).items() if today == alias]
-        keys = (alias, *older, ON) if alias == "on" else (alias, *older)
+        keys = (alias, ON) if alias == "on" else (alias,)  # YAML 1.1 tools rewrite `on` as "true"
         fields[name] = replace(field, alias=alias, keys=keys, section=owner, hint=hint)
     return fields
 

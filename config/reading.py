@@ -13,6 +13,7 @@ from types import NoneType, UnionType
 from typing import Annotated, Any, Literal, TypeVar, Union, get_args, get_origin
 
 from simian_army.config.model import (
+    RENAMED_KEYS,
     REQUIRED,
     AfterValidator,
     BeforeValidator,
@@ -74,7 +75,7 @@ def _read_keys(kind: type[Section], values: Mapping[str, Any], vet: Vet) -> dict
     validated = dict[str, Any]()
     mistakes = list[Found]()
     for name, field in fields_of(kind).items():
-        spellings = [key for key in field.keys if key in values]  # a renamed key has several spellings
+        spellings = [key for key in field.keys if key in values]  # `on` has two spellings
         key = spellings[0] if spellings else field.alias
         is_optional_section = field.default == {}  # if omitted, it is read as an empty section
         try:
@@ -124,6 +125,8 @@ def _meant(key: str, fields: Collection[FieldInfo]) -> tuple[str, str]:
     guess.
     """
     names = [field.alias for field in fields]
+    if (successor := RENAMED_KEYS.get(key, "")) in names:
+        return successor, f"rename it to {successor}, and keep its value"
 
     # Does the key belong in a nested section?
     for field in fields:
@@ -136,10 +139,7 @@ def _meant(key: str, fields: Collection[FieldInfo]) -> tuple[str, str]:
     if has_plugin_parameters and not suggest(key, names):
         return "", f"plug-in parameters belong under `with`; {suggest_or_list(key, names)}"
 
-    # If the key resembles an older name, suggest that field's current name.
-    renamed = [field.alias for field in fields if suggest(key, field.keys[1:])]  # keys[0] is the current name
-    name = renamed[0] if renamed else key
-    return closest(name, names), suggest_or_list(name, names)
+    return closest(key, names), suggest_or_list(key, names)
 
 
 def _sections_in(kind: Any) -> Iterator[type[Section]]:

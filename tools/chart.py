@@ -14,11 +14,10 @@ import yaml
 
 from simian_army.app.cluster import KUBERNETES
 from simian_army.config.gameday_crd import definition, team_rules
-from simian_army.config.model import Section, fields_of
+from simian_army.config.model import RENAMED_KEYS, Section, fields_of
 from simian_army.config.monkey_section import MonkeySection
 from simian_army.config.schema import Settings
 from simian_army.core.fault_options import FaultOptions
-from simian_army.core.older_names import KEYS
 from simian_army.core.params import declared_params
 from simian_army.core.plugins import installed
 from simian_army.core.ports.kubernetes import HOG_IMAGE, TOXIPROXY
@@ -136,14 +135,12 @@ def _fault(kind: object) -> dict[str, object]:
 def _words(part: type[Section]) -> dict[str, Any]:
     """Return a section's allowed keys, with descriptions for editors. The program itself validates the values."""
     known = {
-        key: {
-            "description": field.description,
-            **_inside(field.annotation),
-            **({"deprecated": True} if KEYS.get(field.section.__name__, {}).get(key) else {}),
-        }
+        key: {"description": field.description, **_inside(field.annotation)}
         for field in fields_of(part).values()
         for key in field.keys
     }
+    if part in (Settings, MonkeySection):  # the templates refuse these keys, and name their successors
+        known |= {old: {"deprecated": True} for old, new in RENAMED_KEYS.items() if new in known}
     if "on" in known:
         known["true"] = known["on"]  # its type in the YAML that Helm reads
     if part is MonkeySection:

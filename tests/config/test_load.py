@@ -48,7 +48,7 @@ def test_all_mistakes_are_reported_at_once_with_their_lines(tmp_path: Path) -> N
         ),
         (
             "monkeys:",
-            "safety:\n  min_age: 1h\n  look:\n  - {cloudwatch: a}\nmonkeys:",
+            "safety:\n  min_age: 1h\n  probes:\n  - {cloudwatch: a}\nmonkeys:",
             "simian.yaml:8 safety.probes[0].cloudwatch: the aws platform is not configured; add platforms.aws",
         ),
         ("fleet: shop-eu", 'fleet: a\n"b\\nc": d', "simian.yaml:2: a key contains a non-printable character"),
@@ -126,15 +126,22 @@ def test_no_mistake_shows_the_fleet_key(tmp_path: Path) -> None:
     assert line.startswith("simian.yaml:1: unknown key; available: fleet, ") and KEY not in line
 
 
-@pytest.mark.parametrize("name", ["dry_run", "leashed"])
-def test_dry_run_has_an_older_name_and_is_the_default(tmp_path: Path, name: str) -> None:
+def test_dry_run_is_the_default(tmp_path: Path) -> None:
     assert load_text(tmp_path, MINIMAL).settings.dry_run
-    text = f"{name}: false\n{MINIMAL}"
-    settings = load_text(tmp_path, text.replace("use: chaos", f"{name}: true, use: chaos")).settings
-    assert (settings.dry_run, settings.monkeys[0].dry_run) == (False, True)
-    assert mistakes(tmp_path, f"leashed: true\ndry_run: false\n{MINIMAL}") == [
-        "simian.yaml:2 dry_run: this key and its alias leashed have different values: keep dry_run, and remove leashed"
-    ]
+
+
+@pytest.mark.parametrize(
+    ("text", "key", "successor"),
+    [
+        (f"leashed: true\ndry_run: false\n{MINIMAL}", "leashed", "dry_run"),
+        (MINIMAL.replace("use: chaos", "leashed: true, use: chaos"), "monkeys[0].leashed", "dry_run"),
+        (f"undertaker: {{namespace: records}}\n{MINIMAL}", "undertaker", "watchdog"),
+    ],
+    ids=["fleet", "monkey", "watchdog"],
+)
+def test_renamed_key_is_refused_with_its_successor(tmp_path: Path, text: str, key: str, successor: str) -> None:
+    (line,) = mistakes(tmp_path, text)
+    assert f" {key}: unknown key; rename it to {successor}" in line
 
 
 @pytest.mark.parametrize(

@@ -22,8 +22,6 @@ if TYPE_CHECKING:
     from tools.cluster.audit import Call
 
 CHART = Path(__file__).parents[2] / "helm/simian-army"
-RELEASED = sorted((Path(__file__).parent / "released").glob("*.tgz"))
-"""The charts of earlier releases."""
 KEY = "5b1f0c7d" * 8
 RELEASE = "army"
 HOME = "chaos"

@@ -112,8 +112,7 @@ def test_it_needs_no_value_and_the_watchdog_makes_a_key(helm: Helm) -> None:
 
 
 def test_settings_with_which_the_agent_would_not_start_are_refused(helm: Helm) -> None:
-    for key in ("dry_run", "leashed"):
-        assert "needs config.platforms.kubernetes.cluster_uid" in helm.refused(config(**{key: False}))
+    assert "needs config.platforms.kubernetes.cluster_uid" in helm.refused(config(dry_run=False))
     assert "needs config.observe.token" in helm.refused(config(observe={"listen": "0.0.0.0:9105"}))
     assert helm.template(config(observe={"listen": "127.0.0.1:9105"}))
 
@@ -425,17 +424,15 @@ def test_a_chart_around_it_may_switch_it(helm: Helm) -> None:
 def test_what_yaml_takes_for_a_number_is_refused_by_name(helm: Helm) -> None:
     texts = {"labels": {"cost-centre": 4711}, "annotations": {"evict": False}, "nodeSelector": {"gpu": True}}
     wrong = {
-        **dict.fromkeys(("agent", "watchdog", "undertaker"), texts),
-        "serviceAccounts": {name: {"annotations": {"seconds": 60}} for name in ("agent", "watchdog", "undertaker")},
+        **dict.fromkeys(("agent", "watchdog"), texts),
+        "serviceAccounts": {name: {"annotations": {"seconds": 60}} for name in ("agent", "watchdog")},
         "commonLabels": {"cost-centre": 4711},
         "commonAnnotations": {"checked": True},
         "env": [{"name": "PORT", "value": 5432}],
     }
     refused = helm.refused(wrong)
-    named = [
-        f"/{pod}/{key}/{name}" for pod in ("agent", "watchdog", "undertaker") for key in texts for name in texts[key]
-    ]
-    named += [f"/serviceAccounts/{name}/annotations/seconds" for name in ("agent", "watchdog", "undertaker")]
+    named = [f"/{pod}/{key}/{name}" for pod in ("agent", "watchdog") for key in texts for name in texts[key]]
+    named += [f"/serviceAccounts/{name}/annotations/seconds" for name in ("agent", "watchdog")]
     named += ["/commonLabels/cost-centre", "/commonAnnotations/checked", "/env/0/value"]
     assert [name for name in named if name not in refused] == [], refused
 

@@ -8,9 +8,10 @@ from typing import Any
 
 import pytest
 
-from tests.helm.chart import CHART, FULL, HOME, KEY, RELEASE, RELEASED, granted, halting, of_kind, refused, unused
+from tests.helm.chart import CHART, FULL, HOME, KEY, RELEASE, granted, halting, of_kind, refused, unused
 from tests.helm.release import IMAGE, SHOP, Release, monkey
 from tests.helm.users import User
+from tests.released.snapshot import released_chart
 from tools.cluster.node import RESTRICTED
 from tools.cluster.waiting import until
 
@@ -99,11 +100,9 @@ def test_a_release_injects_answers_halts_reverts_and_leaves_nothing(release: Rel
     assert unused(atoms - {LIST_EVENTS}, [call for call in calls if call.user.endswith("-agent")]) == NOT_SEEN
 
 
-@pytest.mark.parametrize("released", RELEASED, ids=lambda chart: chart.stem)
-def test_an_upgrade_from_an_earlier_chart_reverts_what_is_held(release: Release, released: Path) -> None:
+def test_an_upgrade_from_an_earlier_chart_reverts_what_is_held(release: Release, tmp_path: Path) -> None:
+    released = released_chart(tmp_path)
     values = release.values([monkey("images", "pod-failure", "app=sick", "5s", hold="1h")])
-    values["config"]["leashed"] = values["config"].pop("dry_run")
-    values["undertaker"] = values.pop("watchdog")
     values["key"] = {"value": KEY}
     wait = ("--wait", "--timeout", "120s")
     release.run("install", RELEASE, str(released), "-f", str(release.helm.values(values)), *wait)
@@ -111,7 +110,6 @@ def test_an_upgrade_from_an_earlier_chart_reverts_what_is_held(release: Release,
     release.stop_process("agent")  # it cannot revert the fault itself when it is told to stop
     release.run("upgrade", RELEASE, str(CHART), "--reuse-values", "--set-json", "config.monkeys=[]", *wait)
     until("the fault to be reverted", release.is_reverted, 60)
-    assert not [name for name in release.objects() if "undertaker" in name]
 
 
 def test_one_command_installs_a_dry_run_where_no_volume_is_provided(release: Release) -> None:

@@ -82,7 +82,7 @@ def values(cluster: Cluster, monkeys: Monkeys, namespace: str = SPACE, **safety:
     return {
         "config": {
             "fleet": SPACE,
-            "leashed": False,
+            "dry_run": False,
             "platforms": {
                 "kubernetes": {
                     "context": "in-cluster",

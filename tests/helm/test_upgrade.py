@@ -10,7 +10,8 @@ import pytest
 import yaml
 
 from simian_army.embedded.kube.server import KubeServer
-from tests.helm.chart import CHART, FULL, HOME, RELEASE, RELEASED, WHO, Atom, Helm, Obj, granted, of_kind
+from tests.helm.chart import CHART, FULL, HOME, RELEASE, WHO, Atom, Helm, Obj, granted, of_kind
+from tests.released.snapshot import released_chart
 
 RBAC = "rbac.authorization.k8s.io"
 KINDS = ("Role", "ClusterRole", "RoleBinding", "ClusterRoleBinding")
@@ -28,6 +29,11 @@ def values(fault: str, *namespaces: str) -> dict[str, Any]:
 def upgraded(helm: Helm, before: dict[str, Any], now: dict[str, Any], chart: Path = CHART) -> list[Obj]:
     """What is rendered in a cluster where the release has another config."""
     (config,) = of_kind(helm.template(before, chart), "ConfigMap")
+    return rendered_over(helm, config, now)
+
+
+def rendered_over(helm: Helm, config: Obj, now: dict[str, Any]) -> list[Obj]:
+    """Render the chart in a cluster where the release has this ConfigMap."""
     config["metadata"]["annotations"] = OWNED
     with KubeServer([*map(space, (HOME, "shop", "till")), *map(defined, KINDS), config]) as server:
         where = ("--dry-run=server", "--disable-openapi-validation", "--kube-apiserver", server.url)
@@ -39,8 +45,6 @@ def upgraded(helm: Helm, before: dict[str, Any], now: dict[str, Any], chart: Pat
 def more(helm: Helm, before: dict[str, Any], now: dict[str, Any], chart: Path = CHART) -> dict[str, set[Atom]]:
     """What is granted to each in a cluster where the release has another config, beyond what the new one takes."""
     made = upgraded(helm, before, now, chart)
-    if chart != CHART:  # its records stay in the namespace of the release
-        now = {**now, "config": {**now["config"], "watchdog": {"namespace": HOME}}}
     alone = helm.template(now)
     assert all(granted(alone, f"{FULL}-{who}") <= granted(made, f"{FULL}-{who}") for who in WHO)
     return {who: granted(made, f"{FULL}-{who}") - granted(alone, f"{FULL}-{who}") for who in WHO}
@@ -95,14 +99,14 @@ def test_a_strangers_fault_that_is_taken_out_is_no_mistake(helm: Helm) -> None:
     assert more(helm, before, values("", "shop")) == {who: set() for who in WHO}
 
 
-@pytest.fixture(params=RELEASED, ids=lambda chart: chart.stem)
-def released(request: pytest.FixtureRequest) -> Path:
-    return request.param
+@pytest.fixture
+def released(tmp_path: Path) -> Path:
+    return released_chart(tmp_path)
 
 
 def reused(helm: Helm, released: Path) -> Path:
     """Today's chart with the defaults of a release, as `helm upgrade --reuse-values` renders it."""
-    chart = copytree(CHART, helm.folder / released.stem)
+    chart = copytree(CHART, helm.folder / "reused")
     (chart / "values.yaml").write_text(helm.run("show", "values", str(released)).stdout)
     return chart
 
@@ -113,40 +117,35 @@ def test_a_fault_of_an_earlier_release_can_be_reverted(helm: Helm, released: Pat
 
 
 def test_all_values_of_an_earlier_release_may_be_reused(helm: Helm, released: Path) -> None:
-    before = {**values("pod-evict", "shop"), "undertaker": {"grace": 40}}
-    made = helm.template(before)
-    chart = reused(helm, released)
-    assert names(helm.template(before, chart)) == names(made)
-    changed = helm.template({**before, "watchdog": {"labels": {"mesh": "off"}}}, chart)
-    (watchdog,) = [one for one in of_kind(changed, "Deployment") if one["metadata"]["name"] == f"{FULL}-watchdog"]
-    template = watchdog["spec"]["template"]
-    assert (template["spec"]["terminationGracePeriodSeconds"], template["metadata"]["labels"]["mesh"]) == (40, "off")
+    given = values("pod-evict", "shop")
+    assert names(helm.template(given, reused(helm, released))) == names(helm.template(given))
 
 
-def test_a_setting_with_two_values_is_refused_before_the_agent_sees_it(helm: Helm) -> None:
-    given = values("", "shop")
-    given["config"] |= {"dry_run": False, "leashed": True}
-    assert "--set config.leashed=null" in helm.refused(given)
+def test_records_in_the_release_namespace_stay_there(helm: Helm) -> None:
+    given = values("scale-down", "shop")
+    (installed,) = of_kind(helm.template(given), "ConfigMap")
+    settings = yaml.safe_load(installed["data"]["simian.yaml"])
+    del settings["watchdog"]
+    installed["data"]["simian.yaml"] = yaml.safe_dump(settings)
+
+    (config,) = of_kind(rendered_over(helm, installed, given), "ConfigMap")
+    assert "watchdog" not in yaml.safe_load(config["data"]["simian.yaml"])
+
+
+@pytest.mark.parametrize(
+    ("given", "successor"),
+    [
+        ({"config": {"leashed": True}}, "config.dry_run"),
+        ({"config": {"monkeys": [{**MONKEY, "leashed": True}]}}, "config.monkeys[0].dry_run"),
+        ({"config": {"undertaker": {"namespace": "records"}}}, "config.watchdog"),
+        ({"undertaker": {"grace": 40}}, "watchdog"),
+        ({"serviceAccounts": {"undertaker": {"create": False}}}, "serviceAccounts.watchdog"),
+        ({"rights": {"more": {"undertaker": []}}}, "rights.more.watchdog"),
+    ],
+)
+def test_renamed_value_is_refused_with_its_successor(helm: Helm, given: dict[str, Any], successor: str) -> None:
+    assert f" to {successor}," in helm.refused(given)
 
 
 def names(objects: list[Obj]) -> set[tuple[str, str]]:
     return {(one["kind"], one["metadata"]["name"]) for one in objects}
-
-
-def test_the_older_name_of_the_watchdog_means_the_same(helm: Helm) -> None:
-    said = {"grace": 40, "resources": {"limits": None}, "labels": {"mesh": "off"}, "tolerations": None}
-    rules = [{"apiGroups": ["shop.example"], "resources": ["ovens"], "verbs": ["get"]}]
-    by_name = [{name: said, "rights": {"more": {name: rules}}} for name in ("undertaker", "watchdog")]
-    older, newer = (helm.template({**values("pod-evict", "shop"), **more}) for more in by_name)
-    assert older == newer
-    both = {**values("pod-evict", "shop"), "undertaker": said}
-    assert helm.template({**both, "watchdog": {"grace": 40, "annotations": {"a": "b"}}}), "they agree"
-    assert "watchdog.grace and its older name undertaker.grace" in helm.refused({**both, "watchdog": {"grace": 50}})
-
-
-@pytest.mark.parametrize("said", [{"annotations": {"eks.amazonaws.com/role-arn": "arn"}}, {"create": False}])
-def test_an_account_that_a_cloud_or_a_person_knows_keeps_its_name(helm: Helm, said: dict[str, Any]) -> None:
-    made = helm.template({**values("pod-evict", "shop"), "serviceAccounts": {"undertaker": said}})
-    (watchdog,) = [one for one in of_kind(made, "Deployment") if one["metadata"]["name"] == f"{FULL}-watchdog"]
-    assert watchdog["spec"]["template"]["spec"]["serviceAccountName"] == f"{FULL}-undertaker"
-    assert granted(made, f"{FULL}-undertaker")

@@ -1,16 +1,22 @@
-"""The snapshot of the last release's interfaces, and the breaks that are intended."""
+"""The snapshot of the last release's interfaces, the intended breaks, and the release's own files."""
 
 from __future__ import annotations
 
 import json
+import subprocess
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
+
+import pytest
+
+from tools.cluster.waiting import BUSY
 
 COMMIT = "a079dea73"
 INTERFACE = Path(__file__).with_name("interface.json")
 JSON_OUTPUT = Path(__file__).with_name("json_output.json")
 BREAKS = Path(__file__).with_name("breaks.txt")
+REPOSITORY = Path(__file__).parents[2]
 
 
 def read(snapshot: Path) -> Any:
@@ -23,3 +29,23 @@ def assert_only_intended(breaks: Iterable[str]) -> None:
     unintended = [line for line in breaks if line not in intended]
     advice = f"changed since {COMMIT}; if that is intended, add these lines to {BREAKS}:"
     assert not unintended, "\n".join([advice, *unintended])
+
+
+def released_source(folder: Path) -> Path:
+    """Extract the release's Python package below ``folder``, and return the directory to import it from."""
+    return _extract(folder / "release", "simian_army", "monkeys", "scheduler", "safety", "config")
+
+
+def released_chart(folder: Path) -> Path:
+    """Extract the release's Helm chart below ``folder``, and return its directory."""
+    return _extract(folder / "release", "helm") / "helm/simian-army"
+
+
+def _extract(folder: Path, *paths: str) -> Path:
+    command = ["git", "-C", str(REPOSITORY), "archive", COMMIT, *paths]
+    archive = subprocess.run(command, capture_output=True, check=False, timeout=BUSY)
+    if archive.returncode:
+        pytest.skip(f"this checkout lacks the commit {COMMIT}")
+    folder.mkdir(exist_ok=True)
+    subprocess.run(["tar", "-x", "-C", str(folder)], input=archive.stdout, check=True, timeout=BUSY)
+    return folder

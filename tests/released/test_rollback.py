@@ -8,26 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.released.snapshot import COMMIT
+from tests.released.snapshot import released_source
 from tests.stories.failures import repair, run_that_fails_two, simian
 from tests.stories.shop import Shop, open_shop
 from tools.cluster.waiting import BUSY
-
-SOURCE = ("simian_army", "monkeys", "scheduler", "safety", "config")
-REPOSITORY = Path(__file__).parents[2]
-
-
-@pytest.fixture
-def release(tmp_path: Path) -> Path:
-    """Return a folder with the last release's source."""
-    command = ["git", "-C", str(REPOSITORY), "archive", COMMIT, *SOURCE]
-    archive = subprocess.run(command, capture_output=True, check=False, timeout=BUSY)
-    if archive.returncode:
-        pytest.skip(f"this checkout lacks the commit {COMMIT}")
-    folder = tmp_path / "release"
-    folder.mkdir()
-    subprocess.run(["tar", "-x", "-C", str(folder)], input=archive.stdout, check=True, timeout=BUSY)
-    return folder
 
 
 def released(source: Path, shop: Shop, *words: str) -> int:
@@ -37,7 +21,8 @@ def released(source: Path, shop: Shop, *words: str) -> int:
 
 
 @pytest.mark.slow
-def test_last_release_reads_failures_and_analyses(release: Path, tmp_path: Path) -> None:
+def test_last_release_reads_failures_and_analyses(tmp_path: Path) -> None:
+    release = released_source(tmp_path)
     with open_shop(tmp_path) as shop:
         run = run_that_fails_two(shop)
         repair(shop)

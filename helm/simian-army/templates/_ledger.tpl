@@ -14,7 +14,7 @@ StorageClass. Only Helm sees the cluster; for `helm template` and Argo CD it is 
 {{- end -}}
 
 {{- define "simian-army.dryRun" -}}
-{{- if dig "dry_run" (dig "leashed" true .Values.config) .Values.config -}}true{{- end -}}
+{{- if dig "dry_run" true .Values.config -}}true{{- end -}}
 {{- end -}}
 
 {{- define "simian-army.claimExists" -}}

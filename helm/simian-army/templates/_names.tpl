@@ -58,7 +58,7 @@ annotations:
 
 {{/* Whether the chart creates the namespace for the records. */}}
 {{- define "simian-army.ownsRecords" -}}
-{{- if eq (include "simian-army.records" .) (dig "watchdog" "namespace" (dig "undertaker" "namespace" "" .Values.config) .Values.config) -}}true{{- end -}}
+{{- if eq (include "simian-army.records" .) (dig "watchdog" "namespace" "" .Values.config) -}}true{{- end -}}
 {{- end -}}
 
 {{/* The owner of the GameDay CRD, unless it is this release. Helm would refuse to adopt it. */}}

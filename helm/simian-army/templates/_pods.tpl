@@ -34,7 +34,7 @@
 {{/* The configuration for the watchdog and the pre-delete Job. It omits the ledger, probes and notifications, and so their secrets. */}}
 {{- define "simian-army.revertConfig" -}}
 {{- $config := include "simian-army.config" . | fromYaml -}}
-{{- $left := pick $config "fleet" "key" "dry_run" "leashed" "platforms" "leader" "halt" "watchdog" "undertaker" -}}
+{{- $left := pick $config "fleet" "key" "dry_run" "platforms" "leader" "halt" "watchdog" -}}
 {{- $monkeys := list -}}
 {{- range $config.monkeys -}}{{- $monkeys = append $monkeys (pick . "name" "use" "on" "schedule" "with") -}}{{- end -}}
 {{- $_ := set $left "monkeys" $monkeys -}}

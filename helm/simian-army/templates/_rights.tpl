@@ -106,6 +106,7 @@ compares with the program's own). Each is a key "scope|group|resource|name|verb"
 {{- $scopesByName := dict "near" $managedScopes "around" (ternary (list "") $managedScopes $isClusterWide) "stopped" (ternary (list "") $managedScopes $stopsPodsAnywhere) "cluster" (list "") "home" $releaseScope -}}
 {{- $_ := set $scopesByName "lease" (list (default $root.Release.Namespace (dig "leader" "namespace" "" $config))) -}}
 {{- $_ := set $scopesByName "halt" (list (default $root.Release.Namespace (dig "halt" "namespace" "" $config))) -}}
+{{- /* An installed configuration may name the namespace of its records under `undertaker`. */ -}}
 {{- $_ := set $scopesByName "records" (list (default $root.Release.Namespace (dig "watchdog" "namespace" (dig "undertaker" "namespace" "" $config) $config))) -}}
 {{- /* An earlier configuration's injector namespace is deleted with its setting, and can have no Role. */ -}}
 {{- $injector := (dig "platforms" "kubernetes" "injector" dict $config | default dict).namespace -}}

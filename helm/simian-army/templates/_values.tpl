@@ -1,30 +1,12 @@
-{{/*
-Completes .Values in place; every template includes this first. `--reuse-values` omits keys that are new in values.yaml,
-and `undertaker` is the older name of `watchdog`.
-*/}}
+{{/* Completes .Values in place; every template includes this first. `--reuse-values` omits keys that are new in values.yaml. */}}
 {{- define "simian-army.values" -}}
 {{- $defaults := .Files.Get "files/defaults.json" | fromJson -}}
 {{- range $key, $default := $defaults -}}
   {{- if not (hasKey $.Values $key) -}}{{- $_ := set $.Values $key $default -}}{{- end -}}
 {{- end -}}
 {{- if not (hasKey .Values.gameDays "crd") -}}{{- $_ := set .Values.gameDays "crd" $defaults.gameDays.crd -}}{{- end -}}
-{{- $accounts := .Values.serviceAccounts -}}
-{{- $account := $accounts.undertaker | default dict -}}
-{{- include "simian-army.rename" (dict "in" .Values "defaults" $defaults.watchdog "path" "") -}}
-{{- include "simian-army.rename" (dict "in" $accounts "defaults" $defaults.serviceAccounts.watchdog "path" "serviceAccounts.") -}}
-{{- if and (not $accounts.watchdog.name) (or $account.annotations (eq (toJson $account.create) "false")) -}}
-  {{- /* a cloud role trusts the account by its name, or the user created it */ -}}
-  {{- $_ := set $accounts.watchdog "name" (printf "%s-undertaker" (include "simian-army.fullname" .)) -}}
-{{- end -}}
-{{- $more := .Values.rights.more -}}
-{{- $_ := set $more "watchdog" (concat ($more.watchdog | default list) ($more.undertaker | default list)) -}}
-{{- $_ := unset $more "undertaker" -}}
 {{- $config := .Values.config -}}
-{{- range $key, $older := dict "dry_run" "leashed" "watchdog" "undertaker" -}}
-  {{- if and (hasKey $config $key) (hasKey $config $older) (ne (get $config $key | toJson) (get $config $older | toJson)) -}}
-    {{- fail (printf "config.%s and its older name config.%s have different values: remove the older one (--set config.%s=null)" $key $older $older) -}}
-  {{- end -}}
-{{- end -}}
+{{- include "simian-army.refuseRenamed" . -}}
 {{- if not $config.fleet -}}
   {{- $_ := set $config "fleet" (regexReplaceAll "[^a-z0-9-]+" .Release.Name "-" | trunc 40 | trimSuffix "-") -}}
 {{- end -}}
@@ -40,7 +22,7 @@ and `undertaker` is the older name of `watchdog`.
 {{- if and $config.console.listen (not (regexMatch "^(127\\.[0-9.]+|localhost|\\[::1\\]):[1-9][0-9]*$" $config.console.listen)) -}}
   {{- fail "config.console.listen needs a loopback address and a fixed port, such as 127.0.0.1:9107, because the console has no authentication. Use kubectl port-forward to reach it" -}}
 {{- end -}}
-{{- if and .Values.rights.create (not (or $config.watchdog $config.undertaker (include "simian-army.recordsAtHome" .))) -}}
+{{- if and .Values.rights.create (not (or $config.watchdog (include "simian-army.recordsAtHome" .))) -}}
   {{- $_ := set $config "watchdog" (dict "namespace" (include "simian-army.records" .)) -}}
 {{- end -}}
 {{- end -}}
@@ -54,37 +36,17 @@ and `undertaker` is the older name of `watchdog`.
 {{- end -}}
 {{- end -}}
 
-{{/* Merge `undertaker` into `watchdog` in the values `in`. Each key must agree, or differ from the default in only one of them. */}}
-{{- define "simian-army.rename" -}}
-{{- if hasKey .in "undertaker" -}}
-{{- $call := . -}}{{- $values := dict -}}{{- $older := dict -}}
-{{- include "simian-army.overlay" (dict "over" (.in.watchdog | default dict) "under" .defaults "into" $values) -}}
-{{- include "simian-army.overlay" (dict "over" (.in.undertaker | default dict) "under" .defaults "into" $older) -}}
-{{- range $key, $default := .defaults -}}
-  {{- $one := get $values $key | toJson -}}{{- $other := get $older $key | toJson -}}
-  {{- if eq $one (toJson $default) -}}
-    {{- if hasKey $older $key -}}{{- $_ := set $values $key (get $older $key) -}}{{- else -}}{{- $_ := unset $values $key -}}{{- end -}}
-  {{- else if not (has $other (list $one (toJson $default))) -}}
-    {{- fail (printf "%[1]swatchdog.%[2]s and its older name %[1]sundertaker.%[2]s have different values: remove the older one (--set %[1]sundertaker=null)" $call.path $key) -}}
-  {{- end -}}
+{{/* Ignoring one of these keys could make a fault real, or hide one. The schema accepts them, because its errors cannot name their successors. */}}
+{{- define "simian-army.refuseRenamed" -}}
+{{- $sections := dict "" .Values "config." .Values.config "rights.more." .Values.rights.more "serviceAccounts." .Values.serviceAccounts -}}
+{{- range $index, $monkey := .Values.config.monkeys -}}
+  {{- $_ := set $sections (printf "config.monkeys[%d]." $index) $monkey -}}
 {{- end -}}
-{{- $_ := set .in "watchdog" $values -}}{{- $_ := unset .in "undertaker" -}}
-{{- end -}}
-{{- end -}}
-
-{{/* Merge `over` onto `under` as Helm does, where null removes a key, and store the result in `into`. */}}
-{{- define "simian-army.overlay" -}}
-{{- $call := . -}}
-{{- range $key := concat (keys .over) (keys .under) | uniq -}}
-  {{- $over := get $call.over $key -}}{{- $under := get $call.under $key -}}
-  {{- if not (hasKey $call.over $key) -}}
-    {{- $_ := set $call.into $key $under -}}
-  {{- else if and (kindIs "map" $over) (kindIs "map" $under) -}}
-    {{- $inner := dict -}}
-    {{- include "simian-army.overlay" (dict "over" $over "under" $under "into" $inner) -}}
-    {{- $_ := set $call.into $key $inner -}}
-  {{- else if not (kindIs "invalid" $over) -}}
-    {{- $_ := set $call.into $key $over -}}
+{{- range $path, $section := $sections -}}
+  {{- range $old, $new := dict "leashed" "dry_run" "undertaker" "watchdog" -}}
+    {{- if hasKey $section $old -}}
+      {{- fail (printf "rename %[1]s%[2]s to %[1]s%[3]s, and pass all your values with -f instead of reusing the release's" $path $old $new) -}}
+    {{- end -}}
   {{- end -}}
 {{- end -}}
 {{- end -}}
