@@ -17,7 +17,7 @@ from simian_army.agent.approvals import POLL_INTERVAL as APPROVALS_INTERVAL
 from simian_army.agent.approvals import ApprovalWatcher
 from simian_army.agent.attended_runs import AttendedRuns, end_abandoned_steps
 from simian_army.agent.awaited_runs import BEGUN
-from simian_army.agent.client import INJECT, ONCE_WITH_HOLD, ONCE_WITH_WAIVER, TEST
+from simian_army.agent.client import INJECT, ONCE, TEST
 from simian_army.agent.compared_settings import ComparedSettings
 from simian_army.agent.fault_request import FaultRequest
 from simian_army.agent.force_close import ForceClose
@@ -37,6 +37,7 @@ from simian_army.core.reasons import Code, Reason
 from simian_army.core.text import suggest
 from simian_army.core.threads import LEAVE, PeriodicTask, PeriodicWork, run_logged
 from simian_army.core.values import Value, replace
+from simian_army.core.versions import COMMAND, describe_mismatch
 from simian_army.engine.context import EngineContext
 from simian_army.engine.engine import Engine
 from simian_army.recovery.recovery import Recovery
@@ -313,14 +314,16 @@ class Agent(Struct):
 
         Raises:
             UsageError: the request is invalid, or the sender's settings differ from this agent's.
-            Refused: the sender is gone.
+            Refused: the sender has another protocol, or is gone.
         """
         data = RequestData.of(request)
-        if data.verb not in ("once", ONCE_WITH_HOLD, ONCE_WITH_WAIVER, INJECT, TEST):
+        if mismatch := describe_mismatch(COMMAND, client_protocol=data.protocol):
+            raise Refused(mismatch)
+        if data.verb not in (ONCE, INJECT, TEST):
             raise UsageError(f"unknown request {data.verb!r}")
         if data.waiver:
             data.waiver.check(self.waivable)
-        self.settings.check(request, self.context.event_factory.config)
+        self.settings.check(request)
         if data.lock and not self.is_attended(data):
             raise Refused("the command that sent this request has ended, or the agent cannot see its lock")
         monkey = None if data.verb == INJECT else self._requested_monkey(request)

@@ -14,18 +14,12 @@ from simian_army.core.payloads.base import EventData
 from simian_army.core.payloads.fleet import RequestData
 from simian_army.core.printed_commands import simian
 from simian_army.core.values import Value, replace
+from simian_army.core.versions import PROTOCOL
 
 POLL_INTERVAL = 0.2  # seconds
 
-ONCE_WITH_HOLD = "once --hold"
-"""The verb of a request for a run with a shorter hold.
-
-Older agents ignore fields that they do not know, and would keep the fault active for the monkey's full ``hold``. They
-do refuse an unknown verb, and quote it to the user.
-"""
-
-ONCE_WITH_WAIVER = "once --waive"
-"""The verb of a request for a run with a waiver, which older agents would ignore too. It may also have a hold."""
+ONCE = "once"
+"""The verb of a request to run a monkey or a game day step."""
 
 INJECT = "inject"
 """The verb of a ``FaultRequest``."""
@@ -91,7 +85,7 @@ class AgentClient(Value):
         Raises:
             LedgerError: the request cannot be written.
         """
-        data = RequestData(verb=verb) | (details or RequestData())
+        data = RequestData(verb=verb, protocol=PROTOCOL) | (details or RequestData())
         if self.settings is not None:
             data |= RequestData(settings=self.settings)
         event = self.event_factory.create(Phase.REQUESTED, payload=data)

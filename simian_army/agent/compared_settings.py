@@ -33,21 +33,9 @@ class ComparedSettings(Value):
         """
         return [key for key in {**self.digests, **others} if self.digests.get(key) != others.get(key)]
 
-    def check(self, request: AuditEvent, config: str) -> None:
-        """Verify that the CLI command that requested a run uses the same settings as this agent.
-
-        ``config`` is the digest of the agent's entire configuration file. It is used only for requests from older CLI
-        versions, which send a digest of their file instead of individual settings.
-
-        Raises:
-            UsageError: the settings differ, or an older CLI sent the digest of a different file.
-        """
+    def check(self, request: AuditEvent) -> None:
+        """Raise ``UsageError`` if the CLI command that requested a run uses other settings than this agent."""
         asked = RequestData.of(request).settings
-        if asked is None and request.config != config:  # earlier versions send only the file's digest
-            raise UsageError(
-                f"cannot verify that your configuration matches {self.file}, because the simian CLI is older than the "
-                "agent: upgrade the CLI to the agent's version"
-            )
         if different := self.different(asked) if asked is not None else []:
             raise other_settings(f"the agent is using {self.file}", different)
 

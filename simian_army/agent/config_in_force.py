@@ -23,6 +23,7 @@ from simian_army.core.payloads.fleet import ConfigData
 from simian_army.core.text import join_first
 from simian_army.core.times import TimeForm, format_time
 from simian_army.core.values import Value
+from simian_army.core.versions import COMMAND, PROTOCOL, describe_mismatch
 from simian_army.engine.outbox import Outbox
 
 if TYPE_CHECKING:
@@ -56,7 +57,7 @@ def publish_config(fleet: FleetAccess, settings: ComparedSettings, *, by_command
 
     ``by_command`` is True if the leader is a command such as `simian once`, rather than an agent.
     """
-    _publish(fleet, ConfigData(settings=settings.digests, by_command=by_command))
+    _publish(fleet, ConfigData(settings=settings.digests, by_command=by_command, protocol=PROTOCOL))
 
 
 def publish_refusal(fleet: FleetAccess, error: SimianError) -> None:
@@ -86,6 +87,7 @@ class ConfigInForce(Value):
     - ``different``: the keys whose values differ. Only keys that affect fault injection are compared.
     - ``refused``: why the agent rejected a newer version of its file; empty if it uses the latest version.
     - ``decided``: when the agent last loaded or rejected a version.
+    - ``protocol``: the agent's protocol number (see ``core/versions.py``).
     """
 
     file: str
@@ -95,6 +97,7 @@ class ConfigInForce(Value):
     is_this_file: bool
     different: Sequence[str]
     decided: datetime
+    protocol: int
     refused: str = ""
 
     def as_json(self) -> dict[str, Any]:
@@ -175,6 +178,7 @@ def config_in_force(fleet: FleetAccess, holder: Mapping[str, Any]) -> ConfigInFo
             is_this_file=event.config == fleet.event_factory.config,
             different=fleet.settings.different(digests),
             decided=decided,
+            protocol=data.protocol,
             refused=refused,
         )
     return None
@@ -199,7 +203,7 @@ def agent_for_run(fleet: FleetAccess) -> AgentClient | None:
     """Return a client for asking the agent to start a run, or None if no agent is running.
 
     Raises:
-        UsageError: the agent's settings differ from this process's, or the agent has not published them.
+        UsageError: the agent's settings or protocol differ from this process's, or the agent has not published them.
         Refused: another `simian` command, rather than an agent, holds the leader lease.
         SimianError: the check for a running agent failed.
     """
@@ -220,6 +224,8 @@ def agent_for_run(fleet: FleetAccess) -> AgentClient | None:
             f"another simian command ({agent.name}) is injecting faults. "
             "Try again when it has finished, or add --dry-run"
         )
+    if mismatch := describe_mismatch(COMMAND, agent_protocol=config.protocol):
+        raise UsageError(mismatch)
     if config.different and config.refused and config.file == settings.file:
         refused = (
             f"the agent {agent.name} is still using the previous version of {config.file}, because it rejected the "

@@ -59,9 +59,9 @@ class Step(Value):
         """Return the step as JSON, for the agent that runs it. `step_of` is the inverse."""
         hold = None if self.hold is None else self.hold.total_seconds()
         step = {"monkey": self.monkey, "fault": self.fault, "params": self.params, "hold": hold}
-        step |= {"use": self.use or "chaos", "has_use": bool(self.use)}  # an older agent needs a `use`
+        step["use"] = self.use
         step["target"] = self.target  # its kind, as in `cache sessions`, decides what the agent searches for
-        step["is_measured"] = self.is_measured  # an older agent ignores it, and reports the step as unmeasured
+        step["is_measured"] = self.is_measured
         return step | {name: True for name, is_set in structs.asdict(self.measures).items() if is_set}
 
 
@@ -73,10 +73,8 @@ def step_of(data: Mapping[str, Any]) -> Step:
     """
     hold = None if data["hold"] is None else timedelta(seconds=float(data["hold"]))
     monkey, fault, use = (str(data[key]) for key in ("monkey", "fault", "use"))
-    if use == "chaos" and not data.get("has_use"):
-        use = ""
     measures = MeasureOptions(**{name: bool(data.get(name)) for name in MeasureOptions.__struct_fields__})
-    target = str(data.get("target", ""))  # earlier releases do not send it
+    target = str(data.get("target", ""))
     step = Step("", monkey, fault, target, use=use, params=dict(data["params"]), hold=hold, measures=measures)
     return replace(step, is_measured=bool(data.get("is_measured")))
 

@@ -14,7 +14,6 @@ from datetime import datetime, timedelta
 
 from msgspec import Struct
 
-from simian_army.agent.client import INJECT
 from simian_army.agent.force_close import ForceClose
 from simian_army.core.backends import Ledger
 from simian_army.core.errors import LedgerError, PluginError, Refused, SimianError, UsageError
@@ -34,12 +33,6 @@ POLL_INTERVAL = 0.25
 
 TOO_OLD = timedelta(seconds=30)
 """A run request that was sent to a previous leader is ignored if it is older than this."""
-
-COMMAND_TIMEOUT = timedelta(seconds=10)
-"""The age from which a new leader no longer starts a request.
-
-Commands of earlier releases give up after this time without withdrawing their request.
-"""
 
 STOP_TIMEOUT = 5.0
 """How many seconds an exiting CLI command waits for its request-handling thread to finish."""
@@ -107,7 +100,6 @@ class RequestHandler(Value):
         context = self.recovery.context
         run = Run("", request.entry, request.at, "")
         refusal = SkipData(reason=str(error), exit_code=error.exit_code, request=request.seq)
-        refusal |= SkipData(knows_inject=RequestData.of(request).verb == INJECT)
         context.ledger.append(context.event_factory.create(Phase.SKIPPED, run, payload=refusal))
 
 
@@ -134,9 +126,8 @@ class RequestReader(Struct):
     def answer_earlier(self, leader_since: datetime) -> None:
         """Respond to requests that the previous leader left unanswered. Call this once, after crash recovery.
 
-        A request is rejected if it was sent before this process became the leader (``leader_since``), or if its sender
-        has stopped waiting. Revert requests are the exception: however old, a revert request is carried out if a fault
-        that began before the request is still active.
+        A request is rejected if it was sent before this process became the leader (``leader_since``). Revert requests
+        are the exception: however old, one is carried out if a fault that began before it is still active.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -147,7 +138,7 @@ class RequestReader(Struct):
         recent = list(ledger.query(phase=Phase.REQUESTED, since=min(leader_since, now - TOO_OLD)))
         recent = [request for request in recent if not is_request_note(request)]
         for request in recent:
-            if request.at >= max(leader_since, now - COMMAND_TIMEOUT):
+            if request.at >= leader_since:
                 self._last = request.seq - 1
                 break
         requests = {request.seq: request for request in (*self._reverts_of_held_faults(), *recent)}

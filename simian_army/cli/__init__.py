@@ -24,7 +24,7 @@ from simian_army.core.operators import OPERATOR_OPTION  # noqa: E402
 from simian_army.terminal.output import print_error  # noqa: E402
 
 SESSION_COMMAND = "kubectl-session"
-"""The hidden command with which ``kubectl simian`` runs another command here. Older agents exit with a usage error."""
+"""The hidden command with which ``kubectl simian`` runs another command here."""
 
 
 def main() -> None:

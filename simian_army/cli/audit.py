@@ -15,7 +15,7 @@ from typing import Annotated
 
 import typer
 
-from simian_army.agent.client import INJECT, ONCE_WITH_HOLD, ONCE_WITH_WAIVER
+from simian_army.agent.client import INJECT
 from simian_army.app.actors import audit_name
 from simian_army.app.context import open_context, read_config_for_reading
 from simian_army.cli.audit_copy import copy
@@ -417,7 +417,7 @@ def _tests_text(event: AuditEvent) -> str:
 def _request_text(event: AuditEvent) -> str:
     """Describe a request that was sent to the agent, including who sent it and why."""
     data = RequestData.of(event)
-    verb = data.verb
+    verb = data.verb.partition(" ")[0]  # earlier releases added an option, as in "once --hold"
     only = data.only
     which = data.run or "everything"
     run_once = f"run once on {only}" if only else "run once"
@@ -426,9 +426,7 @@ def _request_text(event: AuditEvent) -> str:
     what = {
         "test": f"test {only}",
         INJECT: f"retest run {data.run}" if data.run else f"inject {data.fault} into {only}",
-        "once": run_once,
-        ONCE_WITH_HOLD: run_once,
-        ONCE_WITH_WAIVER: f"{run_once} with a waiver",
+        "once": f"{run_once} with a waiver" if data.waiver else run_once,
         ACKNOWLEDGE: f"request {data.about} acknowledged",
         WITHDRAW: f"request {data.about} withdrawn",
         "revert": f"revert {which}",

@@ -27,6 +27,7 @@ from simian_army.core.errors import ConfigError, SimianError
 from simian_army.core.model import ASKED, GRANTED, NOTE, Evidence
 from simian_army.core.printed_commands import simian
 from simian_army.core.proxy_faults import RESTART_FAULT
+from simian_army.core.versions import COMMAND, describe_mismatch
 from simian_army.ledger.sqlite import network_file_system
 from simian_army.results.phrases import describe_halt
 from simian_army.safety.blackout import BlackoutGuard
@@ -152,6 +153,8 @@ def _check_running_agent(context: Context) -> Iterator[Evidence]:
     elif agent.config is None:
         problem = "runs an older version that does not report its configuration: upgrade the agent to this version"
         yield Evidence(holds=False, detail=f"the agent {agent.name} {problem}")
+    elif mismatch := describe_mismatch(COMMAND, agent_protocol=agent.config.protocol):
+        yield Evidence(holds=False, detail=mismatch)
     elif not agent.config.by_command:
         is_used = not agent.config.different and not agent.config.refused
         yield Evidence(holds=is_used, detail=f"running agent's configuration: {agent.config.text(context.zone)}")

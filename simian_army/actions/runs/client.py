@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 FIRST_RESPONSE = 30.0
-"""Seconds to wait for any response. Older agents send their first only after they have searched for targets."""
+"""Seconds to wait for the acknowledgement, which a new leader sends only after its crash recovery."""
 
 FIRST_FAULT = 300.0
 """Seconds that a run may stay silent before its first fault. A new leader does not continue the old one's search."""
@@ -44,7 +44,7 @@ class Withdrawn(Refused):
 
 
 class MayStillRun(SimianError):
-    """The sender was interrupted, but cannot be sure that the agent will notice the withdrawal."""
+    """The sender was interrupted, but could not record the withdrawal."""
 
     exit_code = 4
 
@@ -153,8 +153,7 @@ class SentRequest(Struct):
     def wait_until_begun(self, stop: threading.Event) -> None:
         """Wait until the run's first fault is recorded or awaits approval, or until the run has ended without one.
 
-        Setting ``stop`` withdraws the request. An older agent ignores that, so the wait then continues, and the caller
-        can revert the run.
+        Setting ``stop`` withdraws the request.
 
         Raises:
             SimianError: the agent refused the request, did not respond or has stopped, or ``stop`` was set.
@@ -162,11 +161,9 @@ class SentRequest(Struct):
         while self.poll() or not self.has_begun:
             if stop.is_set():
                 self.attendance.close()
-                self.withdraw(INTERRUPTED)
-            if stop.is_set() and self.is_acknowledged:
                 self.interrupt()
             if not self.has_begun:
-                self.agent.clock.wait(threading.Event() if stop.is_set() else stop, POLL_INTERVAL)
+                self.agent.clock.wait(stop, POLL_INTERVAL)
         if self.refusal:
             refusal = SkipData.of(self.refusal)
             errors = {UsageError.exit_code: UsageError, Refused.exit_code: Refused}
@@ -177,10 +174,10 @@ class SentRequest(Struct):
 
         Raises:
             Withdrawn: no fault will be injected.
-            MayStillRun: the agent may not notice the withdrawal.
+            MayStillRun: the withdrawal could not be written.
         """
         if outcome := self.withdraw(INTERRUPTED):
-            error = Withdrawn if self._is_withdrawn and self.is_acknowledged else MayStillRun
+            error = Withdrawn if self._is_withdrawn else MayStillRun
             raise error(f"stopped waiting for the agent; {outcome}")
 
     def withdraw(self, why: str) -> str:
@@ -192,12 +189,9 @@ class SentRequest(Struct):
                 self._read()  # the first fault may have been recorded just before
         if self.has_begun:
             return ""
-        if self._is_withdrawn and self.is_acknowledged:
-            return "the request was withdrawn, and no fault will be injected"
-        doubt = "it could not be withdrawn"
         if self._is_withdrawn:
-            doubt = "the agent has not acknowledged it, and older agents ignore its withdrawal"
-        return f"the request may still run, because {doubt}; `{simian('status')}` shows any active fault"
+            return "the request was withdrawn, and no fault will be injected"
+        return f"the request may still run, because it could not be withdrawn; check `{simian('status')}`"
 
     def _read(self) -> None:
         ledger = self.agent.ledger
@@ -222,6 +216,5 @@ class SentRequest(Struct):
         self.run = self.run or event.run
         if is_response and event.phase in (Phase.SKIPPED, Phase.CLOSED):
             self.answer = event
-        was_prevented = self._is_withdrawn and self.is_acknowledged
-        if not was_prevented and (self.answer or event.phase in WITHDRAWABLE_UNTIL):
+        if not self._is_withdrawn and (self.answer or event.phase in WITHDRAWABLE_UNTIL):
             self.has_begun = True

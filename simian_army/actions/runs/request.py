@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from simian_army.agent.client import INJECT, ONCE_WITH_HOLD, ONCE_WITH_WAIVER, TEST
+from simian_army.agent.client import INJECT, ONCE, TEST
 from simian_army.agent.once_options import for_one_fault, with_shorter_hold
 from simian_army.core.payloads.fleet import RequestData
 from simian_army.core.values import Value, replace
@@ -25,11 +25,9 @@ class RunRequest(Value):
     @classmethod
     def once(cls, monkey: str, details: RequestData, hold: timedelta | None = None) -> RunRequest:
         """Return a request to run a monkey once, with a shorter ``hold`` if one is given."""
-        verb = "once"
         if hold is not None:
-            verb = ONCE_WITH_HOLD
             details |= RequestData(hold=hold.total_seconds())
-        return cls(monkey, RequestData(verb=ONCE_WITH_WAIVER if details.waiver else verb) | details)
+        return cls(monkey, RequestData(verb=ONCE) | details)
 
     @classmethod
     def inject(cls, fault: FaultRequest) -> RunRequest:

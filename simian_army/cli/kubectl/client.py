@@ -27,11 +27,13 @@ from simian_army.cli.kubectl.protocol import (
     Output,
     Start,
     Terminal,
+    check_protocols,
 )
 from simian_army.config.yaml_text import read_input
 from simian_army.core.errors import AgentGone, PlatformError, UsageError
 from simian_army.core.operators import OPERATOR_OPTION, POLICY_DENIAL, TICKET_COMMAND
 from simian_army.core.threads import on_stop_signals, start_thread
+from simian_army.core.versions import PROTOCOL
 from simian_army.terminal import output
 from simian_army.terminal.keyboard import has_keyboard
 from simian_army.terminal.kubectl.cluster import Cluster, exec_command
@@ -52,10 +54,6 @@ NEED_VERIFIED_NAME = ("approve", TICKET_COMMAND)
 """The commands for which administrators use a restricted session too."""
 
 COLOUR_VARIABLES = ("TERM", "NO_COLOR", "FORCE_COLOR")
-
-
-class OlderAgent(UsageError):
-    """The agent is of a release that cannot serve a session, or lacks the command. Nothing was run."""
 
 
 class _PolicyDenial(PlatformError):
@@ -83,11 +81,12 @@ def run_in_agent(cluster: Cluster, pod: str, command: FleetCommand, files: dict[
     The session is a restricted one if the command needs a verified name, or if the user may have no other.
 
     Raises:
-        OlderAgent: the agent does not support the plug-in.
+        UsageError: the command would start or approve faults, but the agent has another protocol.
         PlatformError: the command could not be started.
         AgentGone: the connection was lost while the command was running.
     """
-    start = Start(list(command.arguments), files, cluster.user_name(), without_secrets(cluster.options), _terminal())
+    options = without_secrets(cluster.options)
+    start = Start(list(command.arguments), files, cluster.user_name(), options, _terminal(), PROTOCOL)
     if command.name not in NEED_VERIFIED_NAME:
         with suppress(_PolicyDenial):
             return _run_session(cluster, pod, command, start)
@@ -97,10 +96,10 @@ def run_in_agent(cluster: Cluster, pod: str, command: FleetCommand, files: dict[
 def _run_session(cluster: Cluster, pod: str, command: FleetCommand, start: Start, *options: str) -> int:
     words = exec_command(cluster, pod, [SESSION_COMMAND, command.name, *options], with_stdin=True)
     with tempfile.TemporaryFile() as errors:
-        with _connect(words, errors) as (kubectl, channel):
+        with _connect(words, errors) as channel:
             hello = channel.receive(CONNECT_TIMEOUT)
-            if isinstance(hello, Hello) and command.name == "inject" and not hello.has_inject:
-                raise OlderAgent(f"the agent in pod {pod} is older than this plug-in")
+            if isinstance(hello, Hello):
+                check_protocols(command.name, hello, start)
             has_started = isinstance(hello, Hello)
             code = _converse(channel, start, command) if has_started else None
         if code is not None:
@@ -113,20 +112,18 @@ def _run_session(cluster: Cluster, pod: str, command: FleetCommand, start: Start
             f"lost the connection to pod {pod}: {detail}\nThe command's result is unknown, and faults may still be "
             f"active. To find out, run `{cluster.plugin('status')}`"
         )
-    if kubectl.returncode == UsageError.exit_code:  # kubectl exits with the command's code, and with 1 if it fails
-        raise OlderAgent(f"the agent in pod {pod} is older than this plug-in")
     error = _PolicyDenial if POLICY_DENIAL in detail else PlatformError
     raise error(f"cannot run a command in pod {pod}: {detail}")
 
 
 @contextmanager
-def _connect(words: Sequence[str], errors: IO[bytes]) -> Iterator[tuple[subprocess.Popen[bytes], Channel]]:
+def _connect(words: Sequence[str], errors: IO[bytes]) -> Iterator[Channel]:
     pipe = subprocess.PIPE
     # In its own session, kubectl does not get the terminal's Ctrl-C, and stays connected while faults are reverted.
     with subprocess.Popen(words, stdin=pipe, stdout=pipe, stderr=errors, start_new_session=True) as kubectl:
         assert kubectl.stdin and kubectl.stdout  # noqa: S101, PT018 - both are pipes
         try:
-            yield kubectl, Channel(kubectl.stdout.fileno(), kubectl.stdin.fileno())
+            yield Channel(kubectl.stdout.fileno(), kubectl.stdin.fileno())
         finally:
             kubectl.stdin.close()
             with suppress(subprocess.TimeoutExpired):
@@ -195,4 +192,4 @@ def _send_input(channel: Channel) -> None:
 def _terminal() -> Terminal:
     environment = {name: os.environ[name] for name in COLOUR_VARIABLES if name in os.environ}
     environment["COLUMNS"] = str(output.width())
-    return Terminal(sys.stdout.isatty(), sys.stderr.isatty(), has_keyboard(), environment, can_confirm=True)
+    return Terminal(sys.stdout.isatty(), sys.stderr.isatty(), has_keyboard(), environment)

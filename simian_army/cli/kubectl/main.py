@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import io
-import subprocess
 import sys
 from collections.abc import Sequence
 from contextlib import redirect_stdout
@@ -11,22 +10,17 @@ from contextlib import redirect_stdout
 from simian_army.cli import run_program
 from simian_army.cli.commands import COMMANDS, app
 from simian_army.cli.kubectl.arguments import STARTED_BY_CHART, parse_command, parse_invocation
-from simian_army.cli.kubectl.client import OlderAgent, read_files, run_in_agent
+from simian_army.cli.kubectl.client import read_files, run_in_agent
 from simian_army.cli.kubectl.halt import halt_without_agent
 from simian_army.core.clock import SystemClock
-from simian_army.core.errors import Forbidden, PlatformError, SimianError, UsageError
-from simian_army.core.printed_commands import CHART_CONFIG, FLEET_NAMESPACE, LOCAL_COMMANDS, PLUGIN
+from simian_army.core.errors import Forbidden, SimianError, UsageError
+from simian_army.core.printed_commands import FLEET_NAMESPACE, LOCAL_COMMANDS, PLUGIN
 from simian_army.terminal import output
-from simian_army.terminal.kubectl.cluster import Cluster, exec_command, printed
+from simian_army.terminal.kubectl.cluster import Cluster, printed
 from simian_army.terminal.kubectl.invocation import FleetCommand
-
-WORK_WITH_OLDER_AGENTS = ("halt", "revert")
 
 INTERRUPTED = 130
 """The exit code after Ctrl-C."""
-
-OLDER_AGENT_TIMEOUT = 600.0
-"""Seconds to wait for an older agent, which sends no heartbeat. A revert may wait minutes for its verification."""
 
 HELP = f"""\
 Usage: {PLUGIN} [OPTIONS] COMMAND [ARGS]...
@@ -151,24 +145,7 @@ def _run_in_pod(cluster: Cluster, pod: str, command: FleetCommand, files: dict[s
         from simian_army.cli.kubectl.console import forward_console  # its imports would slow down a halt
 
         return forward_console(cluster, pod, command)
-    try:
-        return run_in_agent(cluster, pod, command, files)
-    except OlderAgent as error:
-        plain_exec = exec_command(cluster, pod, [*command.words, "-c", str(CHART_CONFIG)])
-        if command.name in ("inject", "approve"):
-            raise UsageError(f"{error}, and lacks `{command.name}`; upgrade the chart") from error
-        if command.name not in WORK_WITH_OLDER_AGENTS:
-            raise UsageError(f"{error}; upgrade the chart, or run `{printed(plain_exec)}`") from error
-        output.note(f"{error}, so the ledger records the pod's name, not your user name")
-    stdout = subprocess.PIPE if command.values.get("as_json") else None  # so that `halt` can hold it back
-    try:
-        done = subprocess.run(
-            plain_exec, stdin=subprocess.DEVNULL, stdout=stdout, timeout=OLDER_AGENT_TIMEOUT, check=False
-        )
-    except subprocess.TimeoutExpired as error:
-        raise PlatformError(f"no response from pod {pod} within {OLDER_AGENT_TIMEOUT:g} s") from error
-    sys.stdout.buffer.write(done.stdout or b"")
-    return done.returncode
+    return run_in_agent(cluster, pod, command, files)
 
 
 def _print_help() -> None:

@@ -4,7 +4,7 @@
 the plug-in uses no TTY, and sends files, typed text, Ctrl-C and a heartbeat over standard input.
 
 The pod sends ``Hello``, the plug-in responds with ``Start``, and ``Exit`` ends the session. The two sides may be of
-different releases, so new fields need defaults.
+different releases, so new fields need defaults, and both sides compare their protocol numbers (``core/versions.py``).
 """
 
 from __future__ import annotations
@@ -13,12 +13,15 @@ import math
 import os
 import select
 import threading
+from collections.abc import Sequence
 from contextlib import suppress
 
 import msgspec
 from msgspec import Struct
 
 from simian_army.core.conversion import create_decoder
+from simian_army.core.errors import UsageError
+from simian_army.core.versions import PLUGIN, describe_mismatch
 
 SILENCE_LIMIT = 15.0
 """Seconds without a message after which a connection is lost. This limits how long a game day runs unattended."""
@@ -30,22 +33,22 @@ READ_SIZE = 1 << 16  # the capacity of a pipe
 
 
 class Hello(Struct, tag=True):
-    """The pod is ready to run a command. Releases without `simian inject` do not send ``has_inject``."""
+    """The pod is ready to run a command.
 
-    has_inject: bool = False
+    Without ``has_inject``, a plug-in of protocol 0 would tell its user to upgrade the agent instead of itself.
+    """
+
+    protocol: int = 0
+    has_inject: bool = True
 
 
 class Terminal(Struct):
-    """The user's terminal. ``environment`` has the variables that control the output's width and colours.
-
-    Older plug-ins lack ``can_confirm``. They forward no input to `approve`, so its question would wait forever.
-    """
+    """The user's terminal. ``environment`` has the variables that control the output's width and colours."""
 
     stdout_is_tty: bool
     stderr_is_tty: bool
     has_keyboard: bool
     environment: dict[str, str]
-    can_confirm: bool = False
 
 
 class Start(Struct, tag=True):
@@ -60,6 +63,7 @@ class Start(Struct, tag=True):
     user: str
     cluster_options: list[str]
     terminal: Terminal
+    protocol: int = 0
 
 
 class Heartbeat(Struct, tag=True):
@@ -99,6 +103,19 @@ class Exit(Struct, tag=True):
 Message = Hello | Start | Heartbeat | Input | Interrupt | Output | File | Exit
 
 _DECODER = create_decoder(Message)
+
+
+def check_protocols(command: str, hello: Hello, start: Start) -> None:
+    """Raise ``UsageError`` if the command starts or approves faults, and the two sides have different protocols."""
+    mismatch = describe_mismatch(PLUGIN, client_protocol=start.protocol, agent_protocol=hello.protocol)
+    if mismatch and _starts_faults(command, start.arguments):
+        raise UsageError(mismatch)
+
+
+def _starts_faults(command: str, arguments: Sequence[str]) -> bool:
+    if command == "day":
+        return {"stop", "pause", "watch"}.isdisjoint(arguments)
+    return command in ("once", "inject", "gameday", "test", "approve") and "--dry-run" not in arguments
 
 
 class Channel:

@@ -8,7 +8,7 @@ import signal
 import sys
 import threading
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from queue import Full, Queue
@@ -28,11 +28,13 @@ from simian_army.cli.kubectl.protocol import (
     Message,
     Output,
     Start,
+    check_protocols,
 )
 from simian_army.cli.kubectl.watch_slots import is_watching, take_watch_slot
 from simian_army.core.errors import UsageError
 from simian_army.core.remote_user import RemoteUser, set_remote_user
 from simian_army.core.threads import start_thread
+from simian_army.core.versions import PROTOCOL
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
@@ -56,7 +58,8 @@ def serve_session(command: str, operator: str | None = None) -> int:
     If an ``operator`` is named, the session is restricted, and ignores the name that the plug-in sends.
     """
     channel, keyboard = _take_standard_streams()
-    channel.send(Hello(has_inject=True))
+    hello = Hello(PROTOCOL)
+    channel.send(hello)
     start = channel.receive(SILENCE_LIMIT)
     if channel.is_overrun:
         problem = f"simian: the command and its files exceed the size limit of {LARGEST_MESSAGE >> 20} MiB\n"
@@ -68,10 +71,8 @@ def serve_session(command: str, operator: str | None = None) -> int:
 
     session = _Session(channel, keyboard, stops_when_lost=command not in FINISH_UNATTENDED)
     sys.argv = ["simian", command, *start.arguments]
-    if command == "approve" and not start.terminal.can_confirm:
-        start.terminal.has_keyboard = False
     user = _connect_to_user(session, start, operator)
-    program = partial(_run_command, command, start.arguments, user)
+    program = partial(_run_command, command, hello, start, user)
     code = 130
     signal.signal(signal.SIGINT, signal.default_int_handler)  # the container runtime may have left it ignored
     with suppress(KeyboardInterrupt):
@@ -82,7 +83,9 @@ def serve_session(command: str, operator: str | None = None) -> int:
     return code
 
 
-def _run_command(command: str, arguments: Sequence[str], user: RemoteUser) -> None:
+def _run_command(command: str, hello: Hello, start: Start, user: RemoteUser) -> None:
+    check_protocols(command, hello, start)
+    arguments = start.arguments
     if is_watching(command, arguments):  # before the imports below, so that a crowd of refused watchers stays small
         take_watch_slot()
     if not user.is_restricted:

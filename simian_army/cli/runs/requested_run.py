@@ -14,7 +14,7 @@ from simian_army.actions.runs.client import MayStillRun, SentRequest, Withdrawn
 from simian_army.agent.client import POLL_INTERVAL
 from simian_army.app.context import Context
 from simian_army.cli.runs.run_options import RunOptions
-from simian_army.core.errors import AgentGone, Refused, UsageError
+from simian_army.core.errors import AgentGone, Refused
 from simian_army.core.events import AuditEvent, Phase, target_name
 from simian_army.core.fault_evidence import ResultKind
 from simian_army.core.model import Json
@@ -141,8 +141,6 @@ class RequestedRun(Struct):
         if event.phase is Phase.PENDING:
             self.needed_approval.add(event.target)
         self._print(event)
-        if self.options.injection and self.refused and _is_unknown_request(event):
-            output.note("the agent is of an older release that lacks `simian inject`; upgrade the agent")
 
     def _print(self, event: AuditEvent) -> None:
         if self.options.as_json:
@@ -189,11 +187,6 @@ def _refusal(answer: AuditEvent) -> Result:
     """Return the result of a request that the agent refused, with the exit code that the agent chose."""
     code = SkipData.of(answer).exit_code or Refused.exit_code
     return replace(result("not tested", detail_of(answer)), exit_code=code)
-
-
-def _is_unknown_request(refusal: AuditEvent) -> bool:
-    data = SkipData.of(refusal)
-    return data.exit_code == UsageError.exit_code and not data.knows_inject
 
 
 def still_pending_text() -> str:

@@ -25,9 +25,10 @@ from simian_army.core.reasons import Reason
 class RequestData(EventData):
     """A request from the CLI to the agent, stored as the payload of a REQUESTED event.
 
-    - ``verb``: ``once``, ``once --hold``, ``once --waive``, ``inject``, ``test``, ``revert`` or ``force``. ``force``
-      records a fault as ended without reverting it. For ``acknowledge`` and ``withdraw``, ``about`` is the ledger row
-      of an earlier request (see ``core/run_requests.py``).
+    - ``verb``: ``once``, ``inject``, ``test``, ``revert`` or ``force``. ``force`` records a fault as ended without
+      reverting it. For ``acknowledge`` and ``withdraw``, ``about`` is the ledger row of an earlier request (see
+      ``core/run_requests.py``). Earlier releases also stored ``once --hold`` and ``once --waive``.
+    - ``protocol``: the sender's protocol number (see ``core/versions.py``).
     - ``run``: the run that ``revert`` or ``force`` applies to; empty for all runs. For ``inject``, the run to retest.
     - ``only``, ``fault``: which target to select and which fault to inject when starting a run.
     - ``hold``: how many seconds the faults last, if the request shortens the monkey's hold.
@@ -37,10 +38,11 @@ class RequestData(EventData):
     - ``measure``, ``restart_callers``: see ``FaultRequest``.
     - ``lock``, ``is_lock_shared``: the lock that the sender holds for as long as it wants the fault (see
       ``DayLocks``).
-    - ``settings``: hashes of the CLI's configuration. Early releases did not send them.
+    - ``settings``: hashes of the CLI's configuration.
     """
 
     verb: str = text("verb")
+    protocol: int = integer("protocol")
     about: int = integer("about")
     reason: str = text("reason")
     coded_reason: Reason = coded("reason")
@@ -104,6 +106,7 @@ class ConfigData(EventData):
 
     file: str = text("file")
     pid: int = integer("pid")
+    protocol: int = integer("protocol")
     settings: Json = json_object("settings")
     by_command: bool = flag("by_command")
     refused: str = text("refused")

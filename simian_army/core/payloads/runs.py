@@ -173,7 +173,6 @@ class SkipData(EventData):
 
     ``at`` is when the run was due. If a CLI command sent the request, that command exits with ``exit_code``.
     ``refusal`` is the part of the reason that is safe to show in a GameDay resource's status.
-    ``knows_inject`` is set if the agent understood the request of `simian inject` that it refused.
     """
 
     reason: str = text("reason")
@@ -181,7 +180,6 @@ class SkipData(EventData):
     at: datetime = time("at")
     exit_code: int | None = stored("code", (int,), None)
     refusal: str = text("refusal")
-    knows_inject: bool = flag("knows_inject", optional=True)
 
 
 class FailureData(EventData):

@@ -24,7 +24,6 @@ AGENT_WITH_POLICY = (
     f"policy.IN_CLUSTER = 'here'; policy.TIMEOUT = policy.TIMEOUT_TO_STOP = {BUSY}; {CURRENT_AGENT}"
 )
 """An agent that checks the operators' policy in the shop's cluster, and waits for a busy machine."""
-OLDER_AGENT = "from simian_army.cli import app, run_program; run_program(app)"
 
 
 def agent_pod(name: str, *, is_running: bool = True, is_ready: bool = True, release: str = "army") -> dict[str, Any]:

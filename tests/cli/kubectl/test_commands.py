@@ -12,7 +12,8 @@ import pytest
 import yaml
 
 from simian_army.core.model import Fault
-from tests.cli.kubectl.laptop import ADA, OLDER_AGENT, PLUGIN, PLUGIN_MODULE, Laptop, agent_pod, flat
+from simian_army.core.versions import PROTOCOL
+from tests.cli.kubectl.laptop import ADA, PLUGIN, PLUGIN_MODULE, Laptop, agent_pod, flat
 from tests.stories.failures import find_targets, record_failure
 from tests.stories.shop import Shop
 from tools.cluster.waiting import BUSY
@@ -112,7 +113,7 @@ def test_agent_cannot_write_other_files(shop: Shop, laptop: Laptop) -> None:
 
 
 def test_lost_connection_is_inconclusive(shop: Shop, laptop: Laptop) -> None:
-    laptop.set_cluster(program="""print('{"type": "Hello"}')""")
+    laptop.set_cluster(program=f"print({json.dumps({'type': 'Hello', 'protocol': PROTOCOL})!r})")
     assert laptop.run("once", "pods").returncode == 4
 
 
@@ -137,16 +138,6 @@ def test_two_releases_in_one_namespace_are_refused(laptop: Laptop) -> None:
     laptop.set_cluster(pods=[agent_pod("a", release="a"), agent_pod("b", release="b")])
     assert laptop.run("once", "pods").returncode == 2
     assert laptop.calls("exec") == []
-
-
-def test_older_agent_halts_and_reverts_but_runs_nothing_else(shop: Shop, laptop: Laptop) -> None:
-    laptop.set_cluster(program=OLDER_AGENT)
-    assert laptop.run("once", "pods").returncode == 2
-    assert shop.evictions() == 0
-    done = laptop.run("halt", "--reason", "incident", "--json")
-    assert (done.returncode, json.loads(done.stdout)["phase"]) == (0, "halted")
-    assert len(halts(shop)) == 1
-    assert laptop.run("revert", "--all").returncode == 0
 
 
 @pytest.mark.parametrize(

@@ -6,15 +6,11 @@ import signal
 
 import pytest
 
-from tests.cli.kubectl.laptop import ADA, CURRENT_AGENT, Laptop
+from tests.cli.kubectl.laptop import ADA, Laptop
 from tests.stories.shop import Shop, requests, running_agent
 from tools.cluster.waiting import until
 
 pytestmark = [pytest.mark.slow, pytest.mark.real_date]
-
-WITHOUT_INJECT = (
-    f"from simian_army.cli.kubectl import server as s; old = s.Hello(); s.Hello = lambda **_: old; {CURRENT_AGENT}"
-)
 
 
 def test_lost_connection_reverts_the_fault(shop: Shop, laptop: Laptop) -> None:
@@ -27,10 +23,3 @@ def test_lost_connection_reverts_the_fault(shop: Shop, laptop: Laptop) -> None:
         plugin.send_signal(signal.SIGKILL)
         until("the revert", lambda: not shop.cordoned())
         assert [request.actor for request in requests(app)] == [ADA]
-
-
-def test_older_agent_needs_an_upgrade(shop: Shop, laptop: Laptop) -> None:
-    laptop.set_cluster(program=WITHOUT_INJECT)
-    done = laptop.run("inject", "pod-delete", "web", "-n", "shop", "--no-measure")
-    assert (done.returncode, shop.writes()) == (2, [])
-    assert "upgrade the chart" in " ".join(done.stderr.split())

@@ -12,12 +12,13 @@ import pytest
 
 from simian_army.actions.check.identities import check_identities
 from simian_army.agent.agent import LeaderTask
-from simian_army.agent.request_handler import COMMAND_TIMEOUT, RequestReader
+from simian_army.agent.request_handler import RequestReader
 from simian_army.agent.search_ahead import SearchAhead
 from simian_army.app.agent import build_agent
 from simian_army.app.build import App
 from simian_army.core.errors import LedgerError, PlatformError
 from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.versions import PROTOCOL
 from simian_army.engine.engine import Engine
 from simian_army.engine.find import FoundCandidates
 from simian_army.testing import FakeClock
@@ -27,7 +28,7 @@ from tools.cluster.waiting import until
 
 def request(app: App, monkey: str, **data: Any) -> AuditEvent:
     """Write a request, as a command does."""
-    note = app.context.event_factory.create(Phase.REQUESTED, **data)
+    note = app.context.event_factory.create(Phase.REQUESTED, protocol=PROTOCOL, **data)
     (written,) = app.context.ledger.append(replace(note, entry=monkey))
     return written
 
@@ -198,10 +199,7 @@ def test_a_run_that_breaks_is_answered_too(shop: Shop, monkeypatch: pytest.Monke
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("waited", "phase"), [(0.0, Phase.CLOSED), (COMMAND_TIMEOUT.total_seconds(), Phase.SKIPPED)])
-def test_a_request_during_recovery_is_answered_unless_its_command_gave_up(
-    shop: Shop, monkeypatch: pytest.MonkeyPatch, waited: float, phase: Phase
-) -> None:
+def test_a_request_during_recovery_is_answered(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     requests: list[AuditEvent] = []
     with shop.app() as app:
         to_earlier_agent = request(app, "pods", verb="once", only="")
@@ -210,12 +208,11 @@ def test_a_request_during_recovery_is_answered_unless_its_command_gave_up(
         def recover_slowly(recovery: Any) -> int:
             if not requests:
                 requests.append(request(app, "pods", verb="once", only=""))
-                shop.clock.passed += waited
             return recover(recovery)
 
         monkeypatch.setattr(type(app.recovery), "recover", recover_slowly)
         with running_agent(app):
-            assert answer(app, requests[0]).phase is phase
+            assert answer(app, requests[0]).phase is Phase.CLOSED
             assert answer(app, to_earlier_agent).phase is Phase.SKIPPED
 
 

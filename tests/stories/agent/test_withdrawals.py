@@ -66,13 +66,6 @@ def pause_agent(app, monkeypatch):
     return pause
 
 
-@pytest.fixture
-def older_agent(monkeypatch):
-    """Agents of earlier releases acknowledge nothing, and ignore withdrawals."""
-    monkeypatch.setattr(RequestHandler, "acknowledge", lambda *_: None)
-    monkeypatch.setattr("simian_army.ledger.ledger.is_withdrawn", lambda *_: False)
-
-
 @contextmanager
 def agent_until_answered(app):
     with running_agent(app):
@@ -166,13 +159,12 @@ def test_acknowledged_request_outlasts_a_slow_search(shop, app):
         assert WITHDRAW not in verbs(app)
 
 
-def test_unacknowledged_request_may_still_run(shop, app):
+def test_unacknowledged_request_is_withdrawn(shop, app):
     with sent_request(app) as sent:
         shop.clock.passed += 2 * client.FIRST_RESPONSE
-        with pytest.raises(UsageError, match="may still run"):
+        with pytest.raises(UsageError, match="no fault will be injected"):
             sent.poll()
-        with pytest.raises(MayStillRun):
-            sent.interrupt()
+        assert not fire(app, sent).taken
     assert verbs(app) == ["once", WITHDRAW]
 
 
@@ -210,26 +202,6 @@ def test_first_fault_makes_a_withdrawal_too_late(shop, settings):
         app.context.ledger.append(request_note(app.context.event_factory, WITHDRAW, sent.event.seq))  # lost the race
         sent.interrupt()
         assert not app.context.ledger.is_withdrawn(run)
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("older_agent")
-def test_ctrl_c_warns_that_an_older_agent_may_still_run_the_request(shop, app, pause_agent):
-    pause_agent("find", press_ctrl_c)
-    with agent_until_answered(app):
-        done = run_simian(*ONCE, cwd=shop.folder, COLUMNS="500")
-    assert done.returncode == INCONCLUSIVE
-    assert "may still run" in done.stdout
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("older_agent")
-def test_stopped_game_day_waits_to_revert_an_older_agents_fault(shop, app, pause_agent):
-    pause_agent("find", press_ctrl_c)
-    with agent_until_answered(app):
-        _, report = GameDays(shop).run("{monkey: nodes}")
-        assert (states(report), shop.cordoned()) == (["interrupted"], [])
-        assert events(app, Phase.REVERTED) or not events(app, Phase.INJECTED)
 
 
 def test_earlier_releases_ignore_the_notes(app):

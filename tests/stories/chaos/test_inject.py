@@ -13,8 +13,6 @@ from structlog.testing import capture_logs
 from simian_army.actions.inject import preview_fault
 from simian_army.actions.runs.client import sending
 from simian_army.actions.runs.request import RunRequest
-from simian_army.agent import agent as agent_module
-from simian_army.agent import request_handler
 from simian_army.agent.config_in_force import agent_for_run
 from simian_army.agent.fault_request import FaultRequest
 from simian_army.agent.temporary_monkeys import monkey_for_injection
@@ -169,16 +167,6 @@ def test_one_sender_leaving_does_not_end_anothers_fault(shop):
                 until("the second fault", shop.cordoned)
             until("the second revert", lambda: events(app, Phase.REVERTED))
             assert (shop.cordoned(), shop.get("Deployment", "web")["spec"]["replicas"]) == ([], 3)
-
-
-@pytest.mark.slow
-def test_older_agent_refuses(shop, monkeypatch):
-    monkeypatch.setattr(agent_module, "INJECT", "test")  # released agents do not know the verb
-    monkeypatch.setattr(request_handler, "INJECT", "test")
-    with agent_if(shop, runs=True):
-        done = inject(shop, "pod-delete", "shop/web")
-    assert (done.returncode, shop.writes()) == (2, [])
-    assert "upgrade the agent" in done.stderr
 
 
 def test_opting_out_ends_the_fault(shop):

@@ -6,7 +6,6 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.agent import agent as agent_module
 from simian_army.agent.once_options import with_shorter_hold
 from simian_army.app.context import open_context, read_config
 from simian_army.cli.once import once
@@ -78,14 +77,3 @@ def test_hold_below_the_faults_minimum_is_refused(shop: Shop, monkeypatch: pytes
     monkeypatch.setattr(NodeCordon, "shortest_hold", timedelta(minutes=1), raising=False)
     with shop.app() as app, pytest.raises(UsageError, match="at least 1 min"):
         with_shorter_hold(app.monkeys_by_name["nodes"], timedelta(seconds=59), app.kinds)
-
-
-@pytest.mark.slow
-def test_older_agent_refuses_instead_of_holding_longer(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(agent_module, "ONCE_WITH_HOLD", "test")  # released agents know only `once` and `test`
-    shop.configure(monkey("nodes", "node-cordon", select="{names: [node-a]}", hold="3s"))
-    with agent_if(shop, runs=True):
-        refused = run_simian("once", "nodes", "--hold", "1s", cwd=shop.folder)
-    assert refused.returncode == UsageError.exit_code
-    assert "--hold" in refused.stdout
-    assert shop.writes() == []

@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from simian_army.agent.client import ONCE_WITH_WAIVER, AgentClient
+from simian_army.agent.client import ONCE, AgentClient
 from simian_army.app.blackouts import blackout_guard, is_blackout
 from simian_army.app.build import App
 from simian_army.app.context import open_context, read_config
@@ -130,10 +130,9 @@ def test_invalid_waiver_is_refused(shop: Shop, waive: str, reason: str, advice: 
 def test_agent_enforces_waivable(shop: Shop) -> None:
     with shop.app() as app, running_agent(app):
         client = AgentClient(app.context.ledger, app.context.event_factory, app.context.clock)
-        request = client.request(ONCE_WITH_WAIVER, "pods", RequestData(waiver=BOTH))
+        request = client.request(ONCE, "pods", RequestData(waiver=BOTH))
         (answer,) = client.wait_for_answers(request, BUSY)
     assert "safety.waivable" in SkipData.of(answer).reason
-    assert RequestData.of(request).verb not in ("once", "once --hold", "test"), "older agents must refuse the request"
     assert shop.writes() == []
 
 

@@ -64,7 +64,6 @@ def test_a_run_is_handed_over_however_the_same_configuration_is_written(
     monkeypatch.setenv("FLEET_KEY", KEY)
     same = laptop(
         shop,
-        ("dry_run: false", "leashed: no  # the older name"),
         (f"key: {KEY}", "key: ${env:FLEET_KEY}"),
         ("cooldown: 0s", "cooldown: 0m, concurrent: 3"),
         ("every: 2h", "every: 120m"),
@@ -204,17 +203,11 @@ def test_a_request_for_the_configuration_of_a_moment_ago_is_refused(shop: Shop) 
 
 
 @pytest.mark.slow
-def test_doubt_about_another_version_means_no(shop: Shop) -> None:
-    """Agents of 0.1.0 do not publish their settings, and its commands do not send any."""
+def test_leader_with_unknown_settings_gets_no_request(shop: Shop) -> None:
     with shop.app() as app:
         app.context.ledger.append(app.context.event_factory.create(Phase.CONFIGURED, file="simian.yaml"))
         with pytest.raises(UsageError, match="does not report its configuration"):
             once("pods", config=shop.config)
-    other = laptop(shop, ("max_percent: 100", "max_percent: 34"))
-    with shop.app() as app, running_agent(app), open_context(read_config(other)) as context:
-        agent_client = AgentClient(context.ledger, context.event_factory, context.clock)
-        (answer,) = agent_client.wait_for_answers(agent_client.request("once", "pods"), 60)
-        assert "CLI is older than the agent" in answer.data["reason"]
     assert shop.evictions() == 0
 
 

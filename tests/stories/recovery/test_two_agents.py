@@ -18,6 +18,7 @@ import pytest
 
 from simian_army.app.context import open_context, read_config
 from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.versions import PROTOCOL
 from simian_army.embedded.kube.store import Key
 from simian_army.embedded.toxiproxy.server import ToxiServer
 from tests.stories.shop import CORDON_NODES, Shop
@@ -79,7 +80,8 @@ class Fleet:
 
     def request(self, verb: str, monkey: str = "nodes", **data: Any) -> None:
         with open_context(read_config(self.shop.config)) as context:
-            note = context.event_factory.create(Phase.REQUESTED, verb=verb, **{"only": "", "reason": "a test", **data})
+            data = {"only": "", "reason": "a test", "protocol": PROTOCOL, **data}
+            note = context.event_factory.create(Phase.REQUESTED, verb=verb, **data)
             context.ledger.append(replace(note, entry=monkey))
 
     def events(self, phase: Phase) -> list[AuditEvent]:
