@@ -51,6 +51,12 @@ class FakeAws:
     def read(self, service: str, operation: str, **params: object) -> Json:
         return {}
 
+    def each(self, service: str, operation: str, key: str, **params: object) -> list[Json]:
+        return []
+
+    def check_start(self, target: Target) -> None:
+        pass
+
     def has_instance_store(self, target: Target, instance_type: str) -> bool:
         return "d." in instance_type
 

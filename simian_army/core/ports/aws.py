@@ -83,6 +83,10 @@ class AwsPort(Protocol):
         """Start an instance."""
         ...
 
+    def check_start(self, target: Target) -> None:
+        """Ask AWS whether an instance may be started, with a dry run. Raise ``Forbidden`` if it may not."""
+        ...
+
     def start_all(self, targets: Sequence[Target]) -> None:
         """Start several instances in one account and region. After an error, some of them may have been started."""
         ...

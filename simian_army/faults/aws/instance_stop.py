@@ -10,7 +10,7 @@ from typing import ClassVar, TypeAlias
 from msgspec import Struct, field
 
 from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.errors import Refused, SimianError, Throttled
+from simian_army.core.errors import Forbidden, NotYet, Refused, SimianError, Throttled
 from simian_army.core.fault_options import STAYS
 from simian_army.core.marks import marked_evidence
 from simian_army.core.model import Evidence, Fault, Json, Mark, Target
@@ -31,6 +31,7 @@ from simian_army.faults.aws.container_hosts import (
     expect_no_container_host,
     never_on_nodes,
 )
+from simian_army.platforms.aws.target_health import READ_TARGET_GROUPS, find_shifted_group
 
 _GROUP_TAG = "aws:autoscaling:groupName"  # AWS puts it on the members of an Auto Scaling group
 _RUNNING_STATES = ("running", "pending")
@@ -91,6 +92,7 @@ class InstanceStop(AwsFault):
       restart](../guides/aws.md#stop-an-instance), unless the `accept` parameter lists that risk.
     - Denied for Auto Scaling group members, Spot Instances, instances that boot from instance store, and [container
       hosts](../guides/aws.md#container-hosts).
+    - Denied if IAM would not allow the restart, and during a zonal shift of the instance's load balancer.
     """
 
     clock: Clock = field(default_factory=SystemClock)
@@ -122,6 +124,7 @@ class InstanceStop(AwsFault):
         *READ_PERMISSIONS,
         *GROUP_PERMISSIONS,
         *ECS_HOST_PERMISSIONS,
+        (READ_TARGET_GROUPS,),
         ("ec2:DescribeInstanceTypes",),
         ("ec2:DescribeVolumes",),
         ("kms:DescribeKey",),
@@ -149,6 +152,9 @@ class InstanceStop(AwsFault):
         for risk in RISKS:
             if risk not in accepted and (reason := self._risk(fault, obj, risk)):
                 raise Refused(f"{fault.target}: {reason}; to allow this, add {risk} to the `accept` parameter")
+        self._expect_restart_allowed(fault)
+        if group := find_shifted_group(self.port.region(fault.target), obj):
+            raise NotYet(f"{fault.target}: its target group {group} is in a zonal shift; wait until that has ended")
         return {"state": "running", **({"schedule": True} if self.port.can_schedule_start() else {})}
 
     def warnings(self, fault: Fault) -> Iterator[str]:
@@ -269,6 +275,13 @@ class InstanceStop(AwsFault):
             return _under_way([*revert.steps, f"{state}: waiting for AWS"])
         step = self._start if state == "stopped" else self._unmark
         return step(revert, obj, start)
+
+    def _expect_restart_allowed(self, fault: Fault) -> None:
+        """Refuse if the revert would be denied. A policy can allow stopping an instance without allowing its start."""
+        try:
+            self.port.check_start(fault.target)
+        except Forbidden as error:
+            raise Refused(f"{fault.target} could not be started again: {error}") from error
 
     def _risk(self, fault: Fault, obj: Json, risk: str) -> str:
         """Describe one risk of stopping this instance. ``risk`` is its name, such as ``public-address``.

@@ -12,7 +12,7 @@ from simian_army.platforms.aws.client import RegionClient
 from simian_army.platforms.aws.facts import Obj
 from simian_army.platforms.aws.finder import EXISTING
 from simian_army.platforms.aws.listing import AwsLists
-from simian_army.platforms.aws.request_size import parts
+from simian_army.platforms.aws.request_size import IDS_PER_REQUEST, parts
 
 _STATES = (*EXISTING, "shutting-down", "terminated")
 _MARKS = (
@@ -44,7 +44,8 @@ def read_instances(lists: AwsLists, region_client: RegionClient, names: Sequence
 def _read_briefly(region_client: RegionClient, names: Sequence[str], expected: str) -> list[Obj]:
     other_states = [{"Name": "instance-state-name", "Values": [state for state in _STATES if state != expected]}]
     answers = [
-        region_client.read("ec2", "DescribeInstances", InstanceIds=part, Filters=other_states) for part in parts(names)
+        region_client.read("ec2", "DescribeInstances", InstanceIds=part, Filters=other_states)
+        for part in parts(names, IDS_PER_REQUEST)
     ]
     others = [
         facts.instance(raw)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -39,8 +40,8 @@ from simian_army.platforms.aws.health import health_of
 from simian_army.platforms.aws.listing import AwsLists
 from simian_army.platforms.aws.mark_writer import Tagger, WrittenMarks
 from simian_army.platforms.aws.problems import read_problems
-from simian_army.platforms.aws.request import sdk_service
-from simian_army.platforms.aws.request_size import parts
+from simian_army.platforms.aws.request import DryRunSucceeded, sdk_service
+from simian_army.platforms.aws.request_size import IDS_PER_REQUEST, parts
 from simian_army.platforms.aws.resources import RESOURCES
 from simian_army.platforms.aws.settings import AwsSettings
 from simian_army.platforms.aws.tag_queries import TagRequirement, filters
@@ -202,8 +203,13 @@ class Aws(Value):
         region_client, arn = self._locate(target)
         region_client.act("ec2", "StartInstances", InstanceIds=[arn.name])
 
+    def check_start(self, target: Target) -> None:
+        region_client, arn = self._locate(target)
+        with suppress(DryRunSucceeded):
+            region_client.act("ec2", "StartInstances", InstanceIds=[arn.name], DryRun=True)
+
     def start_all(self, targets: Sequence[Target]) -> None:
-        for part in parts(targets):
+        for part in parts(targets, IDS_PER_REQUEST):
             names = [arn_of(target.id).name for target in part]
             self.region(part[0]).act("ec2", "StartInstances", InstanceIds=names)
 

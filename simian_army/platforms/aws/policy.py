@@ -24,6 +24,11 @@ MAX_SIZE = 6144
 """The maximum size of a managed policy, in characters excluding white space."""
 
 _INSTANCES = ("arn:{partition}:ec2:{region}:{account}:instance/*",)
+# Starting an instance is also authorised on its licence and its host resource group, which another account may share.
+_LICENSING = (
+    "arn:{partition}:license-manager:{region}:*:license-configuration:*",
+    "arn:{partition}:resource-groups:{region}:*:group/*",
+)
 _GROUPS = ("arn:{partition}:autoscaling:{region}:{account}:autoScalingGroup:*:autoScalingGroupName/*",)
 _SCHEDULES = ("arn:{partition}:scheduler:{region}:{account}:schedule/default/simian-{fleet}-*",)
 _KEYS = ("arn:{partition}:kms:{region}:*:key/*",)  # a volume may have the key of another account
@@ -31,7 +36,8 @@ _DOCUMENT = "arn:{partition}:ssm:{region}::document/" + LATENCY_DOCUMENT  # Amaz
 _WORKSPACES = ("arn:{partition}:aps:{region}:*:workspace/*",)
 
 ACTS_ON: Mapping[str, tuple[str, ...]] = {
-    **dict.fromkeys(("ec2:StopInstances", "ec2:StartInstances", "ec2:TerminateInstances"), _INSTANCES),
+    **dict.fromkeys(("ec2:StopInstances", "ec2:TerminateInstances"), _INSTANCES),
+    "ec2:StartInstances": (*_INSTANCES, *_LICENSING),
     **dict.fromkeys(("ec2:CreateTags", "ec2:DeleteTags"), _INSTANCES),
     **dict.fromkeys(("autoscaling:SuspendProcesses", "autoscaling:ResumeProcesses"), _GROUPS),
     **dict.fromkeys(("autoscaling:CreateOrUpdateTags", "autoscaling:DeleteTags"), _GROUPS),

@@ -8,9 +8,11 @@ from typing import TYPE_CHECKING
 from simian_army.core.values import Value
 
 if TYPE_CHECKING:
-    from simian_army.platforms.aws.client import RegionClient
+    from simian_army.core.model import Json
+    from simian_army.core.ports.aws import AwsRegion
 
 READ_HEALTH = "elasticloadbalancing:DescribeTargetHealth"
+READ_TARGET_GROUPS = "elasticloadbalancing:DescribeTargetGroups"
 
 _UNCHECKED = {"Target.NotInUse", "Target.HealthCheckDisabled"}
 _LEAVING = ("Target.DeregistrationInProgress", "Target.InvalidState")
@@ -42,7 +44,7 @@ class TargetState(Value):
         return self.reason in ("Target.ResponseCodeMismatch", "Target.Timeout", "Target.FailedHealthChecks")
 
 
-def read_targets(region_client: RegionClient, arns: Iterable[str]) -> list[TargetState]:
+def read_targets(region_client: AwsRegion, arns: Iterable[str]) -> list[TargetState]:
     """Return the targets of these target groups.
 
     Raises:
@@ -58,6 +60,23 @@ def read_targets(region_client: RegionClient, arns: Iterable[str]) -> list[Targe
             is_shifted = (each.get("AdministrativeOverride") or {}).get("State") in _SHIFTED
             targets.append(TargetState(arn, target["Id"], target.get("Port"), health["State"], *why, is_shifted))
     return targets
+
+
+def find_shifted_group(region_client: AwsRegion, instance: Json) -> str:
+    """Return the name of a target group that contains an instance, and has a shifted target; empty if there is none.
+
+    An instance does not list its target groups, so all those of its VPC are read.
+
+    Raises:
+        PlatformError: the target groups cannot be read.
+    """
+    ids = {instance.get("InstanceId"), instance.get("PrivateIpAddress")}
+    for group in region_client.each("elbv2", "DescribeTargetGroups", "TargetGroups"):
+        if group.get("LoadBalancerArns") and group.get("VpcId") == instance.get("VpcId"):
+            targets = read_targets(region_client, [group["TargetGroupArn"]])
+            if any(target.id in ids for target in targets) and any(target.is_shifted for target in targets):
+                return str(group["TargetGroupName"])
+    return ""
 
 
 def is_checked(targets: Iterable[TargetState]) -> bool:

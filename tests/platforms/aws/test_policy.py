@@ -60,6 +60,12 @@ def test_a_fault_gets_its_changes_on_its_resources_and_reads_in_its_regions(tmp_
     assert policy["ec2:DescribeInstances"]["Condition"] == {"StringEquals": {"aws:RequestedRegion": [NORTH]}}
 
 
+def test_starting_an_instance_is_allowed_on_its_licence_too(tmp_path: Path) -> None:
+    configure(tmp_path, monkey("instance-stop"))
+    licence = f"arn:aws:license-manager:{NORTH}:{AWAY}:license-configuration:lic-0123"
+    assert any(fnmatchcase(licence, arn) for arn in allowed(tmp_path)["ec2:StartInstances"]["Resource"])
+
+
 def test_it_may_write_its_marks_and_cannot_opt_anything_in(tmp_path: Path) -> None:
     configure(tmp_path, monkey("asg-suspend"))
     keys = allowed(tmp_path)["autoscaling:CreateOrUpdateTags"]["Condition"]["ForAllValues:StringLike"]["aws:TagKeys"]

@@ -93,6 +93,37 @@ def test_termination_waits_for_a_zonal_shift(estate: Estate, state: str) -> None
     assert "zonal shift" in denial(estate, *TERMINATE)
 
 
+def lone_instances(estate: Estate) -> list[str]:
+    """Start three opted-in instances outside any group, and register the first two with a load balancer."""
+    launched = estate.world.api("ec2").run_instances(
+        ImageId="ami-12345678", InstanceType="m5.large", MinCount=3, MaxCount=3
+    )
+    names = [each["InstanceId"] for each in launched["Instances"]]
+    for name in names:
+        estate.world.tag(name, OPTED_IN)
+    targets = [{"Id": name} for name in names[:2]]
+    estate.world.api("elbv2").register_targets(TargetGroupArn=estate.target_group("billing"), Targets=targets)
+    return names
+
+
+def stop(name: str) -> tuple[str, ...]:
+    return "inject", "instance-stop", name, "--set", "accept=public-address", "--hold", "1s"
+
+
+def test_stop_waits_for_a_shift_of_its_own_load_balancer(estate: Estate) -> None:
+    serving, shifted, unrelated = lone_instances(estate)
+    assert estate.simian(*stop(serving), "--dry-run").returncode == DONE
+    estate.shift(shifted)
+    assert "zonal shift" in denial(estate, *stop(serving))
+    assert estate.simian(*stop(unrelated), "--dry-run").returncode == DONE
+
+
+def test_instance_that_may_not_be_started_is_not_stopped(estate: Estate) -> None:
+    name, *_ = lone_instances(estate)
+    with failing(estate.world.server, "ec2:StartInstances", "UnauthorizedOperation"):
+        assert "ec2:StartInstances" in denial(estate, *stop(name))
+
+
 def test_zonal_shift_does_not_delay_a_recovery(estate: Estate) -> None:
     estate.group()
     with estate.after("autoscaling:TerminateInstanceInAutoScalingGroup", lambda: estate.shift(*estate.members()[:2])):
