@@ -426,8 +426,10 @@ def shifted_by_us(scene: Scene, health: Health | None) -> frozenset[str]:
 
 def _is_shifting(scene: Scene) -> bool:
     """Return whether a zonal shift in the target's region is ours. Any other shift there would end our fault."""
-    scope = scene.fault.target.scope
-    return any(each.open and each.kind in scene.zone_shifts and each.scope == scope for each in scene.recent)
+    target = scene.fault.target
+    regions = {each.scope for each in scene.recent if each.open and each.kind in scene.zone_shifts}
+    # A pod's scope is its namespace, so the cluster's region is not known.
+    return bool(regions) if target.platform == "kubernetes" else target.scope in regions
 
 
 def _foreign_shift(scene: Scene, group: str, health: Health) -> Iterator[Refusal]:

@@ -47,6 +47,7 @@ from simian_army.platforms.kubernetes.summary_configmaps import SummaryConfigMap
 from simian_army.platforms.kubernetes.survey import survey
 from simian_army.platforms.kubernetes.target_reads import TargetReads
 from simian_army.platforms.kubernetes.webhooks import WebhookServices
+from simian_army.platforms.kubernetes.zonal_shifts import with_shifted_pods
 
 
 @with_older_names("KubernetesNearPort")
@@ -148,10 +149,12 @@ class Kubernetes(FaultPorts):
         return make_target(target.kind, meta, family, facts)
 
     def health(self, target: Target, *, floors: bool = False) -> Health:
-        return read_health(self.finder, target, self.settings.floors if floors else ())
+        health = read_health(self.finder, target, self.settings.floors if floors else ())
+        return with_shifted_pods(self.finder.lists, {target.group: health})[target.group] if floors else health
 
     def survey(self, targets: Sequence[Target], *, floors: bool = True) -> dict[str, Health]:
-        return survey(self.finder, targets, self.settings.floors if floors else ())
+        workloads = survey(self.finder, targets, self.settings.floors if floors else ())
+        return with_shifted_pods(self.finder.lists, workloads) if floors else workloads
 
     def identity(self, target: Target) -> Identity:
         del target  # all targets are in one cluster

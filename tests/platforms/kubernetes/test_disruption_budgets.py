@@ -146,10 +146,11 @@ def test_health_and_limits_of_many_groups_are_read_with_few_lists(
         assert (found, len(found)) == (one_by_one, 4)
         assert [floor.name for floor in found[TARGET.group].floors] == ["PDB shop/web", "HPA shop/web"]
         if namespaces == ("*",):
-            lists = ["deployments", "horizontalpodautoscalers", "poddisruptionbudgets", "pods", "replicasets"]
+            lists = ["deployments", "horizontalpodautoscalers", "nodes", "poddisruptionbudgets", "pods", "replicasets"]
             assert sorted(request.path.rpartition("/")[2] for request in server.requests) == lists
         else:
-            assert {request.path.split("/namespaces/")[1].split("/")[0] for request in server.requests} == {*namespaces}
+            paths = [request.path for request in server.requests if request.path != "/api/v1/nodes"]
+        assert {path.split("/namespaces/")[1].split("/")[0] for path in paths} == {*namespaces}
         gone, odd = (replace(TARGET, group=group) for group in ("shop/Deployment/gone", "shop/Rollout/odd"))
         unknown = cluster.survey([*targets, gone, odd])
         assert "no longer exists" in unknown[gone.group].detail
