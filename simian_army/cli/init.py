@@ -24,6 +24,9 @@ from simian_army.terminal.output import command, note, say
 if TYPE_CHECKING:
     from simian_army.core.ports.kubernetes import SecretsPort
 
+PRIVATE_FILES = (b"simian.key", b"simian.db*")
+"""The key can forge the fleet's records, and the ledger's files hold the values that faults have replaced."""
+
 
 def init(
     *,
@@ -72,7 +75,8 @@ def init(
 
     The configuration is for Kubernetes, for AWS, or for both. Faults that you inject by hand are real, but scheduled
     monkeys start in dry-run mode. Without --context or --aws-region, the file is a placeholder, which either option
-    replaces unless you have edited it. Other files, including the key, are never overwritten.
+    replaces unless you have edited it. Other files, including the key, are never overwritten. The key and the
+    ledger are added to .gitignore.
     """
     _check_options(context, aws_region, live=live, key_secret=key_secret)
     if key_secret:
@@ -105,10 +109,12 @@ def _has_placeholder(config: Path) -> bool:
 
 
 def _write_files(config: Path, key: Path, text: str) -> None:
-    """Write the configuration, and a fleet key unless one exists."""
-    new_files = [file for file in (config, key) if not file.exists()]
+    """Write the configuration, and a fleet key unless one exists. Keep the key and the ledger out of git."""
+    gitignore = config.parent / ".gitignore"
+    new_files = [file for file in (config, key, gitignore) if not file.exists()]
     try:
         config.parent.mkdir(parents=True, exist_ok=True)
+        _ignore_private_files(gitignore)
         if key in new_files:
             key.touch(mode=0o600)
             key.write_text(secrets.token_hex(32) + "\n")
@@ -119,6 +125,17 @@ def _write_files(config: Path, key: Path, text: str) -> None:
                 file.unlink()
         raise UsageError(f"cannot write {error.filename or config}: {error.strerror}; no file was created") from error
     say(f"wrote {config} and {key} (mode 0600)" if key in new_files else f"wrote {config}, and kept the key in {key}")
+    say(f"{gitignore} lists the key and the ledger")
+
+
+def _ignore_private_files(gitignore: Path) -> None:
+    """Append the patterns in ``PRIVATE_FILES`` that the file lacks."""
+    content = gitignore.read_bytes() if gitignore.exists() else b""
+    missing = [pattern for pattern in PRIVATE_FILES if pattern not in content.splitlines()]
+    if missing:
+        line_break = b"\n" if content and not content.endswith(b"\n") else b""
+        with gitignore.open("ab") as file:
+            file.write(line_break + b"\n".join(missing) + b"\n")
 
 
 def _check_options(context: str | None, aws_region: str | None, *, live: bool, key_secret: str) -> None:

@@ -22,6 +22,7 @@ EARLIER_PLACEHOLDERS = frozenset(
         "1df488ba6fb5ad4570a6614002cd40fce97263d814d5b523c98f9c256fed4443",
         "ac953e10aeb508f0804c085a8537e226c0d134cbe095c7926d26b0cb07ace42c",
         "d0bd9f484a221797fcdb36c651d8fe338c66489e881e9fb3293dfd94518f2211",
+        "8f3cef38cd3f32d1be9adc447d8297ae5b028f65510a0e463d6b048e5bfef009",
     }
 )
 """The SHA-256 digests of the files that plain `simian init` wrote in earlier releases.
@@ -36,7 +37,7 @@ fleet: my-fleet                # any name; it labels everything that Simian Army
 $fleet_dry_run # true makes everything a dry run, even faults by hand
 timezone: UTC                  # for schedules and blackouts, for example Europe/Berlin
 ledger: sqlite:///simian.db
-key: $${file:simian.key}        # signs the ledger and fault annotations or tags; back it up, and do not commit it
+key: $${file:simian.key}        # signs the ledger and fault annotations or tags; back it up
 platforms:
 ${platforms}\
   # toxiproxy: {endpoints: ["http://127.0.0.1:8474"], opt_in: [shop-*]}

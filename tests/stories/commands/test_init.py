@@ -40,6 +40,19 @@ def test_context_and_uid_are_filled_in(shop, folder, context):
     assert (cluster.context, cluster.cluster_uid, shop.writes()) == (context, uid, [])
 
 
+def test_git_ignores_the_key_and_the_ledger(folder):
+    (folder / ".gitignore").write_text("build")  # without a final line break
+    run_simian("init", cwd=folder)
+    run_simian("init", "--context", "staging", cwd=folder)
+    run_simian("halt", "--reason", "a trial", cwd=folder)
+    run_simian("resume", "--reason", "a trial", cwd=folder)
+    patterns = (folder / ".gitignore").read_text().splitlines()
+    assert patterns == ["build", "simian.key", "simian.db*"]
+    assert (folder / "simian.db").exists()
+    unignored = {file.name for file in folder.iterdir() if not any(map(file.match, patterns))}
+    assert unignored == {".gitignore", "simian.yaml"}
+
+
 def test_only_faults_by_hand_are_live_at_first(folder):
     run_simian("init", "--context", "staging", cwd=folder)
     settings = read_config(folder / "simian.yaml").settings
