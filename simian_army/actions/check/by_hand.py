@@ -16,15 +16,21 @@ if TYPE_CHECKING:
 def bypassed_limits(settings: Settings) -> Iterator[tuple[str, str, str]]:
     """Yield each approval or blackout that a person can bypass, as (configuration key, problem, suggestion).
 
-    A fleet that has ``safety.by_hand`` gets no warning, because its platform team has decided.
+    A blackout gets no warning if the fleet has ``safety.by_hand``, because its list of monkeys is then deliberate.
     """
-    if settings.safety.by_hand:
-        return
+    limits = settings.safety.by_hand_limits
     injecting = {monkey.name for monkey in settings.monkeys if fault_names(monkey) and not runs_tests(monkey.use)}
     for number, monkey in enumerate(settings.monkeys):
-        if monkey.approval and monkey.name in injecting:
-            problem = f"`simian inject` and game days can inject the faults of monkey {monkey.name} without approval"
-            yield f"monkeys[{number}].approval", problem, "set `safety.by_hand: {approval: {}}`"
+        if not (monkey.approval and monkey.name in injecting and any(map(limits.allows, fault_names(monkey)))):
+            continue
+        needs_operator = monkey.approval.needs_operator
+        if limits.approval is None or (needs_operator and not limits.needs_operator):
+            problem = f"`simian inject` and game days can bypass the approval that monkey {monkey.name} needs"
+            approval = "{by: another-operator}" if needs_operator else "{}"
+            suggestion = f"set `approval: {approval}` under `safety.by_hand`, or leave those faults out of its `faults`"
+            yield f"monkeys[{number}].approval", problem, suggestion
+    if settings.safety.by_hand:
+        return
     for number, blackout in enumerate(settings.safety.blackouts):
         if injecting.intersection(blackout.monkeys) and BY_HAND not in blackout.monkeys:
             problem = "`simian inject` and game days can inject faults during this blackout"

@@ -166,7 +166,9 @@ def test_step_waits_for_approval_and_keeps_its_hold(shop):
     [
         (FREEZE.format("pods"), ["monkeys[0].approval", "safety.blackouts[0].monkeys"]),
         (FREEZE.format("pods, by_hand"), ["monkeys[0].approval"]),
-        (FREEZE.format("pods") + "\nby_hand: {}", []),
+        (FREEZE.format("pods") + "\nby_hand: {max_hold: 1h}", ["monkeys[0].approval"]),
+        ("by_hand: {approval: {}}", []),
+        ("by_hand: {faults: [scale-down]}", []),
     ],
 )
 def test_check_warns_of_bypassed_limits(shop, safety, keys):
