@@ -17,6 +17,7 @@ PAGE = "guides/test-a-service.md"
 def test_guide_leads_from_an_empty_folder_to_coverage(shop, monkeypatch):
     commands = guides.commands(PAGE)
     (label,) = (command for command in commands if "label" in command)
+    (annotate,) = (command for command in commands if "annotate" in command)
     init, check, preview, run, coverage = commands[-5:]
     guides.name_contexts(shop.folder, {"my-context": shop})
     shop.config.unlink()
@@ -25,6 +26,7 @@ def test_guide_leads_from_an_empty_folder_to_coverage(shop, monkeypatch):
     del config["safety"]["blackouts"]  # pass at any hour
     shop.config.write_text(yaml.safe_dump(config))
     guides.label(shop, label)
+    shop.annotate("Deployment", "web", *annotate[-1].split("="))
     guides.simian(check, shop.folder)
     assert "Would test shop/web" in guides.simian(preview, shop.folder).stdout
 
