@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from simian_army.app.actors import user_name, verified_name
+from simian_army.app.actors import verified_name
 from simian_army.app.context import Context
 from simian_army.config.schema import Settings
-from simian_army.core.approvals import read_approvers
+from simian_army.core.approvals import person_of, read_approvers
 from simian_army.core.errors import Refused, UsageError
 from simian_army.core.events import Phase, Run
 from simian_army.core.payloads.base import AnyData, EventData
@@ -34,12 +34,12 @@ def check_approval(context: Context, run: str) -> PendingRun:
         raise Refused(f"run {run} needs an annotation, because `approval.by` is not set; run `{pending.command}`")
 
     verified_name("an approval")
-    approver = user_name(context.event_factory.actor)
-    if approver in map(user_name, _requesters(context.ledger, run)):
+    approver = person_of(context.event_factory.actor)
+    if approver in map(person_of, _requesters(context.ledger, run)):
         raise Refused(f"{approver} requested run {run} or led its game day, so another operator must approve it")
     if len(found.approvers) >= pending.approvers_needed:
         raise Refused(f"run {run} has already been approved by {' and '.join(found.approvers)}")
-    if approver in map(user_name, found.approvers):
+    if approver in map(person_of, found.approvers):
         raise Refused(f"{approver} has already approved run {run}, which also needs another operator's approval")
     return found
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-
 from simian_army.core.errors import Refused
 from simian_army.core.remote_user import remote_user
 from simian_army.core.text import one_line
@@ -25,9 +23,6 @@ _CONSOLE_VERIFIED = " (console, verified)"
 _KUBECTL_VERIFIED = " (kubectl, verified)"
 _KUBECTL_SELF_DECLARED = " (kubectl, self-declared)"
 
-_SUFFIXES = (_CONSOLE, _CONSOLE_VERIFIED, _KUBECTL_VERIFIED, _KUBECTL_SELF_DECLARED)
-_SUFFIX = re.compile(f"(?:{'|'.join(map(re.escape, _SUFFIXES))})$")
-
 
 def console_actor(name: str, *, is_verified: bool = False) -> str:
     """Convert a console user's name to the actor name that the ledger records.
@@ -44,11 +39,6 @@ def kubectl_actor(name: str, *, is_verified: bool = False) -> str:
     """Convert a Kubernetes user name to the actor name that the ledger records."""
     suffix = _KUBECTL_VERIFIED if is_verified else _KUBECTL_SELF_DECLARED
     return f"{one_line(name, LONGEST_KUBERNETES_NAME)}{suffix}"
-
-
-def user_name(actor: str) -> str:
-    """Return the user's name in an actor name, without the suffix that says how the name is known."""
-    return _SUFFIX.sub("", actor)
 
 
 def verified_name(purpose: str) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
@@ -28,6 +29,12 @@ ANSWERED = frozenset({Phase.INTENDED, Phase.DENIED})
 
 LONGEST_WAIT = timedelta(days=7)
 """The maximum time that a fault may wait for approval."""
+
+_HOW_KNOWN = re.compile(r" \((console|kubectl)(, verified|, self-declared)?\)$")
+"""The suffix with which ``app/actors.py`` records how a user's name is known."""
+
+_ROLE_SESSION = re.compile(r"(arn:aws[a-z-]*:sts::[0-9]+:assumed-role/(?!AWSReservedSSO_)[^/]+)/.*")
+"""EKS's default user name for an assumed role. Users choose its session name, except in IAM Identity Center's roles."""
 
 
 class ApprovalObject(NamedTuple):
@@ -188,13 +195,21 @@ def from_event(event: AuditEvent) -> PendingApproval:
     )
 
 
+def person_of(actor: str) -> str:
+    """Return the name by which approvals tell people apart. All sessions of one assumed AWS role are one person."""
+    name = _HOW_KNOWN.sub("", actor)
+    session = _ROLE_SESSION.fullmatch(name)
+    return session[1] if session else name
+
+
 def read_approvers(ledger: Ledger, run: str) -> list[str]:
     """Return the different operators who have approved a run with `simian approve`.
 
     Raises:
         LedgerError: the ledger cannot be read.
     """
-    return list(dict.fromkeys(event.actor for event in ledger.query(run=run, phase=Phase.APPROVED)))
+    approvers = {person_of(event.actor): event.actor for event in ledger.query(run=run, phase=Phase.APPROVED)}
+    return list(approvers.values())
 
 
 def deny_pending(ledger: Ledger, event_factory: EventFactory, run: str, reason: str) -> Sequence[AuditEvent]:

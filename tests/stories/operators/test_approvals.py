@@ -26,6 +26,7 @@ from tests.stories.operators.fleet import as_operator, restrict
 from tests.stories.shop import NOON, events, monkey, run_monkey, running_agent
 
 PODS = monkey("pods", "pod-evict", select="{labels: app=web}", approval="{by: another-operator}")
+ROLE = "arn:aws:sts::111122223333:assumed-role"
 PLAN = GameDayPlan("a day", "day.yaml", "digest", ())
 
 
@@ -71,6 +72,30 @@ def test_second_operator_approves_by_the_printed_command(shop, app):
 def test_requester_cannot_approve(shop, app, suffix):
     run = requested_run(app, f"ada ({suffix})")
     assert as_operator(shop, "ada", "approve", run).returncode == Refused.exit_code
+    assert evictions(shop, app) == 0
+
+
+@pytest.mark.parametrize(
+    ("requester", "approver", "is_second_person"),
+    [
+        (f"{ROLE}/operator/ada", f"{ROLE}/operator/bob", False),
+        (f"{ROLE}/operator/ada", f"{ROLE}/lead/ada", True),
+        (f"{ROLE}/AWSReservedSSO_Operator_0a1b/ada", f"{ROLE}/AWSReservedSSO_Operator_0a1b/bob", True),
+        (f"{ROLE}/operator/AWSReservedSSO_1", f"{ROLE}/operator/AWSReservedSSO_2", False),
+        ("operator:ada", "operator:bob", True),
+    ],
+)
+def test_sessions_of_one_aws_role_are_one_person(shop, app, requester, approver, is_second_person):
+    run = requested_run(app, f"{requester} (kubectl, verified)")
+    assert as_operator(shop, approver, "approve", run).returncode == (0 if is_second_person else Refused.exit_code)
+    assert evictions(shop, app) == is_second_person
+
+
+def test_simultaneous_approvals_from_one_aws_role_count_once(shop, app):
+    run = app.engine.fire(monkey_in(app.monkeys, "shop", Step("evict", monkey="pods")), NOON).run
+    for session in ("ada", "bob"):
+        approver = acting_as(app, f"{ROLE}/operator/{session} (kubectl, verified)")
+        app.context.ledger.append(approver.create(Phase.APPROVED, run))
     assert evictions(shop, app) == 0
 
 
