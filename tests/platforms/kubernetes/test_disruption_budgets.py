@@ -150,7 +150,7 @@ def test_health_and_limits_of_many_groups_are_read_with_few_lists(
             assert sorted(request.path.rpartition("/")[2] for request in server.requests) == lists
         else:
             paths = [request.path for request in server.requests if request.path != "/api/v1/nodes"]
-        assert {path.split("/namespaces/")[1].split("/")[0] for path in paths} == {*namespaces}
+            assert {path.split("/namespaces/")[1].split("/")[0] for path in paths} == {*namespaces}
         gone, odd = (replace(TARGET, group=group) for group in ("shop/Deployment/gone", "shop/Rollout/odd"))
         unknown = cluster.survey([*targets, gone, odd])
         assert "no longer exists" in unknown[gone.group].detail
