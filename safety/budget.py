@@ -58,6 +58,7 @@ class BudgetGuard(Value):
         week: the working week, for cooldowns that are measured in working days.
         at_least_one: whether any ``max_percent`` above 0 allows a fault on one pod or instance.
         is_waivable: whether a person may waive the cooldowns. A waived fault still counts against later limits.
+        paced: the monkeys whose cooldown is ``each_group.min``. It does not delay an owner's retest of its own target.
 
     For the per-group limits, targets that belong to no group count as one group per scope (such as a namespace).
     Likewise, all nodes count as one group.
@@ -75,6 +76,7 @@ class BudgetGuard(Value):
     tests: int = 5
     at_least_one: bool = False
     is_waivable: bool = False
+    paced: Collection[str] = ()
 
     def __call__(self, scene: Scene) -> Decision:
         """Deny the fault if any budget limit has been reached, and list those limits in the denial.
@@ -137,6 +139,8 @@ class BudgetGuard(Value):
         yield from BudgetCounter(self.fleet, scene, spent, self.week, at_least_one=self.at_least_one).counts()
         own_limits = self.monkeys.get(scene.entry)
         if own_limits is not None:
+            if scene.is_own_retest and scene.entry in self.paced:
+                own_limits = replace(own_limits, cooldown=None)
             own = [attempt for attempt in spent if attempt.entry == scene.entry]
             yield from BudgetCounter(own_limits, scene, own, self.week, f"{scene.entry}: ", self.at_least_one).counts()
 

@@ -19,6 +19,7 @@ from simian_army.agent.attended_runs import AttendedRuns, end_abandoned_steps
 from simian_army.agent.awaited_runs import BEGUN
 from simian_army.agent.client import INJECT, ONCE, TEST
 from simian_army.agent.compared_settings import ComparedSettings
+from simian_army.agent.failure_watcher import FailureWatcher
 from simian_army.agent.fault_request import FaultRequest
 from simian_army.agent.force_close import ForceClose
 from simian_army.agent.once_options import for_one_fault, with_shorter_hold
@@ -51,6 +52,9 @@ RETRY_AFTER = 1.0
 
 ROLLOUTS_INTERVAL = 10.0
 """Seconds between checks for workloads whose rollout has completed."""
+
+FAILURES_INTERVAL = 15.0
+"""Seconds between reads of the failed workloads' annotations. Their owners are promised a response within a minute."""
 
 ATTENDANCE_INTERVAL = 0.5
 """Seconds between checks that the sender of each injected fault is still there."""
@@ -99,6 +103,7 @@ class Agent(Struct):
     - ``is_attended``: returns whether a request's sender still holds the lock that the request names.
     - ``settings``: the settings that must match between the CLI and this agent before the CLI can request a run.
     - ``search_ahead``: prefetches the candidate targets for upcoming runs.
+    - ``failures``: records the owners' annotations, and reads the retests that they request.
     - ``feature_tasks``: the background work of the features that are in use.
     - ``audience``: the recipients of notifications.
     - ``on_scheduled_run``: called with the ID of each scheduled run, once it has started all of its faults.
@@ -122,6 +127,7 @@ class Agent(Struct):
     is_attended: Callable[[RequestData], bool]
     settings: ComparedSettings
     search_ahead: SearchAhead
+    failures: FailureWatcher
     make_rollout_watcher: Callable[[Agent], PeriodicWork] | None = None
     make_announcer: Callable[[Agent], PeriodicWork] | None = None
     feature_tasks: Sequence[LeaderTask] = ()
@@ -217,6 +223,7 @@ class Agent(Struct):
             PeriodicTask(self.recovery, clock),
             PeriodicTask(self.make_approval_watcher(), clock, APPROVALS_INTERVAL, GRACE),
             PeriodicTask(AttendedRuns(self.engine, self.is_attended), clock, ATTENDANCE_INTERVAL),
+            PeriodicTask(self.failures, clock, FAILURES_INTERVAL),
         ]
         if self.make_rollout_watcher:
             tasks.append(PeriodicTask(self.make_rollout_watcher(self), clock, ROLLOUTS_INTERVAL, GRACE))
@@ -254,7 +261,7 @@ class Agent(Struct):
     def fire(self, name: str, at: datetime, group: str = "") -> None:
         """Run a monkey for its scheduled time ``at``, unless the fleet is halted.
 
-        If ``group`` is given, the monkey targets only that workload.
+        If ``group`` is given, the monkey targets only that workload. A requested retest may replace its random choice.
         """
         if self.stopping.is_set() or self._is_in_ledger(name, at):
             return
@@ -269,11 +276,22 @@ class Agent(Struct):
             if announced is None:
                 return
             monkey = replace(monkey, announced=announced, hold=min(monkey.hold, announced.hold))
-        if found:
+        monkey = self._with_retests(monkey, at, group)
+        if monkey.retest:
+            fired = self.engine.fire(monkey, at, is_scheduled=not group)
+        elif found:
             fired = self.engine.fire_among(found, monkey, replace(self.engine.new_run(monkey, at), is_scheduled=True))
         else:
             fired = self.engine.fire(monkey, at, only=group, is_scheduled=not group)
         self.on_scheduled_run(fired.run.id)
+
+    def _with_retests(self, monkey: ConfiguredMonkey, at: datetime, group: str) -> ConfiguredMonkey:
+        """Return the monkey for a requested retest, or else one that spares the workloads whose retests must wait."""
+        if not monkey.plugin.needs.faults or monkey.platform.name != "kubernetes":
+            return monkey
+        if group:  # the annotation may have arrived with this rollout
+            self.failures.run_once()
+        return self.failures.read_queue(at - timedelta.resolution).monkey_for(self.context, monkey, at, group)
 
     def _announced(self, name: str, at: datetime) -> AnnouncementGuard | None:
         """Return a guard that lets this run inject only the faults that were announced to the targets' owners.

@@ -15,6 +15,7 @@ from simian_army.core.events import AuditEvent, Phase, Run
 from simian_army.core.model import Decision, Target
 from simian_army.core.payloads.runs import AnnouncedFaultRow, AnnouncedWorkloadRow, AnnouncementData
 from simian_army.core.protocols import Scene
+from simian_army.core.retest_requests import RequestedRetest
 from simian_army.core.targets import is_harmed
 from simian_army.core.values import Value
 
@@ -52,6 +53,7 @@ class Announcement(Value):
 
     ``entry`` is the monkey's name, and ``at`` is when it will run. ``faults`` lists the faults that it may inject, and
     ``hold`` is their maximum duration. ``workloads`` lists the recipients' workloads that would be harmed.
+    ``retest`` is the failure that the run repeats at its owner's request, if any.
     """
 
     run: str
@@ -60,6 +62,7 @@ class Announcement(Value):
     faults: Sequence[AnnouncedFault]
     hold: timedelta
     workloads: Sequence[AnnouncedWorkload]
+    retest: RequestedRetest | None = None
 
     @property
     def kind(self) -> str:
@@ -93,6 +96,7 @@ def to_event_data(announcement: Announcement) -> AnnouncementData:
         fault=announcement.kind,
         faults=[AnnouncedFaultRow(kind=each.kind, place=each.place) for each in announcement.faults],
         hold=announcement.hold.total_seconds(),
+        retest=announcement.retest,
         workloads=[
             AnnouncedWorkloadRow(name=each.name, place=each.place, spare=each.spare) for each in announcement.workloads
         ],
@@ -108,7 +112,9 @@ def from_event(event: AuditEvent) -> Announcement:
     data = AnnouncementData.from_json(event.data, strict=True)
     faults = tuple(AnnouncedFault(each.kind, each.place) for each in data.faults)
     workloads = tuple(AnnouncedWorkload(each.name, each.place, each.spare) for each in data.workloads)
-    return Announcement(data.for_run, event.entry, data.at, faults, timedelta(seconds=data.hold), workloads)
+    return Announcement(
+        data.for_run, event.entry, data.at, faults, timedelta(seconds=data.hold), workloads, data.retest
+    )
 
 
 def announced_for(ledger: Ledger, run: Run) -> Sequence[Announcement]:

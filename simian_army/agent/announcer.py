@@ -138,7 +138,7 @@ class Announcer(Struct):
         except PlatformError as error:
             self._problems[name, at] = str(error)
             return False
-        problems = self._tell(run, [checked.fault for checked in forecast.faults])
+        problems = self._tell(replace(run, retest=forecast.run.retest), [checked.fault for checked in forecast.faults])
         if self.agent.stopping.is_set():
             return False  # our shutdown may have caused a failure, so let the next leader announce the run
         if self._told:
@@ -166,7 +166,9 @@ class Announcer(Struct):
         now = self._context.clock.now()
         context = replace(context, guards=Guards([*context.guards, AudienceGuard(self.agent.audience)]))
         coming = FireList(self.upcoming, max(now, at - COUNTED), at + timedelta.resolution)
-        for forecast in Simulation.of(context, announcing, now).fires(coming):
+        simulation = Simulation.of(context, announcing, now)
+        simulation.monkey_for = self.agent.failures.read_queue(now).monkey_for
+        for forecast in simulation.fires(coming):
             if (forecast.entry, forecast.at) == (name, at):
                 return forecast
         raise PlatformError("cannot predict this run's targets: too many other runs are scheduled before it")
@@ -196,6 +198,7 @@ class Announcer(Struct):
                 AnnouncedWorkload(str(workload_of(target)), place, spare_command(target, local.date()))
                 for place, target in owned.harmed.items()
             ],
+            retest=run.retest,
         )
         when = format_time(local, TimeForm.WEEKDAY_MINUTE, zone=local.tzinfo)
         hold = announcement.hold

@@ -38,6 +38,7 @@ from simian_army.engine.decisions.guards import denials
 from simian_army.engine.engine import Engine
 from simian_army.engine.find import find_targets
 from simian_army.engine.model import DRY_RUN, Candidates, CheckedFault, Neighbours
+from simian_army.results.retest_requests import read_requested_retest
 from simian_army.scheduler.monkeys import Monkeys
 
 if TYPE_CHECKING:
@@ -210,6 +211,7 @@ class ApprovalWatcher(Struct):
         monkey = replace(
             monkey, only_in=run.only_in, measures=run.measures, approved_restarts=restarts, waiver=run.waiver
         )
+        monkey = replace(monkey, retest=read_requested_retest(context.ledger, run.id))
         neighbours = Neighbours.of(replace(Candidates.none(), found=targets))
         check = partial(self.engine.check, monkey, neighbours)
         checked_fault = check(replace(fault, target=target))

@@ -15,6 +15,7 @@ from simian_army.agent.search_ahead import search_ahead
 from simian_army.agent.temporary_monkeys import monkey_for_request
 from simian_army.app.build import App
 from simian_army.app.cluster import kubernetes_of
+from simian_army.app.retests import failure_watcher
 from simian_army.config.compared_settings import compared_settings
 from simian_army.config.schema import Settings
 from simian_army.core.values import replace
@@ -44,6 +45,7 @@ def build_agent(app: App, feature_tasks: FeatureTasks = lambda _app, _workloads:
         is_attended=app.context.day_locks.is_attended,
         settings=compared_settings(loaded, dry_run=app.engine.context.dry_run),
         search_ahead=search_ahead(app.monkeys_by_name, app.engine.context),
+        failures=failure_watcher(app),
         make_rollout_watcher=_runs_after_rollouts(loaded.settings, monkeys, workloads),
         make_announcer=(lambda agent: Announcer(agent, monkeys.upcoming, monkeys.zone)) if announces else None,
         feature_tasks=tuple(feature_tasks(app, workloads)),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
@@ -16,6 +16,7 @@ from simian_army.app.context import Context
 from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.app.kubernetes_events import kubernetes_events
 from simian_army.app.watchdog import watchdog_client
+from simian_army.core.errors import LedgerError
 from simian_army.core.events import BY_INJECT
 from simian_army.core.model import Fault, Health, Target
 from simian_army.core.optional_methods import survey_of
@@ -36,9 +37,11 @@ from simian_army.recovery.orphans import Orphans
 from simian_army.recovery.record_scan import RecordScan
 from simian_army.recovery.recovery import Recovery
 from simian_army.recovery.watchdog.record import SignedRecords
+from simian_army.results.analyses import unblock_closed
+from simian_army.results.closures import retested_runs
 
 if TYPE_CHECKING:
-    from simian_army.core.events import Listener, Run
+    from simian_army.core.events import AuditEvent, Listener, Run
     from simian_army.core.kubernetes.pods import PodSource, PodState
     from simian_army.core.reasons import Reason
     from simian_army.engine.evidence.real_work import RealWorkWatch
@@ -104,7 +107,7 @@ def add_engine(fleet: Fleet, start_watchdog: Callable[[], None] | None = None) -
         if kubernetes := kubernetes_of(platforms):
             telling = kubernetes_events(context.loaded, kubernetes, context.clock, context.ledger)
             event_writers.append(closing.enter_context(telling))
-        context.listeners.extend(event_writers)
+        context.listeners.extend([*event_writers, partial(_unblock_retested, context)])
         pod_sources = {KUBERNETES: cache(partial(_pod_source, fleet, kubernetes))} if kubernetes else {}
         watchdog = watchdog_client(context, fleet.connected, fleet.stopping, start_watchdog)
         closing.callback(watchdog.stop)
@@ -126,6 +129,13 @@ def add_engine(fleet: Fleet, start_watchdog: Callable[[], None] | None = None) -
         recovery = _recovery(context.key, engine, platforms, watchdog.records)
         force_close = ForceClose(fault_holder, platforms)
         yield App(context, fleet.connected, monkeys, engine_context, engine, recovery, force_close, event_writers)
+
+
+def _unblock_retested(context: Context, event: AuditEvent) -> None:
+    """Unblock the failures that an outcome has closed. If the ledger fails now, the leader does so later."""
+    if runs := retested_runs(event):
+        with suppress(LedgerError):
+            unblock_closed(context.ledger, context.event_factory, runs)
 
 
 def _recovery(key: bytes, engine: Engine, platforms: Mapping[str, Platform], records: RecordStore) -> Recovery:

@@ -35,6 +35,7 @@ def budget_guard(settings: Settings) -> BudgetGuard:
         settings.resilience.concurrent,
         budget.at_least_one,
         is_waivable=COOLDOWN in settings.safety.waivable,
+        paced={monkey.name for monkey in settings.monkeys if monkey.each_group},
     )
 
 

@@ -18,6 +18,7 @@ from simian_army.core.measure_options import MeasureOptions
 from simian_army.core.model import Fault, Json, Mark, Target
 from simian_army.core.payloads.base import AnyData, EventData, TargetRow
 from simian_army.core.probe_limits import RequiredLimits
+from simian_army.core.retest_requests import RequestedRetest
 from simian_army.core.targets import WORKLOAD_OWNERS, owners_of
 from simian_army.core.values import RenamedValue, Value, replace
 from simian_army.core.waivers import Waiver
@@ -110,6 +111,7 @@ class Run(Value):
     - ``required_limits``: for a retest, the limits that the configured probes had when they failed.
     - ``reason``: why a person started the run, unless its request records that.
     - ``is_scheduled``: True if the monkey's schedule started the run.
+    - ``retest``: the failure that the run repeats at its owner's request, if any.
     """
 
     id: str
@@ -126,6 +128,7 @@ class Run(Value):
     reason: str = ""
     is_scheduled: bool = False
     required_limits: tuple[RequiredLimits, ...] = ()
+    retest: RequestedRetest | None = None
 
 
 BY_INJECT = "simian inject"

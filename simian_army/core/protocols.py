@@ -36,6 +36,7 @@ from simian_army.core.optional_methods import GroupPace, Parts, Survey, group_pa
 from simian_army.core.params import Params
 from simian_army.core.partial_drains import PartialDrain
 from simian_army.core.probe_limits import RequiredLimits
+from simian_army.core.retest_requests import RequestedRetest
 from simian_army.core.text import plural
 from simian_army.core.threads import in_background
 from simian_army.core.values import PublicValue, RenamedValue, Value
@@ -71,6 +72,7 @@ class Scene(RenamedValue):
     - ``injected_at``: when an active fault was injected; None for a proposed fault.
     - ``by_hand``: True if a person requested the fault without a configured monkey.
     - ``zone_shifts``: the kinds of active fault that shift traffic away from a zone.
+    - ``is_own_retest``: True if the target's owner requested this fault, to retest the target's own failure.
     """
 
     now: datetime
@@ -99,6 +101,7 @@ class Scene(RenamedValue):
     replacements: Replacements | None = None
     by_hand: bool = False
     zone_shifts: Sequence[str] = ()
+    is_own_retest: bool = False
 
 
 class Guard(Protocol):
@@ -317,6 +320,8 @@ class ConfiguredMonkey(Value, dict=True):
     - ``by_hand``: the monkey is a temporary one for a person's fault, so ``safety.by_hand`` applies.
     - ``is_attended``: the run belongs to a command such as `simian inject`, and must not outlive it.
     - ``needs_operator``: only `simian approve` can approve a fault, and the annotation does not count.
+    - ``retest``: the failure that this scheduled run repeats at its owner's request, if any.
+    - ``unsettled``: the workloads that this scheduled run spares, because their fixes are still rolling out.
     """
 
     name: str
@@ -345,6 +350,8 @@ class ConfiguredMonkey(Value, dict=True):
     by_hand: bool = False
     is_attended: bool = False
     needs_operator: bool = False
+    retest: RequestedRetest | None = None
+    unsettled: frozenset[str] = frozenset()
 
     @cached_property
     def group_pace(self) -> GroupPace:

@@ -13,10 +13,11 @@ from functools import partial
 from simian_army.core.callers import KnownCallers
 from simian_army.core.errors import PlatformError, Refused
 from simian_army.core.fault_options import BLAST_RADIUS, TARGET
-from simian_army.core.model import Decision, Fault, Floor, Health, Selector, Target
+from simian_army.core.model import Decision, Fault, Fix, Floor, Health, Selector, Target
 from simian_army.core.optional_methods import ReadsForCheck
 from simian_army.core.origin import cluster_of, seen_from
 from simian_army.core.protocols import ConfiguredMonkey, Guard, Scene
+from simian_army.core.targets import is_harmed
 from simian_army.core.text import plural
 from simian_army.core.values import replace
 from simian_army.engine.callers import read_callers
@@ -35,6 +36,9 @@ A guard can define ``looks_back_to`` to request more.
 
 NAMESPACE = "namespace"
 """The name of the check that keeps a GameDay's faults in its namespace, as shown in guard decisions."""
+
+RETEST_WAIT = "retest-wait"
+"""The name of the check that spares a workload until the fix that its owner wants retested has rolled out."""
 
 
 def check_fault(
@@ -62,6 +66,7 @@ def check_fault(
     except PlatformError as error:
         return CheckedFault(fault, [denial("platform", str(error), fix=permission_fix(error, fault))], taken=False)
     decisions = (*check_scene(context, guards_for(context, scene), scene), *check_namespace(monkey, scene))
+    decisions += _check_settled(monkey, scene)
     if monkey.announced:
         decisions = (*decisions, *ask_guards([monkey.announced], scene))
     if denials(decisions):
@@ -116,6 +121,18 @@ def allows_fault(context: CheckContext, monkey: ConfiguredMonkey, fault: Fault, 
     fault = replace(fault, target=other)
     scene = Scene(context.clock.now(), context.fleet, monkey.use, monkey.name, fault, by_hand=monkey.by_hand)
     return not denials(ask_guards(guards, scene))
+
+
+def _check_settled(monkey: ConfiguredMonkey, scene: Scene) -> tuple[Decision, ...]:
+    """Deny a fault that would affect one of the monkey's ``unsettled`` workloads, even as a caller."""
+    if not monkey.unsettled or scene.fault.is_test:
+        return ()
+    harmed = (scene.fault.target, *filter(is_harmed, scene.blast_radius or ()))
+    unsettled = monkey.unsettled.intersection(each.group for each in (*harmed, *scene.callers.members))
+    if not unsettled:
+        return ()
+    reason = f"{min(unsettled)} awaits a retest, and is spared until it has rolled out and all its pods are ready"
+    return (denial(RETEST_WAIT, reason, fix=Fix("wait", "wait until the rollout is complete")),)
 
 
 def _first_applicable(
@@ -185,6 +202,7 @@ def scene_of(
         waived=monkey.waiver.what if monkey.waiver else (),
         by_hand=monkey.by_hand,
         zone_shifts=[kind for kind, declared in active.items() if declared and declared.shifts_zone],
+        is_own_retest=monkey.retest is not None and monkey.retest.is_own and not fault.restart_for,
     )
     scene = with_capacity(monkey, scene, options, partial(allows_fault, context, monkey, scene.fault))
     if options.leaves_pods(fault) and options.drained_area:

@@ -155,6 +155,7 @@ def record_run(
         reports_only=reports,
         announced=list(selection.announced),
         reason=run.reason,
+        retest=run.retest,
     )
     if reports and (location := _inspected_cluster(context, run)):  # other runs record it with their faults
         data |= RunData(location=location)

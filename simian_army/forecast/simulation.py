@@ -137,7 +137,8 @@ class Simulation(Struct):
     that earlier runs would inject.
 
     In reality, some faults destroy their targets, and the IDs of the replacements cannot be predicted. ``inexact``
-    names the monkeys whose forecasts are only approximate for this reason.
+    names the monkeys whose forecasts are only approximate for this reason. ``monkey_for`` may give a run to a
+    requested retest.
     """
 
     context: EngineContext
@@ -146,6 +147,7 @@ class Simulation(Struct):
     screenings: Mapping[str, Screening]
     cached_platforms: Mapping[str, CachedPlatform]
     inexact: set[str] = field(default_factory=set)
+    monkey_for: Callable[[EngineContext, ConfiguredMonkey, datetime], ConfiguredMonkey] = lambda _, monkey, _at: monkey
     _lasting: dict[str, LastingDenials] = field(default_factory=dict)
 
     @classmethod
@@ -200,12 +202,16 @@ class Simulation(Struct):
         Simulate runs in chronological order, because each run takes the faults of earlier runs into account.
         """
         self.simulated_ledger.advance(at)
-        monkey = self.monkeys[name]
         context = replace(self.context, clock=FrozenClock(at))
+        monkey = self.monkey_for(context, self.monkeys[name], at)
         is_exact = name not in self.inexact
         screened = self.screenings[name].at(context, self.simulated_ledger.hidden)
         lasting = self._lasting.setdefault(name, LastingDenials(context.ledger))
-        if _orders_by_last_test(monkey):
+        if monkey.retest:
+            targets = [target for target in screened.candidates.found if target.id in monkey.only_targets]
+            retested = screened._replace(candidates=replace(screened.candidates, eligible=targets))
+            forecast = forecast_screened(context, monkey, retested, self._begin)
+        elif _orders_by_last_test(monkey):
             forecast = forecast_screened(context, monkey, self._with_simulated_tests(screened), self._begin, lasting)
             if forecast.rates is None:  # share the candidates between runs, instead of storing a copy for each
                 forecast = replace(forecast, candidates=screened.candidates)

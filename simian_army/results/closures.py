@@ -22,14 +22,18 @@ def closed_by(ledger: Ledger, event: AuditEvent) -> list[tuple[str, str]]:
     Raises:
         LedgerError: the ledger cannot be read.
     """
-    runs = {event.run} if event.key.startswith(f"{WRITTEN_OFF}/") else set()
-    if event.phase is Phase.JUDGED:
-        runs = {retest.run for result in workload_results(event).values() for retest in result.retests or ()}
+    runs = {event.run} if event.key.startswith(f"{WRITTEN_OFF}/") else retested_runs(event)
     closed = list[tuple[str, str]]()
     for run in sorted(runs):
         workloads = closed_workloads(ledger, run, event.seq) - closed_workloads(ledger, run, event.seq - 1)
         closed += [(run, workload) for workload in sorted(workloads)]
     return closed
+
+
+def retested_runs(event: AuditEvent) -> set[str]:
+    """Return the failed runs whose faults an outcome repeated; empty for any other event."""
+    results = workload_results(event).values() if event.phase is Phase.JUDGED else ()
+    return {retest.run for result in results for retest in result.retests or ()}
 
 
 def closed_workloads(ledger: Ledger, run: str, last_seq: int = sys.maxsize) -> set[str]:

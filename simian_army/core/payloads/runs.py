@@ -25,6 +25,7 @@ from simian_army.core.payloads.fields import (
     values,
 )
 from simian_army.core.reasons import Reason
+from simian_army.core.retest_requests import RequestedRetest
 
 SEE_REASON = "see the reason"
 """The text that is stored in place of a suggested fix when a denial has no known fix.
@@ -114,6 +115,7 @@ class RunData(SelectionData):
     - ``is_rehearsal``: this is a dry run, started from the CLI by a process that was not the fleet's leader.
     - ``reason``: the ``--reason`` of a command that ran without an agent.
     - ``is_scheduled``: the monkey's schedule started the run. Earlier versions did not record this.
+    - ``retest``: the failure that the run repeats at its owner's request, if any.
     """
 
     at: datetime = time("at")
@@ -127,6 +129,7 @@ class RunData(SelectionData):
     is_scheduled: bool = flag("scheduled", optional=True)
     reason: str = text("reason", optional=True)
     announced: Sequence[str] = texts("announced")
+    retest: RequestedRetest | None = values("retest", RequestedRetest, None)
 
 
 class SummaryData(SelectionData):
@@ -217,4 +220,5 @@ class AnnouncementData(EventData):
     hold: float = seconds("hold")
     workloads: Sequence[AnnouncedWorkloadRow] = rows("workloads", AnnouncedWorkloadRow)
     when: str = text("when")
+    retest: RequestedRetest | None = values("retest", RequestedRetest, None)
     detail: str = text("detail")

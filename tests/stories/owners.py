@@ -1,0 +1,113 @@
+"""An owner who may only annotate workloads, and a leader that is driven step by step."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import datetime
+
+from simian_army.agent.agent import Agent
+from simian_army.app.agent import build_agent
+from simian_army.app.build import App
+from simian_army.app.retests import read_retest_statuses
+from simian_army.core.events import Phase, Run
+from simian_army.core.fault_events import intent_data
+from simian_army.core.fault_evidence import FaultEvidence, WorkloadEvidence, WorkloadResult
+from simian_army.core.model import Fault
+from simian_army.core.payloads.faults import IntentData
+from simian_army.core.payloads.results import AnalysisData, OutcomeData
+from simian_army.core.retest_requests import RETEST
+from simian_army.results.failures import read_analyses, read_failures
+from simian_army.results.retest_requests import read_requested_retest
+from simian_army.results.retest_status import RetestStatus
+from tests.stories.failures import find_targets
+from tests.stories.shop import Shop, events, finish, skip_time
+from tools.cluster.waiting import BUSY
+
+WEB = "shop/Deployment/web"
+
+
+@dataclass
+class Leader:
+    shop: Shop
+    app: App
+    agent: Agent
+
+    def record_failure(self, run: str, name: str = "web", *, callers: tuple[str, ...] = (), **about: str) -> str:
+        """Record that a deleted pod failed its Deployment, or else its ``callers``.
+
+        ``about`` may have the ``monkey``, the ``fault``, and the namespace ``only_in`` of a GameDay object.
+        """
+        target = find_targets(self.app, "pod", f"{name}-*")[0]
+        fault = Fault(about.get("fault", "pod-delete"), target)
+        roles = {f"shop/Deployment/{caller}": "caller" for caller in callers} or {target.group: "target"}
+        outcome = OutcomeData(
+            outcome="bad",
+            fault=fault.kind,
+            group=target.group,
+            evidence=FaultEvidence(tuple(WorkloadEvidence(*each) for each in roles.items())),
+            results={
+                each: WorkloadResult("failed", role, failure=f"{run}/{target.id}") for each, role in roles.items()
+            },
+            failed_callers=list(roles) if callers else [],
+            only_callers_failed=bool(callers),
+        )
+        now = self.shop.clock.now()
+        intent = intent_data(fault, now) | IntentData(only_in=about.get("only_in", ""))
+        steps = {Phase.INTENDED: intent, Phase.CLOSED: None, Phase.JUDGED: outcome}
+        failed = Run(run, about.get("monkey", "pods"), now, "")
+        create = self.app.context.event_factory.create
+        self.app.context.ledger.append(*(create(phase, failed, target, data) for phase, data in steps.items()))
+        return run
+
+    def annotate(self, value: str, name: str = "web", key: str = RETEST, kind: str = "Deployment") -> None:
+        """Set an annotation, and let the leader read it."""
+        self.shop.annotate(kind, name, key, value)
+        assert self.shop.server.settle(BUSY)
+        self.agent.failures.run_once()
+
+    def next_run(self, monkey: str = "pods") -> datetime:
+        return next(self.app.monkeys.upcoming(monkey, self.shop.clock.now()))
+
+    def start_next(self, monkey: str = "pods") -> str:
+        """Wait for the monkey's next scheduled run, start it, and return its ID."""
+        at = self.next_run(monkey)
+        skip_time(self.shop, self.app, (at - self.shop.clock.now()).total_seconds())
+        self.agent.fire(monkey, at)
+        return self.app.engine.new_run(self.app.monkeys_by_name[monkey], at).id
+
+    def run_next(self, monkey: str = "pods") -> str:
+        """Let the next scheduled run finish. Return the failed run that it retested; empty for a random choice."""
+        run = self.start_next(monkey)
+        finish(self.app)
+        assert self.shop.server.settle(BUSY)
+        return self.retested_by(run)
+
+    def retested_by(self, run: str) -> str:
+        retest = read_requested_retest(self.app.context.ledger, run)
+        return retest.run if retest else ""
+
+    def status(self, name: str = "web") -> RetestStatus:
+        workload = f"shop/Deployment/{name}"
+        return read_retest_statuses(self.app, workload=workload)[workload]
+
+    def analyses(self) -> list[AnalysisData]:
+        return [AnalysisData.of(event) for event in read_analyses(self.app.context.ledger)]
+
+    def blocked(self) -> set[str]:
+        return {name for each in self.app.context.ledger.attempts(self.shop.clock.now()) for name in each.blocked}
+
+    def open_runs(self) -> list[str]:
+        failures = read_failures(self.app.context.ledger, self.shop.clock.now(), "", embedded=False)
+        return [failure.run for failure in failures if failure.is_open]
+
+    def injected(self, run: str) -> list[str]:
+        """Return the workloads in which a run injected faults."""
+        return [IntentData.of(intent).group for intent in events(self.app, Phase.INTENDED, run=run)]
+
+
+@contextmanager
+def leading(shop: Shop) -> Iterator[Leader]:
+    with shop.app() as app:
+        yield Leader(shop, app, build_agent(app))
