@@ -267,13 +267,16 @@ def plural(kind: str) -> str:
 _ENCODINGS = {codecs.BOM_UTF8: "utf-8-sig", codecs.BOM_UTF16_LE: "utf-16", codecs.BOM_UTF16_BE: "utf-16"}
 
 
-def decode(content: bytes) -> str:
+def decode(content: bytes, errors: str = "strict") -> str:
     """Decode a file as UTF-8, or as UTF-16 if it has a UTF-16 byte-order mark, which PowerShell's ``>`` writes.
+
+    ``errors`` names the handler for invalid bytes, as in ``bytes.decode``.
 
     Raises:
         UnicodeDecodeError: the file has a different encoding.
     """
-    return content.decode(next((name for mark, name in _ENCODINGS.items() if content.startswith(mark)), "utf-8"))
+    encoding = next((name for mark, name in _ENCODINGS.items() if content.startswith(mark)), "utf-8")
+    return content.decode(encoding, errors)
 
 
 DEFAULT_PORTS = {"http": 80, "https": 443}

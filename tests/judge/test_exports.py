@@ -90,6 +90,11 @@ def test_csv_dialects_give_the_same_values(read, content):
     assert (found.unaffected, found.buckets.start) == ({"latency": [0.25, 1500]}, START)
 
 
+def test_excel_export_keeps_its_accents_and_units(read):
+    content = "time;durée\n1;500\xa0µs\n2;700\xa0µs\n".encode("cp1252")
+    assert read(content, content).unaffected == {"durée": pytest.approx([500, 700])}
+
+
 def test_remarks_may_be_empty_in_one_file(read):
     assert read("time,latency,event\n1,2,deployed\n", "time,latency,event\n1,3,\n").unaffected == {"latency": [3]}
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import csv
 import io
 import json
@@ -24,6 +25,9 @@ EXAMPLE = "use a header such as `time,latency,errors`, followed by one line per 
 SEPARATORS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "vertical bars"}
 MAX_BYTES = 256 << 20
 MAX_TITLE_LINES = 20
+
+_AS_CP1252 = "simian-army-cp1252"
+"""The error handler for CSV files. Excel writes cp1252 in western locales, where ``500 µs`` must keep its unit."""
 
 _ARCHIVES = {
     b"\x1f\x8b": "is compressed: decompress it with gunzip",
@@ -75,10 +79,7 @@ def _read_text(file: Path) -> str:
     for signature, problem in _ARCHIVES.items():
         if content.startswith(signature):
             raise UsageError(f"{file} {problem}")
-    try:
-        text = decode(content)
-    except UnicodeError:
-        text = content.decode("cp1252", "replace")  # what Excel writes in western locales
+    text = decode(content, errors=_AS_CP1252)
     if "\0" in text:
         raise UsageError(f"{file} is not a text file: save it as UTF-8")
     return text
@@ -144,3 +145,11 @@ def _json_rows(file: Path, text: str) -> Iterator[Row]:
         )
     for number, row in enumerate(document, 1):
         yield Row(f"{file}, sample {number}", {name.strip(): str(value).strip() for name, value in row.items()})
+
+
+def _read_as_cp1252(error: UnicodeError) -> tuple[str, int]:
+    assert isinstance(error, UnicodeDecodeError)  # noqa: S101 - the handler is used only for decoding
+    return error.object[error.start : error.end].decode("cp1252", "replace"), error.end
+
+
+codecs.register_error(_AS_CP1252, _read_as_cp1252)

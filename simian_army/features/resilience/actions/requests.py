@@ -14,7 +14,7 @@ from pathlib import Path
 from simian_army.core.errors import UsageError
 from simian_army.core.resilience.masking import MASK
 from simian_army.core.resilience.routes import BODY, GET, MAX_BODY_BYTES, HttpRequest, names_of, pack_payloads
-from simian_army.core.text import quoted
+from simian_army.core.text import decode, quoted
 from simian_army.core.values import replace
 from simian_army.features.resilience.actions.options import check_options
 from simian_army.features.resilience.planning.options import Routes, TestOptions
@@ -96,9 +96,8 @@ def _with_body(request: HttpRequest, headers: Mapping[str, str]) -> HttpRequest:
     content_type = {name.lower(): value.lower() for name, value in headers.items()}.get("content-type")
     if content_type is not None and "json" not in content_type:
         return replace(request, body=body)
-    encoding = json.detect_encoding(body)
     try:
-        text = body.decode(encoding)
+        text = decode(body)
         json.loads(text)
         return replace(request, body=text.encode())
     except json.JSONDecodeError as error:
@@ -108,7 +107,7 @@ def _with_body(request: HttpRequest, headers: Mapping[str, str]) -> HttpRequest:
     except (ValueError, RecursionError):
         problem = "cannot be parsed"
     is_json_file = is_file and request.body.strip().lower().endswith(b".json")
-    starts_like_json = body.decode(encoding, "replace").lstrip().startswith(("{", "["))
+    starts_like_json = decode(body, errors="replace").lstrip().startswith(("{", "["))
     if content_type is None and (is_json_file or starts_like_json):
         raise UsageError(
             f"the JSON body of {request.name} {problem}; correct it, or send it unchanged with "

@@ -61,10 +61,7 @@ def _read(file: Path) -> str:
         content = file.read_bytes() if file.is_file() and file.stat().st_size <= MAX_BYTES else b""
     except OSError:
         return ""
-    try:
-        return decode(content)
-    except UnicodeDecodeError:
-        return content.decode("latin-1")  # package names are ASCII
+    return decode(content, errors="replace")  # package names are ASCII
 
 
 def _npm_dependencies(text: str) -> set[str]:

@@ -219,9 +219,9 @@ def _read_text(folder: Path, file: str) -> str:
     if len(content) > MAX_BYTES:
         raise error(f"is larger than {MAX_BYTES // 1024} KiB")
     try:
-        text = decode(content)
-    except UnicodeError:
-        text = content.decode(errors="surrogateescape")  # the process then receives the same bytes
+        text = decode(content, errors="surrogateescape")  # the process then receives the same bytes
+    except UnicodeError as cause:
+        raise error("is not a text file") from cause
     if "\0" in text:
         raise error("is not a text file")
     return text
