@@ -35,8 +35,6 @@ class LatencyMonkey:
             raise ValueError(f"fault: {fault!r} is not a valid fault name; use a name such as proxy-latency")
         self._fault = fault
         self._params: Json = {name: value for name, value in params.items() if value is not None}
-        if fault not in (*self.default_faults.values(), "packet-latency"):
-            self._params = {**_defaults(self._params), **self._params}
         self._count = count_for(mode)
 
     @property
@@ -51,15 +49,3 @@ class LatencyMonkey:
     def propose(self, candidates: Sequence[Target], rng: Random) -> Iterable[Fault]:
         """Propose the fault for each target, in random order."""
         return (Fault(self._fault, target, self._params) for target in shuffled(candidates, rng))
-
-
-def _defaults(params: Json) -> Json:
-    """Return the default parameters to pass to a latency fault.
-
-    Version 0.1.0 always passed these parameters, so third-party faults may depend on receiving them.
-    """
-    defaults = {"latency": 200, "jitter": 0, "stream": "downstream", "toxicity": 1.0}
-    has_other_params = params.keys() - {*defaults, "probe"}
-    if has_other_params:
-        return {**defaults, "latency": 0}
-    return defaults

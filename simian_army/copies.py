@@ -14,7 +14,7 @@ from simian_army.core.model import Evidence, Fault, Json, Mark, Target
 from simian_army.core.ports.kubernetes import KubernetesNearPort
 from simian_army.core.values import replace
 
-__all__ = ["PERMISSIONS", "remove_replicaset_marks", "take_off"]
+__all__ = ["PERMISSIONS", "remove_replicaset_marks"]
 
 PERMISSIONS = (("list", "apps", "replicasets", ""), ("patch", "apps", "replicasets", ""))
 """The permissions that ``remove_replicaset_marks`` needs."""
@@ -53,10 +53,6 @@ def remove_replicaset_marks(port: KubernetesNearPort, fault: Fault, mark: Mark) 
                     holds=False, detail=f"a ReplicaSet still has the fault annotation: {error}", under_way=True
                 )
     return None
-
-
-take_off = remove_replicaset_marks
-"""An alias for ``remove_replicaset_marks``, kept for compatibility with existing plug-ins."""
 
 
 def _has_copy(replica_set: Json, deployment: Target, mark: Mark) -> bool:

@@ -101,8 +101,7 @@ class Param(PublicValue):
         Raises:
             ValueError: the value is invalid; the message describes what is allowed.
         """
-        is_none = value == "" and self.choices and self.default is None  # version 0.1.0 accepted an empty `probe`
-        if (value is None or is_none) and not self.required:
+        if value is None and not self.required:
             return self.default
         try:
             return convert(self.as_number(value), self._type())

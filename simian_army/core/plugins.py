@@ -10,7 +10,7 @@ from importlib.metadata import Distribution, EntryPoint, distributions
 from typing import Any
 
 from simian_army.core.errors import PluginError
-from simian_army.core.fault_options import NOTHING_TO_REVERT, STAYS, FaultOptions, add_new_names
+from simian_army.core.fault_options import NOTHING_TO_REVERT, STAYS, FaultOptions
 from simian_army.core.grouping import group_by
 from simian_army.core.optional_methods import HasDefaultFaults, default_fault_of
 from simian_army.core.params import Params
@@ -18,6 +18,17 @@ from simian_army.core.protocols import FaultKind, Monkey, missing_members
 from simian_army.core.text import suggest
 from simian_army.core.threads import TimeLimited
 from simian_army.core.values import Value
+
+_RENAMED_OPTIONS = {
+    "at_most": "most_unavailable",
+    "bears": "other_marked_kinds",
+    "stops": "unavailable",
+    "stops_by": "unavailable_for",
+    "sweeps": "affects_daemonset_pod",
+    "unfit": "unsuitable_because",
+    "unsettles": "degrades",
+}
+"""Former attributes that disable a fault, because ignoring one would hide its harm from the guards or from a revert."""
 
 KINDS = {
     "monkey": "simian_army.monkeys",
@@ -292,8 +303,9 @@ def _load(kind: str, name: str, points: Sequence[EntryPoint]) -> Plugin:
         return Plugin(kind, name, origin, error=f"{type(error).__name__}: {error}")
     if not callable(make):
         return Plugin(kind, name, origin, error=f"{point.value} is not a class")
-    if kind == "fault" and isinstance(make, type):
-        add_new_names(make)
+    renamed = [f"{old} to {new}" for old, new in _RENAMED_OPTIONS.items() if kind == "fault" and hasattr(make, old)]
+    if renamed:
+        return Plugin(kind, name, origin, error=f"{point.value} uses former names: rename {', '.join(renamed)}")
     lacks = missing_members(make) if kind == "fault" else []
     if lacks:
         return Plugin(kind, name, origin, error=f"{point.value} lacks {', '.join(lacks)}: see simian_army.FaultKind")

@@ -8,26 +8,18 @@ from simian_army.testing.lifecycle import FaultHarness, Nonconformity
 from simian_army.testing.toxiproxy import LinkWorld
 from simian_army.testing.world import World
 
-# Released plug-ins import these classes by their older names.
-Check = ConformanceCheck
-Life = FaultHarness
-Way = FaultCase
-
 __all__ = [
     "CHECKS",
-    "Check",
     "CloudWorld",
     "ConformanceCheck",
     "FakeClock",
     "FaultCase",
     "FaultHarness",
     "KubernetesWorld",
-    "Life",
     "LinkWorld",
     "Nonconformity",
     "OnePort",
     "Suite",
-    "Way",
     "World",
     "conformance",
 ]

@@ -7,10 +7,9 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
-from simian_army.core.fault_options import add_new_names
 from simian_army.core.model import NOTHING, Json
 from simian_army.core.protocols import missing_members
-from simian_army.core.values import RenamedValue
+from simian_army.core.values import PublicValue
 from simian_army.testing.checks import concurrent_changes, crashes, declarations, effects, lost_mark, places
 from simian_army.testing.lifecycle import FaultHarness
 from simian_army.testing.world import Opens, World
@@ -67,7 +66,7 @@ Plug-in authors read the docstrings of the check functions with ``help()`` on th
 """
 
 
-class FaultCase(RenamedValue):
+class FaultCase(PublicValue):
     """One test case for a fault: its parameters and, if it supports several kinds of target, the kind to use."""
 
     params: Json = NOTHING
@@ -94,7 +93,6 @@ def conformance(
         ValueError: ``make`` lacks an attribute or method of ``simian_army.FaultKind``, or ``without`` contains an
             unknown name or an empty reason.
     """
-    add_new_names(make)
     missing = missing_members(make)
     if missing:
         raise ValueError(f"{make.__name__} lacks {', '.join(missing)}: see simian_army.FaultKind")

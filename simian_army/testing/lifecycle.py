@@ -13,10 +13,10 @@ from simian_army.core import marks
 from simian_army.core.clock import Clock, SystemClock
 from simian_army.core.errors import Conflict
 from simian_army.core.fault_events import fault_json, fault_of_json
-from simian_army.core.fault_options import FaultOptions, add_new_names
+from simian_army.core.fault_options import FaultOptions
 from simian_army.core.model import NOTHING, Evidence, Fault, Json, Mark, Selector, Target
 from simian_army.core.protocols import FaultKind
-from simian_army.core.values import RenamedValue
+from simian_army.core.values import PublicValue
 from simian_army.testing.diff import changed_paths, json_error, path_text, revert_errors
 from simian_army.testing.port_failures import CallWatcher
 from simian_army.testing.world import SkipsTime, World
@@ -62,7 +62,7 @@ def require_evidence(result: Evidence) -> Evidence:
     return result
 
 
-class FaultHarness(RenamedValue):
+class FaultHarness(PublicValue):
     """A test harness that prepares, injects and reverts one kind of fault.
 
     - ``make``: the class that implements the fault.
@@ -83,9 +83,7 @@ class FaultHarness(RenamedValue):
     def kind(self, probe: CallWatcher | None = None) -> FaultKind:
         """Create a fresh instance of the fault kind, as a new process would. ``probe`` watches its platform calls."""
         port = self.world.port()
-        kind = self.make(probe.wrap(port) if probe else port)
-        add_new_names(type(kind))
-        return kind
+        return self.make(probe.wrap(port) if probe else port)
 
     def probe(self) -> CallWatcher:
         """Return a watcher that records calls to the platform without simulating any failures."""

@@ -12,6 +12,7 @@ from simian_army.config.plugin_checks import try_to_create
 from simian_army.core import plugins
 from simian_army.core.errors import PluginError
 from simian_army.core.plugins import Plugin, installed, pick
+from simian_army.faults.kubernetes.pod_delete import PodDelete
 
 
 def test_a_plug_in_that_cannot_be_used_is_listed_with_the_reason(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -35,6 +36,17 @@ def test_a_plug_in_that_cannot_be_used_is_listed_with_the_reason(monkeypatch: py
             pick("monkey", "missing")
     finally:
         plugins.all_installed.cache_clear()
+
+
+class HalfRenamed(PodDelete):
+    stops = "reach"
+
+
+def test_fault_with_a_former_option_is_disabled() -> None:
+    point = EntryPoint("half", f"{__name__}:HalfRenamed", plugins.KINDS["fault"])
+    plugin = plugins._load("fault", "half", [point])
+    assert plugin.make is None
+    assert "rename stops to unavailable" in plugin.error
 
 
 def test_a_monkey_that_cannot_be_made_is_a_mistake_in_the_configuration() -> None:

@@ -10,7 +10,6 @@ import pytest
 
 from simian_army.core.fault_options import FaultOptions
 from simian_army.testing.aws import SAMPLES
-from simian_army.testing.checks import lost_mark
 from tests.faults.suites import PARAMETERS, SUITES, SharedCloud
 
 ROOT = Path(__file__).parents[2]
@@ -42,12 +41,6 @@ del suite  # or pytest would collect the last one twice
 def close_shared_cloud() -> Iterator[None]:
     yield
     SharedCloud.close_all()
-
-
-@pytest.fixture(autouse=True)
-def fail_on_warning(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Only plug-ins get away with a warning."""
-    monkeypatch.setattr(lost_mark, "warn", pytest.fail)
 
 
 @pytest.mark.registry

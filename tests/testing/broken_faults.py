@@ -318,3 +318,11 @@ class ReportsEffectUnseen(ServiceCut):
             return super().observe(fault)
         except SimianError:
             return DONE
+
+
+@fails("mark_lost", "spec.selector.example.com/cut")
+class TrustsTheMark(ServiceCut):
+    """It takes a missing mark for proof of a revert."""
+
+    def revert(self, fault: Fault, mark: Mark) -> Evidence:
+        return super().revert(fault, mark) if self.port.unmark(self.port.get(fault.target), mark) else DONE

@@ -5,7 +5,6 @@ from __future__ import annotations
 import ast
 import subprocess
 import sys
-import warnings
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -73,21 +72,7 @@ def test_a_check_finds_the_broken_promise(cluster: SharedCluster, check: str, fa
 
 
 def test_every_check_can_fail() -> None:
-    assert {check for check, _, _ in BROKEN} == {check.name for check in CHECKS} - {"mark_lost"}  # it only warns
-
-
-class TrustsTheMark(ServiceCut):
-    """It takes a missing mark for proof of a revert."""
-
-    def revert(self, fault: Fault, mark: Mark) -> Evidence:
-        return super().revert(fault, mark) if self.port.unmark(self.port.get(fault.target), mark) else DONE
-
-
-@pytest.mark.parametrize(("fault_kind", "count"), [(TrustsTheMark, 1), (ServiceCut, 0)])
-def test_lost_mark_warns_even_if_warnings_are_errors(cluster: SharedCluster, fault_kind: Any, count: int) -> None:
-    with warnings.catch_warnings(record=True, action="error") as shown:
-        run(conformance(fault_kind, lambda: cluster), "mark_lost")
-    assert ["spec.selector.example.com/cut" in str(warning.message) for warning in shown] == [True] * count
+    assert {check for check, _, _ in BROKEN} == {check.name for check in CHECKS}
 
 
 @pytest.mark.slow

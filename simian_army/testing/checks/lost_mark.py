@@ -1,38 +1,24 @@
-"""Check that a revert does not falsely report success if the fault's mark (annotation or tag) has been removed.
-
-This check warns instead of failing, because existing plug-ins would fail it: an earlier version of the example plug-in
-``examples/cut`` falsely reported success, and so do the plug-ins that were copied from it.
-"""
+"""Check that a revert does not falsely report success if the fault's mark (annotation or tag) has been removed."""
 
 from __future__ import annotations
 
-import warnings
 from contextlib import suppress
 
 from simian_army.testing.diff import changed_paths, path_text
-from simian_army.testing.lifecycle import FaultHarness
+from simian_army.testing.lifecycle import FaultHarness, Nonconformity
 
 
 def check_mark_lost(harness: FaultHarness) -> None:
-    """If the fault's annotation or tag is removed, the revert must either undo the fault or report failure.
-
-    This check warns, but never fails.
-    """
+    """If the fault's annotation or tag is removed, the revert must either undo the fault or report failure."""
     left: list[str] = []
     with suppress(Exception):  # an exception is not a false success; other checks cover errors
         left = _left_after_success(harness)
     if left:
-        warn(
+        raise Nonconformity(
             f"{harness.kind().name}: after the fault's annotation or tag was removed, revert() reported success even "
             f"though {', '.join(left[:5])}. revert() should undo the change, or return holds=False if it cannot "
             "confirm that the fault caused the change"
         )
-
-
-def warn(message: str) -> None:
-    """Emit a warning, bypassing filters such as pytest's ``filterwarnings = error`` that would make it a failure."""
-    with warnings.catch_warnings(action="always"):
-        warnings.warn(message, stacklevel=2)
 
 
 def _left_after_success(harness: FaultHarness) -> list[str]:

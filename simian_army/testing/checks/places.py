@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from simian_army.core.errors import SimianError
-from simian_army.core.fault_options import FaultOptions, add_new_names
+from simian_army.core.fault_options import FaultOptions
 from simian_army.core.model import Evidence, Fault, Mark
 from simian_army.core.origin import confirm_reverts
 from simian_army.testing.lifecycle import FaultHarness, expect, require_evidence
@@ -43,7 +43,6 @@ def _revert_through(harness: FaultHarness, place: OtherPlace, fault: Fault, mark
     Like the agent and the watchdog, this uses ``revert`` and, if the fault kind has it, ``revert_all``.
     """
     kind = harness.make(place.port)
-    add_new_names(type(kind))
     reverts: list[Callable[[], Evidence]] = [lambda: kind.revert(fault, mark)]
     if revert_all := FaultOptions.of(kind).revert_all:
         reverts.append(lambda: revert_all([(fault, mark)])[0])
