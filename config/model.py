@@ -14,6 +14,7 @@ from typing import Any, Literal, Self, TypeAlias, TypeVar, cast, get_type_hints
 
 from msgspec import to_builtins
 
+from simian_army.core.errors import Mistake
 from simian_army.core.values import Value, replace
 
 Found: TypeAlias = tuple[str, str, str | None]
@@ -280,6 +281,11 @@ def fields_of(section: type[Section]) -> dict[str, FieldInfo]:
         keys = (alias, ON) if alias == "on" else (alias,)  # YAML 1.1 tools rewrite `on` as "true"
         fields[name] = replace(field, alias=alias, keys=keys, section=owner, hint=hint)
     return fields
+
+
+def renamed_keys(mistakes: Iterable[Mistake]) -> list[Mistake]:
+    """Return the errors that are about one of the ``RENAMED_KEYS``."""
+    return [mistake for mistake in mistakes if mistake.path.rpartition(".")[2] in RENAMED_KEYS]
 
 
 def keys_of(fields: Iterable[FieldInfo]) -> set[str]:

@@ -9,7 +9,6 @@ from typing import Annotated, Any, ClassVar
 
 from simian_army.config.key_types import Duration, Patterns, Some
 from simian_army.config.model import (
-    BeforeValidator,
     Field,
     SecretStr,
     Section,
@@ -18,7 +17,6 @@ from simian_army.config.model import (
     model_validator,
 )
 from simian_army.core.events import Phase
-from simian_army.core.older_names import EVENTS
 from simian_army.core.text import quoted, whole_number
 
 SHORTEST_TOKEN = 16
@@ -90,15 +88,11 @@ class Observe(Listener):
     )
 
 
-def _by_todays_name(value: object) -> object:
-    return EVENTS.get(value, value) if isinstance(value, str) else value
-
-
 class NoticeSection(Section):
     """Settings for one notifier, including the events that trigger a notification."""
 
     use: str = Field(description="Name of the notifier, as listed by `simian plugins`.")
-    on: tuple[Annotated[Phase, BeforeValidator(_by_todays_name)], ...] = Field(
+    on: tuple[Phase, ...] = Field(
         default=(Phase.STUCK, Phase.HALTED, Phase.JUDGED, Phase.PENDING),
         description="Events that trigger a notification. The `judged` event is sent only when a run fails.",
     )

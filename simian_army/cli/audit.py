@@ -24,7 +24,6 @@ from simian_army.cli.common.completion import monkey_names
 from simian_army.core.analyses import is_analysis
 from simian_army.core.errors import UsageError
 from simian_army.core.events import BY_INJECT, AuditEvent, Phase
-from simian_army.core.older_names import EVENTS
 from simian_army.core.payloads.base import AnyData, EventData
 from simian_army.core.payloads.faults import EndData, IntentData
 from simian_army.core.payloads.findings import FindingData, ReferenceData
@@ -204,8 +203,7 @@ def print_events(
         output.note(f"Showing the last {SHOWN} events. Use --last NUMBER to see more, or --json to see all.")
 
 
-def _parse_phase(text: str) -> str:
-    phase = EVENTS.get(text, text)
+def _parse_phase(phase: str) -> str:
     if phase and phase not in set(Phase):
         raise UsageError(f"unknown phase {phase}; valid phases: {', '.join(Phase)}")
     return phase

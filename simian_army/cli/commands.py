@@ -12,7 +12,6 @@ from typer.core import CompletionItem, TyperCommand, TyperGroup  # type: ignore[
 
 from simian_army.cli.common.config_option import add_configs, collect_configs, with_option_for_each_file
 from simian_army.cli.common.usage_hints import ParserError, explain_arguments, explain_parser_error
-from simian_army.core import older_names
 from simian_army.core.remote_user import is_restricted_session
 from simian_army.core.text import suggest
 from simian_army.terminal.option_groups import write_sections
@@ -107,6 +106,7 @@ OTHER_WORDS = {
     "rollback": "revert",
     "stop": "halt",
     "ui": "console",
+    "undertaker": "watchdog",
     "undo": "revert",
     "validate": "check",
 }
@@ -183,15 +183,13 @@ class LazyCommands(TyperGroup):
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Parse the command line, in which ``-c`` may be followed by all the files that a shell glob matched."""
-        return super().parse_args(ctx, with_option_for_each_file(args, {*COMMANDS, *older_names.COMMANDS}))
+        return super().parse_args(ctx, with_option_for_each_file(args, COMMANDS))
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         """Look up the command that the user typed. If it does not exist, fail with a "did you mean" hint.
 
         The hint never suggests a command that would be dangerous to run by mistake.
         """
-        # commands that were renamed still work under their released names
-        args = [older_names.COMMANDS.get(args[0], args[0]), *args[1:]]
         if args[0] not in COMMANDS and not args[0].startswith("-") and not ctx.resilient_parsing:
             ctx.fail(f"Unknown command {args[0]!r}. {_suggestion(args[0])}")
         return super().resolve_command(ctx, args)
@@ -248,7 +246,6 @@ app = _new_app(
     context_settings={
         "help_option_names": ["-h", "--help"],
         "max_content_width": 100,
-        "token_normalize_func": lambda option: older_names.OPTIONS.get(option, option),
     },
     epilog="Run `simian COMMAND --help` for help with a command. To enable tab completion, run "
     "`simian --install-completion`, then start a new shell.",

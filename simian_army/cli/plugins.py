@@ -12,7 +12,6 @@ import typer
 from simian_army.app.guard_tables import LISTED_GUARDS
 from simian_army.cli.common.completion import plugin_names
 from simian_army.core.errors import UsageError
-from simian_army.core.older_names import GUARDS
 from simian_army.core.plugins import KINDS, OURS, Plugin, installed
 from simian_army.core.text import suggest_or_list
 from simian_army.terminal import output
@@ -38,8 +37,6 @@ def plugins(
     """
     found = [*(plugin for kind in KINDS for plugin in installed(kind).values()), *_built_in_guards()]
     names = [plugin.name for plugin in found]
-    if name not in names:
-        name = GUARDS.get(name, name)
     if name and name not in names:
         raise UsageError(f"there is no plug-in {name}; {suggest_or_list(name, names)}")
     shown = [plugin for plugin in found if name in ("", plugin.name)]

@@ -21,7 +21,8 @@ from simian_army.actions.revert import (
 )
 from simian_army.agent.client import AgentClient
 from simian_army.app.build import build_app
-from simian_army.app.context import Context, actor, open_context
+from simian_army.app.context import Context, actor, open_context, read_config_for_revert
+from simian_army.config.model import renamed_keys
 from simian_army.core.errors import LedgerError, UsageError
 from simian_army.core.events import AuditEvent, Phase, target_name
 from simian_army.core.payloads.faults import EndData
@@ -35,7 +36,7 @@ from simian_army.results.phrases import name_list
 from simian_army.results.record import reverted_by
 from simian_army.terminal import output
 from simian_army.terminal.fleets import FleetResult, config_files, for_all, for_each_fleet, is_several
-from simian_army.terminal.options import DEFAULT_CONFIGS, AsJson, ConfigFiles, Reason, as_paths, read_config_leniently
+from simian_army.terminal.options import DEFAULT_CONFIGS, AsJson, ConfigFiles, Reason, as_paths, note_mistakes
 from simian_army.terminal.personal import KubeContext, config_paths
 
 if TYPE_CHECKING:
@@ -93,7 +94,7 @@ def revert(
     options = _Options(run, reason, as_json, force)
     if is_several(paths):
         return _revert_fleets(paths, options)
-    result = _revert(read_config_leniently(paths[0]), options)
+    result = _revert(paths[0], options)
     if not as_json:
         output.say(result.summary, "red" if result.exit_code else "green")
     return result.exit_code
@@ -104,7 +105,7 @@ def _revert_fleets(paths: Sequence[Path], options: _Options) -> int:
 
     def revert_fleet(file: Path) -> FleetResult:
         try:
-            return _revert(read_config_leniently(file), options)
+            return _revert(file, options)
         except NothingHeld as error:
             without_run.append(file)  # a run belongs to one fleet, so this is expected of the others
             return FleetResult(str(error))
@@ -115,7 +116,10 @@ def _revert_fleets(paths: Sequence[Path], options: _Options) -> int:
     return code
 
 
-def _revert(loaded: LoadedConfig, options: _Options) -> FleetResult:
+def _revert(file: Path, options: _Options) -> FleetResult:
+    loaded, mistakes = read_config_for_revert(file)
+    note_mistakes(mistakes)
+    ignored = [f"the key {mistake.path} was ignored: {mistake.suggestion}" for mistake in renamed_keys(mistakes)]
     try:
         with open_context(loaded) as context:
             with output.working("looking for a running agent ..."):
@@ -126,11 +130,12 @@ def _revert(loaded: LoadedConfig, options: _Options) -> FleetResult:
             reverted = revert_faults(context, options.run, options.reason, by_agent=by_agent)
             if not options.run:
                 _note_unrecovered(context)
-            return _result(options, replace(reverted, doubts=[*reverted.doubts, *filter(None, [doubt.result()])]))
+            doubts = [*reverted.doubts, *filter(None, [doubt.result()]), *ignored]
+            return _result(options, replace(reverted, doubts=doubts))
     except LedgerError as error:
         if options.force:
             raise  # a forced close must be recorded
-        return _revert_without_ledger(loaded, options, error)
+        return _revert_without_ledger(loaded, options, error, ignored)
 
 
 def _result(options: _Options, reverted: Reverted) -> FleetResult:
@@ -213,7 +218,9 @@ def _print_closed(event: AuditEvent, options: _Options) -> None:
 # --- without the ledger
 
 
-def _revert_without_ledger(loaded: LoadedConfig, options: _Options, error: LedgerError) -> FleetResult:
+def _revert_without_ledger(
+    loaded: LoadedConfig, options: _Options, error: LedgerError, ignored: Sequence[str]
+) -> FleetResult:
     """Revert faults without the ledger, using the watchdog's records and the marks on targets to find them.
 
     The exit code is 0 only if every revert is verified and nothing suggests that more faults are active.
@@ -227,12 +234,13 @@ def _revert_without_ledger(loaded: LoadedConfig, options: _Options, error: Ledge
         found = revert_without_ledger(loaded, options.run, why, lambda fault: _print_reverted(fault, options))
     for fault in found.left:
         _print_reverted(fault, options)
-    _print_unreadable(found.doubts)
+    doubts = [*found.doubts, *ignored]
+    _print_unreadable(doubts)
     for problem in found.unwritten:
         output.note(problem)
-    if found.doubts:
+    if doubts:
         left = f"{output.count(len(found.left), 'fault')} not reverted yet; others" if found.left else "some faults"
-        return FleetResult(f"{left} may still be active: see the {output.count(len(found.doubts), 'warning')} above", 1)
+        return FleetResult(f"{left} may still be active: see the {output.count(len(doubts), 'warning')} above", 1)
     if found.left:
         return FleetResult(f"{output.count(len(found.left), 'fault')} not reverted yet", 1)
     return FleetResult("reverted")

@@ -65,7 +65,6 @@ class Uninstaller(Value):
         end = self.clock.monotonic() + timeout
         if not self.ledgerless_revert.find().orphans and (problem := self.ledgerless_revert.wrong_cluster()):
             raise UninstallError(f"nothing was changed: {problem}")
-        deployments = [self.objects.find_deployment(names.home, name) for name in deployments]
         if names.halt:
             self.objects.halt(names.halt, names.configmap, reason)
             report("halted")

@@ -13,7 +13,7 @@ import typer
 
 from simian_army.core import printed_commands
 from simian_army.core.durations import parse_duration
-from simian_army.core.errors import Mistake, UsageError
+from simian_army.core.errors import ConfigError, Mistake, UsageError
 from simian_army.core.namespaced_names import confine
 from simian_army.core.printed_commands import CONFIG_VARIABLE
 from simian_army.core.remote_user import remote_user
@@ -206,11 +206,14 @@ def read_config_leniently(config: Path) -> LoadedConfig:
     Errors in parts that such a command does not need, such as the monkeys, are printed and then ignored.
 
     Raises:
-        ConfigError: a section that a revert needs is invalid.
+        ConfigError: a section that a revert needs is invalid, or a key has been renamed.
     """
     from simian_army.app.context import read_config_for_revert
+    from simian_army.config.model import renamed_keys
 
     loaded, mistakes = read_config_for_revert(config)
+    if renamed := renamed_keys(mistakes):
+        raise ConfigError(renamed)
     note_mistakes(mistakes)
     return loaded
 

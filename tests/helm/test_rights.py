@@ -42,7 +42,6 @@ CONFIGS: dict[str, dict[str, Any]] = {
     "one word": values(strikes("node-drain"), namespaces=["shop"], safety={"quorum": {"pdb": False}}),
     "no webhooks": values(strikes("pod-evict"), namespaces=["shop"], safety={"protect_webhooks": False}),
     "under pressure": values(strikes("pod-evict"), namespaces=["shop"], safety={"probes": [{"node_pressure": True}]}),
-    "by an older name": values(strikes("pod-evict"), namespaces=["shop"], safety={"look": [{"node_pressure": True}]}),
     "rollbacks": values(
         {**strikes("pod-evict"), "steady_state": [{"workload": "shop/web"}]},
         namespaces=["shop"],

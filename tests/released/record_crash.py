@@ -37,7 +37,7 @@ SLOW_IMPORTS = ("simian_army.app.build", "kubernetes.client", "alembic.command")
 SECONDS = 300  # a busy machine needs long for so many processes
 CONFIG = """\
 fleet: released
-leashed: false
+dry_run: false
 key: only-tests-have-this-key-released
 seed: fixed
 observe: {{listen: ""}}
@@ -60,7 +60,7 @@ monkeys:
 """
 OLDER_CONFIG = """\
 fleet: released
-leashed: false
+dry_run: false
 key: only-tests-have-this-key-released
 platforms:
   kubernetes: {{context: here, cluster_uid: {uid}}}

@@ -20,6 +20,9 @@ OTHER_NAMES = {
 }
 """Our option for each name that other tools, or our own files, give to the same setting."""
 
+RENAMED_OPTIONS = {"--leashed": "--dry-run", "--undertaker": "--watchdog"}
+"""The former options whose errors name their successors. Simply omitting one could make a fault real, or hide one."""
+
 _ONE_TARGET = "Name one target, such as shop/web. To select targets by label, use a monkey's `select.labels`."
 _CLUSTER = "The configuration names the cluster, in platforms.kubernetes.context. Choose another one with -c FILE."
 
@@ -52,6 +55,8 @@ def explain_arguments(command: Any, arguments: Sequence[str], extra: Sequence[st
 
 def _suggest_for_option(command: Any, option: str, words: Sequence[str]) -> str:
     options = _options_of(command)
+    if (successor := RENAMED_OPTIONS.get(option)) in options:
+        return f"Use `{successor}` instead."
     takes_target = "--target" in options or any(parameter.name == "target" for parameter in command.params)
     if option in ("-l", "--selector", "--label", "--labels") and takes_target:
         return _ONE_TARGET

@@ -6,10 +6,9 @@ from functools import partial
 from typing import Any
 
 from simian_army.core.clock import Clock
-from simian_army.core.errors import Forbidden, Gone, PlatformError, Refused
+from simian_army.core.errors import Gone, PlatformError, Refused
 from simian_army.core.kubernetes.label_selectors import selector_to_query
 from simian_army.core.model import Json
-from simian_army.core.older_names import OBJECTS
 from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.auth import login
 from simian_army.platforms.kubernetes.client import KubernetesClient
@@ -81,20 +80,6 @@ class OwnObjects(Value):
     def halt(self, namespace: str, name: str, reason: str) -> None:
         """Halt the fleet by annotating the halt ConfigMap, which is created if necessary."""
         HaltAnnotations(self.lists.client).set(namespace, name, reason)
-
-    def find_deployment(self, namespace: str, name: str) -> str:
-        """Return the name under which one of our Deployments is installed.
-
-        This is ``name``, unless the Deployment exists only under the name that older versions of the Helm chart used.
-        """
-        older_names = [name.removesuffix(end) + older for older, end in OBJECTS.items() if name.endswith(f"-{end}")]
-        for candidate in (name, *older_names):
-            try:
-                if self.lists.client.read_object(Call("get", _DEPLOYMENT, namespace, candidate)):
-                    return candidate
-            except Forbidden:  # the current chart's service account may read only the objects that this chart creates
-                continue
-        return name
 
     def stop(self, namespace: str, deployment: str) -> None:
         """Scale a Deployment to 0."""

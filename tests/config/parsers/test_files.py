@@ -58,7 +58,7 @@ platforms: {kubernetes: {context: shop-eu, cluster_uid: 5f1c, namespaces: ["shop
 safety:
   blackouts: [{weekdays: sat-sun}, {daily: "17:00-09:00"}, {days: 12-20..01-06}, {ical: "https://shop.example/a.ics"}]
   budget: {per_day: 1/3, cooldown: 2 working days}
-  look: [{prometheus: "http://prometheus.shop:9090", query: 'sum(up{namespace="$namespace"})', min: 1}]
+  probes: [{prometheus: "http://prometheus.shop:9090", query: 'sum(up{namespace="$namespace"})', min: 1}]
 monkeys:
   - {name: pods, use: chaos, on: kubernetes, schedule: {cron: 0 9 * * mon-fri}, select: {labels: "tier in (a,b)"}}
   - {name: more, use: chaos, on: kubernetes, schedule: {every: 2h, between: "09:00-16:00"}, stages: {steps: [1, 5%]}}

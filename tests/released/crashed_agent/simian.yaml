@@ -1,5 +1,5 @@
 fleet: released
-leashed: false
+dry_run: false
 key: only-tests-have-this-key-released
 seed: fixed
 observe: {listen: ""}

@@ -56,7 +56,7 @@ def random_config(rng: Random, number: int) -> Config:
     files = {f"free-{number}.ics": _events(rng)} if rng.random() < 0.5 else {}
     settings: dict[str, Any] = {
         "fleet": "shop-eu",
-        "leashed": False,
+        "dry_run": False,
         "timezone": rng.choice(ZONES),
         "key": "0123456789abcdef0123456789abcdef",
         "platforms": _platforms(rng),

@@ -25,7 +25,7 @@ platforms: {{kubernetes: {{embedded: true}}}}
 monkeys:
   - {{name: pods, use: chaos, on: kubernetes, schedule: {{every: 2h}}, with: {{fault: pod-evict}}}}
 safety:
-  look: [{probes}]
+  probes: [{probes}]
 """
 SECRET_KEY = "wJalrXUtnFEMI"
 

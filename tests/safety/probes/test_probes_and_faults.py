@@ -56,7 +56,7 @@ def server(page: HealthPage) -> Iterator[StubServer]:
 
 
 def configure(shop: Shop, *probes: str) -> None:
-    safety = "\n".join(["look:", *(f"  - {probe}" for probe in probes)])
+    safety = "\n".join(["probes:", *(f"  - {probe}" for probe in probes)])
     shop.configure(ALL_PODS, CORDON_NODES, safety=safety, cluster="timeout: 30s", more="leader: {duration: 60s}")
 
 

@@ -150,9 +150,8 @@ def test_a_named_target_is_hit_though_chance_or_a_percentage_would_select_none(
 
 @pytest.mark.slow
 def test_a_dry_run_changes_nothing_and_cannot_be_undone_by_an_option(shop: Shop) -> None:
-    for option in ("--dry-run", "--leashed"):
-        done = run_simian("once", "pods", option, "-c", str(shop.config), cwd=shop.folder)
-        assert (done.returncode, "would be injected" in done.stdout) == (DONE, True)
+    done = run_simian("once", "pods", "--dry-run", "-c", str(shop.config), cwd=shop.folder)
+    assert (done.returncode, "would be injected" in done.stdout) == (DONE, True)
     shop.configure(EVICT_PODS, dry_run=True)
     assert once("pods", config=shop.config, dry_run=False) == DONE
     assert shop.writes() == []

@@ -82,14 +82,6 @@ def test_a_fleet_that_leaves_reverts_everything_and_leaves_nothing(fleet: Fleet)
     fleet.leave(["agent", "unknown"])  # once more finds nothing to do
 
 
-def test_a_watchdog_that_an_earlier_chart_named_is_stopped_too(fleet: Fleet) -> None:
-    """Its name is not the one that today's chart would give it."""
-    fleet.shop.create(workload("Deployment", "army-undertaker", {}, replicas=1))
-    fleet.leave(["agent", "army-watchdog"])
-    assert fleet.shop.get("Deployment", "army-undertaker")["spec"]["replicas"] == 0
-    assert fleet.steps[2] == "army-undertaker has stopped"
-
-
 @pytest.mark.slow
 def test_a_mark_of_unknown_origin_keeps_the_fleet_halted_and_its_watchdog_running(fleet: Fleet) -> None:
     hold_and_crash(fleet.shop)
