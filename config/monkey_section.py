@@ -35,7 +35,7 @@ from simian_army.config.schedule import Schedule
 from simian_army.config.steady_state import SteadyStateSection, has_http_probe
 from simian_army.core.fault_options import LONGEST_HOLD
 from simian_army.core.measure_options import MeasureOptions
-from simian_army.core.plugins import runs_tests
+from simian_army.core.plugins import pick, runs_tests
 
 
 class MonkeySection(Section):
@@ -87,20 +87,18 @@ class MonkeySection(Section):
             "the faults are reverted."
         ),
     )
-    traffic: bool = Field(
-        default=False,
+    traffic: bool | None = Field(
+        default=None,
         description=(
-            "If true, send test traffic to each affected workload's Service, and fail the run on repeated errors. "
-            "The test sends HTTP requests if the workload's `simian-army/request` annotation specifies a path; "
-            "otherwise, it only opens TCP connections. Kubernetes only."
+            "Whether to send test requests to each affected workload's Service, and fail the run on repeated errors. "
+            "If unset, they are sent unless the fault is meant to take that Service down. Kubernetes only."
         ),
     )
-    callers: bool = Field(
-        default=False,
+    callers: bool | None = Field(
+        default=None,
         description=(
-            "If true, send requests to the workloads that call an affected Service, and fail the run on errors. "
-            "Only callers that have opted in to the fault are measured, on the routes in their `simian-army/request` "
-            "and `simian-army/requests` annotations. On AWS, this applies only to the callers of a `db-failover`."
+            "Whether to send test requests to the opted-in workloads that call an affected Service, and fail the run "
+            "on repeated errors. If unset, they are sent. On AWS, this applies only to the callers of a `db-failover`."
         ),
     )
     restart_callers: bool = Field(
@@ -124,9 +122,17 @@ class MonkeySection(Section):
 
     @property
     def measures(self) -> MeasureOptions:
-        """The keys that decide which workloads get test requests."""
-        has_probe = has_http_probe(self.steady_state)
-        return MeasureOptions(self.traffic, self.callers, self.restart_callers, monkey_probe=has_probe)
+        """Which workloads get test requests. Unless a key says otherwise, they are the same as for a fault by hand."""
+        faults = self.plugin.needs.faults if self.plugin and not runs_tests(self.use) else ()
+        has_services = bool(faults) and self.on == "kubernetes"
+        has_callers = any(pick("fault", fault).options.has_callers for fault in faults)
+        return MeasureOptions(
+            traffic=bool(self.traffic),
+            usual_traffic=self.traffic is None and has_services,
+            callers=has_callers if self.callers is None else self.callers,
+            restart_callers=self.restart_callers,
+            monkey_probe=has_http_probe(self.steady_state),
+        )
 
     @field_validator("stages", "segment", "approval", "announce", "each_group", "judge", mode="before")
     @classmethod

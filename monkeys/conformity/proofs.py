@@ -22,7 +22,7 @@ A zone fault also counts as a test of node loss, and both count as a test of pod
 
 UNMEASURED = (
     "the impact on requests was not measured: that needs either real requests that Prometheus counts (`counters`), or "
-    "`traffic: true` on the monkey and a URL path in the workload's simian-army/request annotation"
+    "test requests to the URL path in the workload's simian-army/request annotation"
 )
 
 

@@ -1,4 +1,4 @@
-"""Implement ``callers: true``, which requests the annotated routes of the workloads that call a fault's target."""
+"""Send test requests to the annotated routes of the workloads that call a fault's target."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Implement ``traffic: true``, which sends requests to the Services of the workloads that a fault affects."""
+"""Send test requests to the Services of the workloads that a fault affects."""
 
 from __future__ import annotations
 
@@ -168,6 +168,9 @@ def find_traffic(
         address = reachable(found, cluster)
         if isinstance(address, Reason):
             yield replace(address, text=f"{group}: {address}")
+        elif address.blocking_server and not address.path:
+            text = f"no connections are opened, because {address.blocking_server} may block clients that do not log in"
+            yield Reason(Code.NO_SERVICE, f"{group}: {text}")
         else:
             yield ServiceClient(address, clock, limits=limits_of_workload(workload, max_tolerance)).source(group)
 

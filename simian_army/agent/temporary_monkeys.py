@@ -15,7 +15,6 @@ from simian_army.core.measure_options import MeasureOptions
 from simian_army.core.model import Json, Selector
 from simian_army.core.plugins import pick, runs_tests
 from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.targets import FAIL_OVER
 from simian_army.core.values import replace
 from simian_army.scheduler.monkeys import Monkeys
 
@@ -138,7 +137,4 @@ def _measures_of(step: Step, options: FaultOptions) -> MeasureOptions:
 
 def usual_measures(fault: str, params: Json, options: FaultOptions) -> MeasureOptions:
     """Return what a fault by hand measures by default."""
-    return MeasureOptions(
-        traffic=not options.stops_service(fault, params),
-        callers=options.platform == "kubernetes" or options.target_kind in FAIL_OVER,
-    )
+    return MeasureOptions(traffic=not options.stops_service(fault, params), callers=options.has_callers)

@@ -51,8 +51,7 @@ def caller_traffic(
         is_protected = not protection(protected, pod.scope).allowed
         return monkey is not None and not is_protected and allows_fault(context, monkey, fault, pod)
 
-    is_by_hand = monkey is not None and monkey.by_hand
-    if is_by_hand:
+    if monkey is not None and monkey.by_hand:
         source = pod_source(fleet, cluster, for_pods=True)
     criteria = fleet.kinds.criteria(fault)
     callers = find_callers(source, run, fault, criteria, fault.others)
@@ -60,6 +59,3 @@ def caller_traffic(
     traffic = CallerTraffic(cluster, has_opted_in, timeout, safety.max_tolerance, adds_delay=criteria.delay_ms > 0)
     yield from traffic.find(callers.groups)
     yield from (Reason(Code.UNREADABLE, gap) for gap in callers.gaps)
-    if is_by_hand and run.measures.callers and not run.measures.traffic:
-        workload = fault.target.group or fault.target
-        yield Reason(Code.NO_ROUTE, f"{workload}: the fault takes its Service down, so only callers get requests")

@@ -22,7 +22,7 @@ from simian_army.core.pass_criteria import UNDECLARED, PassCriteria
 from simian_army.core.protocols import FaultKind, Platform
 from simian_army.core.resilience.model import ResilienceReport
 from simian_army.core.resilience.overlaps import FleetProgress
-from simian_army.core.targets import SWEPT
+from simian_army.core.targets import FAIL_OVER, SWEPT
 from simian_army.core.text import span
 from simian_army.core.values import LazyMapping, Value, replace
 
@@ -299,6 +299,11 @@ class FaultOptions(Value):
         if hold > self.longest_hold:
             text = f"{kind} allows a duration (`hold`) of at most {span(self.longest_hold)}, not {span(hold)}"
             yield ParamProblem("hold", text, "reduce `hold`")
+
+    @property
+    def has_callers(self) -> bool:
+        """True if the fault's targets may have callers in Kubernetes, which can get test requests."""
+        return self.platform == "kubernetes" or self.target_kind in FAIL_OVER
 
     def stops_service(self, kind: str, params: Json) -> bool:
         """Return True if these valid parameters are meant to make requests to the target's own Service fail."""

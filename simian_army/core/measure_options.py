@@ -16,6 +16,8 @@ class MeasureOptions(Value):
     """Which workloads a run measures.
 
     - ``traffic``: send test requests to the workloads that the faults affect.
+    - ``usual_traffic``: the same, except under a fault that is meant to take its target's Service down. This is a
+      monkey's default, which cannot be decided in advance, because a monkey may choose among several faults.
     - ``callers``: send test requests to their callers.
     - ``restart_callers``: restart the callers of a latency fault, and measure them.
     - ``monkey_probe``, ``game_day_probe``: the steady state of the monkey, or of the game day or its step, has an
@@ -27,11 +29,17 @@ class MeasureOptions(Value):
     restart_callers: bool = False
     monkey_probe: bool = False
     game_day_probe: bool = False
+    usual_traffic: bool = False
 
     @property
     def has_http_probe(self) -> bool:
         """True if a probe can notice harm to callers that get no test requests."""
         return self.monkey_probe or self.game_day_probe
+
+    @property
+    def includes_targets(self) -> bool:
+        """True if the affected workloads get test requests, at least under a fault that leaves their Services up."""
+        return self.traffic or self.usual_traffic
 
     @property
     def includes_callers(self) -> bool:
@@ -41,7 +49,7 @@ class MeasureOptions(Value):
     @property
     def sends_requests(self) -> bool:
         """True if any workload gets test requests."""
-        return self.traffic or self.includes_callers
+        return self.includes_targets or self.includes_callers
 
     def __or__(self, other: MeasureOptions) -> MeasureOptions:
         return MeasureOptions(*map(or_, astuple(self), astuple(other)))

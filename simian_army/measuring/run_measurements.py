@@ -280,17 +280,24 @@ class RunMeasurements(Struct):
     def find_routes(self, run: Run, fault: Fault) -> list[RequestSource | Reason]:
         """Return the destinations for a fault's test requests, and a reason for each workload that gets none."""
         target = fault.target
-        if self.context.kinds.criteria(fault).cut_port:  # callers would only repeat a share of that pod's errors
-            return list(self.context.find_pod_traffic(target)) if run.measures.sends_requests else []
+        measures = run.measures
+        criteria = self.context.kinds.criteria(fault)
+        if criteria.cut_port:  # callers would only repeat a share of that pod's errors
+            return list(self.context.find_pod_traffic(target)) if measures.sends_requests else []
 
+        stops_service = self.context.kinds.options[fault.kind].stops_service(fault.kind, fault.params)
+        measures_target = measures.traffic if stops_service else measures.includes_targets
         routes = list[RequestSource | Reason]()
-        if run.measures.traffic and not self.context.kinds.criteria(fault).stays_in_service:
+        if measures_target and not criteria.stays_in_service:
             routes += self.context.find_traffic([target, *fault.others])
-        elif run.measures.traffic and not run.measures.includes_callers:
+        elif measures_target and not measures.includes_callers:
             text = f"{target.group}: requests to its own Service must fail during this fault; set `callers: true`"
             routes.append(Reason(Code.NO_ROUTE, text))
-        if run.measures.includes_callers:
+        if measures.includes_callers:
             routes += self.caller_traffic(run, fault)
+        if stops_service and measures.callers and not measures_target:
+            text = f"{target.group or target}: the fault takes its Service down, so only callers get requests"
+            routes.append(Reason(Code.NO_ROUTE, text))
         return routes
 
     def _end_injection(self, run: MeasuredRun, target: Target) -> None:

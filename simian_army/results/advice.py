@@ -10,8 +10,7 @@ from simian_army.core.text import join_first
 from simian_army.results.explanation import Advice
 
 TO_MEASURE = Advice(
-    "To measure what users see, add an `http` probe, or set `traffic` and `callers` on Kubernetes, or "
-    "`load_balancer_metrics` on AWS"
+    "To measure what users see, use test requests on Kubernetes, `load_balancer_metrics` on AWS, or an `http` probe"
 )
 
 RECORD_CAUSE = "The workload gets no more faults until you record the cause"

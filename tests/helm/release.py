@@ -23,7 +23,8 @@ RECORDS = f"{HOME}-{FULL}-records"
 
 
 def monkey(name: str, fault: str, labels: str, every: str = "12h", **more: Any) -> dict[str, Any]:
-    chosen = {"select": {"labels": labels}, "with": {"fault": fault, "params": more.pop("params", {})}}
+    chosen: dict[str, Any] = {"select": {"labels": labels}, "with": {"fault": fault, "params": more.pop("params", {})}}
+    chosen |= {"traffic": False, "callers": False}  # test requests would add half a minute to each run
     return {"name": name, "use": "chaos", "on": "kubernetes", "schedule": {"every": every}, **chosen, **more}
 
 

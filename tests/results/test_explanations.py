@@ -222,7 +222,7 @@ def test_workloads_have_short_names(text, short):
 @pytest.mark.parametrize(
     ("probes", "obstacles", "entry", "advice"),
     [
-        ((), (), "pods", "set `traffic`"),
+        ((), (), "pods", "use test requests"),
         ((), (), BY_INJECT, "--no-measure"),
         ((route(requests=0, only_connects=True),), (), BY_INJECT, "deployment web -n shop simian-army/request=/PATH"),
         ((), (Code.BASELINE_FAILED,), BY_INJECT, "without a login"),

@@ -154,14 +154,14 @@ def _add_test_requests(
     if any(path and not is_path(path) for path in paths):
         measurement.questions.append(f"{INVALID_REQUEST}, so no requests are sent to it")
     if not options.sends_requests:
-        measurement.gaps.append("its monkeys set neither `traffic` nor `callers`")
+        measurement.gaps.append("its monkeys turn off `traffic` and `callers`")
         return
 
     address = reachable(address_of(manifest, services), cluster)
     if isinstance(address, Reason):
         measurement.gaps.append(address.text)
         return
-    targets = [f"to {address.path}"] if options.traffic and address.path else []
+    targets = [f"to {address.path}"] if options.includes_targets and address.path else []
     routes = routes_of(manifest, address) if options.includes_callers else []
     if isinstance(routes, Reason) and routes.code is Code.INVALID_PATH:
         measurement.questions.append(f"{routes}, so it gets no test requests as a caller")

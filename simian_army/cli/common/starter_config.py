@@ -91,8 +91,7 @@ KUBERNETES_MONKEYS = Template("""\
       cooldown: 4d             # at most two evictions a week for each workload
       due_after: 14d           # a workload that has waited this long goes first
     with: {fault: pod-evict, mode: {fixed: 1}}    # or, for a zone: {fault: zone-outage, params: {partial: true}}
-    traffic: true              # from inside the cluster, send requests to the workload's Service; errors fail the run
-    callers: true              # and to its callers, if they have opted in. Give each workload a route:
+    # From inside the cluster, the workload and its opted-in callers get test requests. Give each one a route:
     #   $kubectl -n NAMESPACE annotate deployment NAME simian-army/request=/PATH
   # Conformity: report workloads that would not survive a fault. It changes nothing, and needs no label.
   - {name: rules, use: conformity, on: kubernetes, schedule: {cron: "0 8 * * mon-fri"}}

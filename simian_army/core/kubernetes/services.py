@@ -12,6 +12,12 @@ from simian_army.core.model import Json
 NamedPorts: TypeAlias = Mapping[tuple[str, str], int]
 """A pod's port numbers, by name and protocol."""
 
+BLOCKING_SERVERS: Mapping[int, str] = {22: "SSH servers", 3306: "MySQL"}
+"""The servers, by their usual port, that block any IP address that keeps connecting without logging in.
+
+A probe could therefore lock out other pods that share its address.
+"""
+
 
 def selector_of(service: Json) -> Mapping[str, str]:
     """Return a Service's selector; empty for an ExternalName Service, whose selector Kubernetes ignores."""

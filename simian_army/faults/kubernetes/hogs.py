@@ -139,7 +139,7 @@ class CpuHog(HogFault):
     """
 
     name = "cpu-hog"
-    unfelt_advice = "set `traffic: true`, and raise `millicores` to all of the node's unreserved CPU"
+    unfelt_advice = "send test requests, and raise `millicores` to all of the node's unreserved CPU"
     unavailable = NOBODY
     params = {
         "millicores": Param(

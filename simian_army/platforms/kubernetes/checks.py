@@ -40,7 +40,7 @@ AT_ONCE = 8
 _WITHOUT = {
     "events": "no Kubernetes Events are created for faults",
     "pods": "reports will not show the exit codes of evicted pods",
-    "services": "workloads that call an affected Service are not monitored, and `traffic: true` has no effect",
+    "services": "workloads that call an affected Service are not monitored, and no test requests are sent",
     "configmaps": "clients of an affected Service are not monitored if they reference it only through a ConfigMap",
     "ingresses": "workloads that call an affected Service through its Ingress host are not found",
     "endpointslices": "only selectors show which pods serve a Service, and a Service without one has no known callers",

@@ -8,7 +8,7 @@ from functools import partial
 from ipaddress import ip_address
 
 from simian_army.core.errors import SimianError
-from simian_army.core.kubernetes.services import selecting_services
+from simian_army.core.kubernetes.services import BLOCKING_SERVERS, named_ports_of, resolve_port, selecting_services
 from simian_army.core.model import Json, Target
 from simian_army.core.reasons import Code, Reason
 from simian_army.core.values import Value, replace
@@ -31,13 +31,15 @@ _PATH = re.compile(r"/(?!/)[A-Za-z0-9._~!$&'()*+,;=:@%/-]{0,1000}")
 class ServiceAddress(Value):
     """The address of a Service port. ``name`` includes the namespace, as in ``shop/web``.
 
-    If there is no HTTP ``path``, probes only test that a connection can be opened.
+    If there is no HTTP ``path``, probes only test that a connection can be opened. ``blocking_server`` names the
+    port's usual server, if that locks out such clients.
     """
 
     name: str
     ip: str
     port: int
     path: str = ""
+    blocking_server: str = ""
 
     @property
     def url(self) -> str:
@@ -100,14 +102,15 @@ def address_of(workload: Json, services: Collection[Json], pod: Target | None = 
     narrow = [service for service in selecting_pod if service not in whole]
     annotated = [service for service in narrow if _path_of(service) is not None]
     for service in (*annotated, *whole, *narrow):
-        if (ip := _cluster_ip(service)) and (port := next(_ports(service), None)):
+        if (ip := _cluster_ip(service)) and (port := next(_ports(service, workload), None)):
             path = annotated_path(workload, service)
             if path and not is_path(path):
                 return Reason(Code.INVALID_PATH, INVALID_REQUEST)
-            return ServiceAddress(f"{at(service, 'metadata.namespace')}/{_name(service)}", ip, port, path)
+            name = f"{at(service, 'metadata.namespace')}/{_name(service)}"
+            return ServiceAddress(name, ip, int(port["port"]), path, _blocking_server(port, workload))
     # Without a selector, a Service's endpoints could be any address.
     if manual := next((service for service in services if not at(service, "spec.selector")), None):
-        text = f"the Service {_name(manual)} has no selector, so only its callers can be measured (`callers: true`)"
+        text = f"the Service {_name(manual)} has no selector, so only its callers can be measured"
         return Reason(Code.NO_SERVICE, text)
     return Reason(Code.NO_SERVICE, "no Service with a cluster IP and a TCP port selects its pods")
 
@@ -153,10 +156,18 @@ def _cluster_ip(service: Json) -> str:
         return ""
 
 
-def _ports(service: Json) -> Iterator[int]:
-    """Yield the Service's client-facing TCP ports, with HTTP ports first."""
-    ports: Sequence[Json] = sorted(items_at(service, "spec.ports"), key=lambda port: not _is_http(port))
-    return (int(port["port"]) for port in ports if port.get("protocol", "TCP") == "TCP" and is_for_clients(port))
+def _ports(service: Json, workload: Json) -> Iterator[Json]:
+    """Yield the Service's client-facing TCP ports, with HTTP ports first, and those of blocking servers last."""
+    ports: Sequence[Json] = sorted(
+        items_at(service, "spec.ports"), key=lambda port: (not _is_http(port), bool(_blocking_server(port, workload)))
+    )
+    return (port for port in ports if port.get("protocol", "TCP") == "TCP" and is_for_clients(port))
+
+
+def _blocking_server(port: Json, workload: Json) -> str:
+    """Return the server from ``BLOCKING_SERVERS`` that a Service port, or the pods' port behind it, suggests."""
+    target = resolve_port(port, named_ports_of(at(workload, "spec.template") or {}))
+    return BLOCKING_SERVERS.get(port["port"]) or BLOCKING_SERVERS.get(target or 0, "")
 
 
 def _is_http(port: Json) -> bool:

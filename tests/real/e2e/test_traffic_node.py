@@ -1,4 +1,4 @@
-"""``traffic: true`` on a real node. ``TRAFFIC_ROUNDS=10`` tests ten pairs of services instead of one."""
+"""A monkey's test requests on a real node. ``TRAFFIC_ROUNDS=10`` tests ten pairs of services instead of one."""
 
 import json
 import os
@@ -64,7 +64,6 @@ monkeys:
     schedule: {{manual: true}}
     select: {{labels: app={name}}}
     with: {{fault: pod-evict}}
-    traffic: true
 """)
     command = f"KUBECONFIG={kubeconfig} {sys.executable} -m simian_army once pods --json -c {config} 2>&1 || true"
     output = node.run("sh", "-c", command, seconds=400)

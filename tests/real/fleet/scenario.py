@@ -33,12 +33,12 @@ OPTED_IN = {
 _MONKEYS: dict[str, Obj] = {
     "resilience": {"schedule": {"every": "3m"}},
     "conformity": {"schedule": {"every": "5m"}},
-    "chaos": {"schedule": {"every": "10m"}, "with": {"fault": "pod-evict"}},
+    "chaos": {"schedule": {"every": "10m"}, "traffic": False, "callers": False, "with": {"fault": "pod-evict"}},
     "latency": {
         "schedule": {"every": "10m"},
         "select": {"names": ["redis", BYSTANDER]},
         "hold": "2m",
-        "callers": True,
+        "traffic": False,
         "with": {"latency": "1500ms"},  # exceeds the callers' timeout of 1 s
     },
 }

@@ -8,7 +8,7 @@ from tools.cluster.api import Obj
 
 NAMESPACE = "shop"
 _MONKEYS = """\
-- {name: pods, use: chaos, "on": kubernetes, schedule: {every: 3h}, traffic: true, callers: true, with: {fault: pod-evict}}
+- {name: pods, use: chaos, "on": kubernetes, schedule: {every: 3h}, with: {fault: pod-evict}}
 - name: slow
   use: latency
   "on": kubernetes

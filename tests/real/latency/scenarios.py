@@ -60,6 +60,7 @@ class Scenario:
             "on": "kubernetes",
             "select": {"names": [self.target]},
             "hold": f"{self.hold_seconds}s",
+            "traffic": False,  # the criteria are about the callers
             "restart_callers" if self.restarts_callers else "callers": True,
             "with": {"fault": "dependency-latency", "params": delay} if self.is_outside else delay,
         }

@@ -34,6 +34,8 @@ from tools.weaknesses.testbed import Testbed
 BASELINE_SECONDS = 5
 SETTLE_SECONDS = 300
 OPT_IN = {"simian-army/chaos": "enabled", "simian-army/latency": "enabled"}
+NO_REQUESTS = {"traffic": False, "callers": False}
+"""Each case names the test requests that it needs, because some show what the other evidence proves alone."""
 SAFETY = {
     "budget": {"cooldown": "0s", "max_percent": 100, "per_day": 1000, "concurrent": 20},
     "recovery_limit": f"{RECOVERY_SECONDS}s",
@@ -267,6 +269,7 @@ def _monkey(scenario: Scenario, name: str, settings: Obj) -> Obj:
     if select.get("names") != [SPARE_NODE]:
         select["namespaces"] = [scenario.namespace]
     return {
+        **NO_REQUESTS,
         **settings,
         "name": _monkey_name(scenario, name),
         "on": "kubernetes",

@@ -13,7 +13,10 @@ from simian_army.safety.probes.traffic import find_traffic
 from simian_army.testing import FakeClock
 from tests.safety.scenes import WEB, pod
 
-TEMPLATE = {"metadata": {"labels": {"app": "web"}}}
+TEMPLATE = {
+    "metadata": {"labels": {"app": "web"}},
+    "spec": {"containers": [{"ports": [{"name": "mysql", "containerPort": 3306}]}]},
+}
 SERVICE = {
     "metadata": {"namespace": "shop", "name": "web", "annotations": {"simian-army/request": "/products"}},
     "spec": {"selector": {"app": "web"}, "clusterIP": "127.0.0.1", "ports": [{"port": 80, "targetPort": 8080}]},
@@ -144,3 +147,26 @@ def test_address_on_this_network_gets_requests(address, settings):
 )
 def test_address_that_may_belong_to_another_host_gets_none(settings, code):
     assert [gap.code for gap in routes_to("10.96.0.20", settings)] == [code] * 3
+
+
+def route_to_ports(*ports, path=None):
+    cluster = FakeCluster()
+    metadata = {"namespace": "shop", "name": "web", "annotations": {"simian-army/request": path}}
+    cluster.service = {"metadata": metadata, "spec": {**SERVICE["spec"], "ports": list(ports)}}
+    (route,) = find_traffic(cluster, cluster.clock, [pod_of("web")])
+    return route
+
+
+@pytest.mark.parametrize(
+    "port", [{"port": 22}, {"port": 3306}, {"port": 2222, "targetPort": 22}, {"port": 80, "targetPort": "mysql"}]
+)
+def test_server_that_locks_clients_out_gets_no_bare_connections(port):
+    assert "may block clients" in route_to_ports(port).text
+
+
+def test_another_port_is_used_instead():
+    assert route_to_ports({"port": 22}, {"port": 3000}).unit == "connections"
+
+
+def test_annotated_route_gets_requests_on_any_port():
+    assert route_to_ports({"port": 3306}, path="/products").unit == "requests"

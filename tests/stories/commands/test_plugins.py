@@ -58,7 +58,7 @@ def test_a_correct_guard_is_asked_and_answers_under_its_configured_name(shop: Sh
         (injected,) = run_monkey(app, "pods").taken
         assert [verdict.guard for verdict in injected.decisions if verdict.reason == "always"] == ["theirs"]
         assert type(app.engine.context.guards.when_recorded[0]).__module__ == "simian_army.safety.budget"
-    assert broken_plugins.Allows.calls == 1
+    assert broken_plugins.Allows.calls == 2, "before and after the baseline of the test requests"
 
 
 @pytest.mark.slow

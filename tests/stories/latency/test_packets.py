@@ -41,8 +41,9 @@ from tools.command import run_simian
 API = "shop/Deployment/api"
 BLACKHOLE_OPT_IN = "simian-army/chaos.pod-blackhole"
 ENABLED = f"injector: {{namespace: {INJECTORS}}}, proxy_pods: {{sidecar: 'simian-army:1'}}"
-LATENCY = monkey("latency", "packet-latency", use="latency", select="{names: [db]}", hold="45s")
-PROXY = monkey("proxy", "service-latency", use="latency", select="{names: [db]}")
+UNMEASURED = {"traffic": "false", "callers": "false"}
+LATENCY = monkey("latency", "packet-latency", use="latency", select="{names: [db]}", hold="45s", **UNMEASURED)
+PROXY = monkey("proxy", "service-latency", use="latency", select="{names: [db]}", **UNMEASURED)
 slow = pytest.mark.slow
 both_faults = pytest.mark.parametrize("name", ["blackhole", "latency"])
 
@@ -84,7 +85,7 @@ def service(name, address, port):
 
 
 def configure(shop, cluster=ENABLED, **settings):
-    blackhole = monkey("blackhole", "pod-blackhole", select="{labels: app=db}", **settings)
+    blackhole = monkey("blackhole", "pod-blackhole", select="{labels: app=db}", **UNMEASURED | settings)
     shop.configure(blackhole, LATENCY, PROXY, safety="min_age: 0s", cluster=cluster)
 
 

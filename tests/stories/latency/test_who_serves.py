@@ -77,7 +77,7 @@ def test_service_without_a_selector_gets_no_requests(shop, leader):
         (pod,) = cluster.find(Selector("pod", labels="app=notes"))
         reason = find_address(cluster, pod)
     assert reason.code is Code.NO_SERVICE
-    assert "callers: true" in reason.text
+    assert "only its callers" in reason.text
 
 
 @pytest.mark.usefixtures("leader")

@@ -78,7 +78,8 @@ def api(shop, monkeypatch):
 
 
 def configure(shop, fault, target, **settings):
-    held = monkey("held", fault, select=f"{{names: [{target}]}}", **{"hold": "1m"} | settings)
+    settings = {"hold": "1m", "traffic": "false", "callers": "false"} | settings
+    held = monkey("held", fault, select=f"{{names: [{target}]}}", **settings)
     shop.configure(held, EVICT_DB, safety="min_age: 0s", budget="cooldown: 0s, max_percent: 100, concurrent: 5")
 
 

@@ -15,7 +15,7 @@ from simian_army.core.events import Phase
 from simian_army.features.gameday.cli.gameday import gameday
 from simian_army.measuring import sampling
 from simian_army.measuring.request_stream import RequestStream
-from simian_army.results.measurements import Conclusion, Measurement, conclusion_of, measurement_of
+from simian_army.results.measurements import Conclusion, Measurement, conclusion_of, measurements_in
 from tests.stories.holds import end_holds
 from tests.stories.shop import (
     DONE,
@@ -74,7 +74,7 @@ def configure(shop: Shop, *probes: str, hold: str = "1h") -> None:
 def recorded(shop: Shop) -> tuple[list[Measurement], list[Conclusion]]:
     """Return what the ledger has of the steady state."""
     with shop.app() as app:
-        measured = [measurement_of(event.data) for event in events(app, Phase.MEASURED)]
+        measured = list(measurements_in(event.data for event in events(app, Phase.MEASURED)))
         return measured, [conclusion_of(event.data) for event in events(app, Phase.CONCLUDED)]
 
 

@@ -1,4 +1,4 @@
-"""With ``traffic: true``, a run sends requests to the affected workload's own Service.
+"""By default, a run sends requests to the affected workload's own Service.
 
 The embedded cluster's addresses are invented, so its Service is made headless, and new ones get a loopback address.
 """
@@ -12,24 +12,26 @@ import pytest
 from simian_army.actions.inject import find_unmeasured
 from simian_army.cli.once import once
 from simian_army.core.events import Phase
+from simian_army.core.model import Fault
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.reasons import Code
 from simian_army.engine.conformity.history import read_faults
 from simian_army.features.gameday.cli.gameday import gameday
 from simian_army.measuring import baseline, sampling
+from simian_army.measuring.request_stream import RequestSource
 from simian_army.results.model import sentence
 from simian_army.results.phrases import short_names
 from simian_army.results.record import read_record
 from simian_army.results.runs import run_result
 from simian_army.results.user_impact import NOT_MEASURED
 from simian_army.safety.probes import traffic
-from tests.stories.shop import DONE, FAILED, OPT_OUT, agent_if, denials, events, monkey, run_monkey
+from tests.stories.shop import DONE, FAILED, NOON, OPT_OUT, agent_if, denials, events, monkey, run_monkey
 from tests.stub_server import Reply, serving
 from tools.cluster.waiting import BUSY, pause
 
 WEB = "shop/Deployment/web"
 CHECKOUT = "shop/Deployment/checkout"
-EVICT_WEB = monkey("pods", "pod-evict", select="{labels: app=web}", traffic="true")
+EVICT_WEB = monkey("pods", "pod-evict", select="{labels: app=web}")
 
 
 @pytest.fixture(autouse=True)
@@ -148,7 +150,7 @@ def test_only_the_workload_whose_requests_fail_is_blamed(shop, serve):
     serve("checkout")
     shop.server.writes.clear()
     select = "{namespaces: [shop], labels: 'app in (web, checkout)'}"
-    shop.configure(monkey("pods", "pod-evict, mode: one-per-group", select=select, traffic="true"))
+    shop.configure(monkey("pods", "pod-evict, mode: one-per-group", select=select))
     assert once("pods", config=shop.config) == FAILED
     outcomes = {fault.group: fault.outcome for fault in last_run(shop).injected}
     assert outcomes == {WEB: "bad", CHECKOUT: "clean"}
@@ -283,3 +285,24 @@ def test_cluster_ip_is_used_only_on_the_cluster_network(shop, setting, is_measur
         (checked,) = run_monkey(app, "pods").taken
         gaps = list(find_unmeasured(app, app.monkeys_by_name["pods"], checked.fault))
     assert any("cluster_network" in gap for gap in gaps) is not is_measured
+
+
+def test_traffic_can_be_turned_off(shop, serve):
+    server = serve("web", during=503)
+    shop.configure(monkey("pods", "pod-evict", select="{labels: app=web}", traffic="false"))
+    assert once("pods", config=shop.config) == DONE
+    assert server.requests == []
+
+
+@pytest.mark.parametrize(
+    ("replicas", "setting", "is_measured"), [(3, {}, True), (0, {}, False), (0, {"traffic": "true"}, True)]
+)
+def test_service_that_must_go_down_gets_requests_only_on_demand(shop, serve, replicas, setting, is_measured):
+    serve("web")
+    shop.configure(monkey("fewer", "scale-down", **setting))
+    with shop.app() as app:
+        fewer = app.monkeys_by_name["fewer"]
+        web = next(target for target in fewer.search()[0] if target.group == WEB)
+        measurements = app.fault_holder.evidence.measurements
+        routes = measurements.find_routes(app.engine.new_run(fewer, NOON), Fault("scale-down", web, {"to": replicas}))
+    assert any(isinstance(route, RequestSource) for route in routes) is is_measured

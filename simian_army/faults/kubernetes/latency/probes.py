@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 
 from simian_army.core.errors import Refused
+from simian_army.core.kubernetes.services import BLOCKING_SERVERS
 from simian_army.core.model import Fault, Json
 from simian_army.core.params import Param
 from simian_army.core.values import replace
@@ -53,14 +54,6 @@ _PORTS: Mapping[int, str] = {
     **dict.fromkeys((21, 25, 587), "greeting"),
 }
 
-_BLOCK_CLIENTS: Mapping[int, str] = {22: "SSH servers", 3306: "MySQL"}
-"""The servers, keyed by port, that are probed only if the ``probe`` parameter is set.
-
-These servers block any IP address that keeps connecting without logging in. A probe could therefore lock out other pods
-that share its address.
-"""
-
-
 PROBE = Param(
     str,
     "protocol of the first port, which is probed to measure the delay. Set this if the port number is non-standard. "
@@ -84,7 +77,7 @@ def why_no_greeting(ports: Sequence[int]) -> str:
 
     Call this when ``find_greeting`` finds no probe for any of the ports.
     """
-    if blocking := [_BLOCK_CLIENTS[port] for port in ports if port in _BLOCK_CLIENTS]:
+    if blocking := [BLOCKING_SERVERS[port] for port in ports if port in BLOCKING_SERVERS]:
         return f"the probe is skipped because {blocking[0]} may block clients that connect without logging in"
     return f"cannot determine the protocol used on port {ports[0]}; specify the protocol in the `probe` parameter"
 

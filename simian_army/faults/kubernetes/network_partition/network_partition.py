@@ -87,10 +87,7 @@ class NetworkPartition(KubernetesFault):
             callers=("route", "pod unready"),
             if_unfelt="inconclusive if measured",
             # With only one new pod, too few of a sound caller's requests slow down to move its median.
-            advice=(
-                "set `callers: true`, and as soon as the fault begins, delete a caller's pods one at a time, so that "
-                "they must reconnect"
-            ),
+            advice="as soon as the fault begins, delete a caller's pods one at a time, so that they must reconnect",
         )
 
     @staticmethod
