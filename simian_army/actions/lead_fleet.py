@@ -18,6 +18,7 @@ from simian_army.agent.request_handler import RequestHandler, answering_requests
 from simian_army.app.build import App, build_app
 from simian_army.core.errors import LeaseTaken, NotLeader
 from simian_army.core.events import Phase
+from simian_army.core.ledger_outage import LedgerOutage
 from simian_army.core.values import replace
 
 if TYPE_CHECKING:
@@ -112,10 +113,17 @@ def wait_until_settled(
     """Wait until a run's faults have ended and their targets' recovery has been checked, or until ``stop`` is set.
 
     ``meanwhile`` is called repeatedly while waiting.
+
+    Raises:
+        LedgerError: the ledger stayed unavailable for longer than a restart takes.
     """
     stop = stop or threading.Event()
-    while is_open(app, run_id) and not stop.is_set():
-        meanwhile()
+    outage = LedgerOutage(app.context.clock)
+    while not stop.is_set():
+        with outage.tolerated():
+            if not is_open(app, run_id):
+                return
+            meanwhile()
         app.context.clock.wait(stop, POLL_INTERVAL)
 
 

@@ -6,14 +6,17 @@ lock, so a new leader continues to watch it.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from contextlib import suppress
 
 from msgspec import Struct, field
 
+from simian_army.agent.client import INJECT
 from simian_army.core.errors import LedgerError
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.fault_options import LONGEST_HOLD
+from simian_army.core.ledger_outage import MAX_OUTAGE
 from simian_army.core.payloads.fleet import RequestData
 from simian_army.core.payloads.game_days import StepStartData
 from simian_army.core.reasons import Code, Reason
@@ -24,11 +27,15 @@ ABANDONED = Reason(Code.REQUESTED, "the command was interrupted, or lost its con
 
 
 class AttendedRuns(Struct):
-    """Stops each run whose sender no longer holds its lock. ``is_attended`` returns False if that is unknown, too."""
+    """Stops each run whose sender no longer holds its lock. ``is_attended`` returns None if that is unknown.
+
+    ``_unknown_since`` has the monotonic time at which each request's lock could first not be checked, by its row.
+    """
 
     engine: Engine
-    is_attended: Callable[[RequestData], bool]
+    is_attended: Callable[[RequestData], bool | None]
     _requests: list[AuditEvent] = field(default_factory=list)
+    _unknown_since: dict[int, float] = field(default_factory=dict)
     _last_seq: int = 0
 
     def run_once(self) -> None:
@@ -36,9 +43,25 @@ class AttendedRuns(Struct):
         with suppress(LedgerError):
             self._read_requests()
         for request in list(self._requests):
-            if not self.is_attended(RequestData.of(request)):
+            if self._is_abandoned(request):
                 self.engine.fault_holder.end(run_id(self.engine.context, request.entry, request.at), ABANDONED)
                 self._requests.remove(request)
+                self._unknown_since.pop(request.seq, None)
+
+    def _is_abandoned(self, request: AuditEvent) -> bool:
+        """Return whether the sender is gone. After a database restart, `simian inject` has time to regain its lock.
+
+        A game day does not, because releasing its lock is how it stops a harmful step while the ledger is down.
+        """
+        data = RequestData.of(request)
+        is_attended = self.is_attended(data)
+        if is_attended:
+            self._unknown_since.pop(request.seq, None)
+            return False
+        now = self.engine.context.clock.monotonic()
+        if is_attended is None and data.verb == INJECT:
+            self._unknown_since.setdefault(request.seq, now)
+        return now - self._unknown_since.get(request.seq, -math.inf) >= MAX_OUTAGE
 
     def _read_requests(self) -> None:
         context = self.engine.context

@@ -81,12 +81,17 @@ class DayLocks(Value):
         name = day.lock or day.id  # earlier versions named the lock after the day
         return self._is_held(name, is_shared=day.is_lock_shared)
 
-    def is_attended(self, request: RequestData) -> bool:
-        """Return True if a request's sender is known to hold its lock. Otherwise, delete any lock file that it left."""
-        if self._is_held(request.lock, is_shared=request.is_lock_shared):
+    def is_attended(self, request: RequestData) -> bool | None:
+        """Return whether a request's sender holds its lock, or None if the database server cannot be queried.
+
+        If the sender is gone, delete any lock file that it left.
+        """
+        if self._is_held(request.lock, is_shared=False):  # a file lock survives a restart of the server
             return True
-        self.remove(request.lock)
-        return False
+        is_held = request.is_lock_shared and self._is_held(request.lock, is_shared=True)
+        if is_held is False:
+            self.remove(request.lock)
+        return is_held
 
     def _is_held(self, name: str, *, is_shared: bool) -> bool | None:
         if is_shared and self.on_server:

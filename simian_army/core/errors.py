@@ -18,6 +18,7 @@ SimianError
 ├── PluginError       2  a plug-in cannot be loaded or used
 ├── LedgerError       1  the ledger's database cannot be read or written
 │   ├── NoLedger      2  `ledger` in simian.yaml is not a valid ledger URL
+│   ├── LedgerGone    4  the ledger stayed unavailable while a command waited for a result
 │   └── AlreadyThere     the ledger already has an event with this key
 ├── NotLeader         1  another process holds the lease
 └── AgentGone         4  the agent exited before completing the request
@@ -184,6 +185,12 @@ class NoLedger(LedgerError):
     """
 
     exit_code = 2
+
+
+class LedgerGone(LedgerError):
+    """The ledger stayed unavailable while a command waited for a result, which is therefore unknown."""
+
+    exit_code = 4
 
 
 class AlreadyThere(LedgerError):

@@ -16,6 +16,7 @@ from simian_army.core.clock import Clock
 from simian_army.core.denial_keys import explain
 from simian_army.core.errors import SimianError
 from simian_army.core.events import HeldFault
+from simian_army.core.ledger_outage import MAX_OUTAGE
 from simian_army.core.log import warn
 from simian_army.core.model import Target
 from simian_army.core.protocols import ConfiguredMonkey, Scene
@@ -29,7 +30,7 @@ from simian_army.engine.decisions.guards import ask_guards, denials
 from simian_army.engine.open_fault import MAX_UNCHECKED, OpenFault
 from simian_army.engine.partial_drains import after_evictions
 
-MAX_HALT_UNKNOWN = 30.0
+MAX_HALT_UNKNOWN = MAX_OUTAGE
 """If the halt state cannot be read for this many seconds, all active faults are reverted, since a halt may be set."""
 
 CONFIRM_EVERY = 10.0

@@ -17,8 +17,10 @@ from msgspec import Struct, field
 from simian_army.agent.client import POLL_INTERVAL, AgentClient, AgentWatch, no_answer
 from simian_army.agent.config_in_force import agent_for_run
 from simian_army.core.errors import AgentGone, LeaseTaken, LedgerError, PlatformError, Refused, SimianError, UsageError
-from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.events import ENDS, AuditEvent, Phase
+from simian_army.core.ledger_outage import LedgerOutage, ledger_gone
 from simian_army.core.payloads.base import EventData
+from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.fleet import RequestData
 from simian_army.core.payloads.runs import SkipData
 from simian_army.core.printed_commands import simian
@@ -85,7 +87,7 @@ def sending(context: Context, agent: AgentClient, request: RunRequest) -> Iterat
             data |= RequestData(lock=name, is_lock_shared=bool(lock and lock.is_lock_shared))
         event = agent.request(data.verb, request.monkey, data)
         watch = AgentWatch(context.lease, context.clock)
-        sent = SentRequest(agent, event, watch, attendance, agent.clock.monotonic(), event.seq)
+        sent = SentRequest(agent, event, watch, attendance, LedgerOutage(context.clock), agent.clock.monotonic(), event)
         try:
             yield sent
         finally:
@@ -97,23 +99,26 @@ class SentRequest(Struct):
 
     - ``attendance``: holds the lock of an injection. Closing it makes the agent end the fault.
     - ``heard_at``: when the request was sent or last got a response, in monotonic seconds.
-    - ``last_row``: the last ledger row that was read.
+    - ``last_read``: the last ledger event that was read.
     - ``run``: the run's ID; empty until the agent has found its targets.
     - ``answer``: the event with which the agent refused the request, or reported that it has handled every fault.
     - ``has_begun``: True once it is too late to withdraw.
+    - ``_unfinished``: the targets whose faults await approval or a revert.
     """
 
     agent: AgentClient
     event: AuditEvent
     watch: AgentWatch
     attendance: ExitStack
+    outage: LedgerOutage
     heard_at: float
-    last_row: int
+    last_read: AuditEvent
     run: str = ""
     answer: AuditEvent | None = None
     is_acknowledged: bool = False
     has_begun: bool = False
     _is_withdrawn: bool = False
+    _unfinished: set[str] = field(default_factory=set)
     _unread: list[AuditEvent] = field(default_factory=list)
 
     @property
@@ -127,11 +132,18 @@ class SentRequest(Struct):
         Raises:
             UsageError: the agent does not respond, so the request was withdrawn.
             AgentGone: the agent has stopped.
+            LedgerGone: the ledger stayed unavailable for longer than a restart takes.
         """
-        self._read()
+        try:
+            with self.outage.tolerated():
+                self._read()
+        except LedgerError as error:
+            subject = f"run {self.run}" if self.run else f"request {self.event.seq}"
+            raise ledger_gone(error, subject, may_be_active=not self.answer or bool(self._unfinished)) from error
         events = self._unread
         self._unread = []
-        if events:
+        if events or self.outage.is_ongoing:
+            self.heard_at = self.agent.clock.monotonic()  # the agent cannot respond without the ledger
             return events
 
         try:
@@ -195,8 +207,11 @@ class SentRequest(Struct):
 
     def _read(self) -> None:
         ledger = self.agent.ledger
-        for event in ledger.with_all_findings(ledger.query(after=self.last_row)):
-            self.last_row = event.seq
+        events = list(ledger.query(after=self.last_read.seq - 1))
+        if not events or events[0].hash != self.last_read.hash:
+            raise LedgerError("it has lost events that this command had already read")
+        for event in ledger.with_all_findings(events[1:]):
+            self.last_read = event
             is_response = EventData.of(event).request == self.event.seq
             if event.phase is Phase.REQUESTED and RequestData.of(event).about == self.event.seq:
                 self._read_note(RequestData.of(event).verb)
@@ -214,6 +229,10 @@ class SentRequest(Struct):
         self._unread.append(event)
         self.heard_at = self.agent.clock.monotonic()
         self.run = self.run or event.run
+        if event.phase is Phase.PENDING or (event.phase is Phase.INTENDED and IntentData.of(event).is_held):
+            self._unfinished.add(event.target)
+        elif event.phase is Phase.INTENDED or event.phase in ENDS:
+            self._unfinished.discard(event.target)
         if is_response and event.phase in (Phase.SKIPPED, Phase.CLOSED):
             self.answer = event
         if not self._is_withdrawn and (self.answer or event.phase in WITHDRAWABLE_UNTIL):

@@ -14,8 +14,9 @@ from simian_army.actions.runs.request import RunRequest
 from simian_army.agent.client import POLL_INTERVAL, AgentClient, AgentWatch
 from simian_army.app.build import build_app
 from simian_army.app.context import Context
-from simian_army.core.errors import PlatformError
+from simian_army.core.errors import LedgerError, PlatformError
 from simian_army.core.events import AuditEvent
+from simian_army.core.ledger_outage import LedgerOutage, ledger_gone
 from simian_army.core.payloads.fleet import RequestData
 from simian_army.results.record import RunRecord, read_record
 
@@ -72,20 +73,27 @@ class WholeRun(Struct):
         return fired.run.id
 
     def _follow(self, run: str) -> None:
-        self.on_start(read_record(self.context.ledger.query(run=run), all_injected=True))
-        self._wait_for_end(run, self.stop)
+        try:
+            self.on_start(read_record(self.context.ledger.query(run=run), all_injected=True))
+            self._wait_for_end(run, self.stop)
+        except LedgerError as error:
+            raise ledger_gone(error, f"run {run}", may_be_active=True) from error
 
     def _wait_for_end(self, run: str, stop: threading.Event) -> None:
         context = self.context
         watch = AgentWatch(context.lease, context.clock)
         events: list[AuditEvent] = []
         record = RunRecord()
+        outage = LedgerOutage(context.clock)
         while True:
-            if new := list(context.ledger.query(run=run, after=events[-1].seq if events else 0)):
-                events += new
-                record = read_record(events, all_injected=True)
-                self.on_progress(record)
-            if all(fault.over for fault in record.injected) or context.clock.wait(stop, POLL_INTERVAL):
+            with outage.tolerated():
+                if new := list(context.ledger.query(run=run, after=events[-1].seq if events else 0)):
+                    events += new
+                    record = read_record(events, all_injected=True)
+                    self.on_progress(record)
+                if all(fault.over for fault in record.injected):
+                    return
+            if context.clock.wait(stop, POLL_INTERVAL):
                 return
             is_leader = context.lease.seconds_left() > 0
             if not is_leader:

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from contextlib import ExitStack
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
-from simian_army.actions.lead_fleet import leading, start_run
+from simian_army.actions.lead_fleet import Leadership, leading, start_run
 from simian_army.app.build import add_engine
 from simian_army.app.fleet import Fleet
 from simian_army.cli.runs.run_options import RunOptions
+from simian_army.core.errors import LedgerError
+from simian_army.core.ledger_outage import ledger_gone
 from simian_army.core.model import Target
 from simian_army.core.older_names import with_todays_fields
 from simian_army.core.payloads.older_keys import EVENT_DATA
@@ -25,11 +27,12 @@ if TYPE_CHECKING:
 
 def run_here(fleet: Fleet, monkey: ConfiguredMonkey, options: RunOptions) -> Result:
     """Run a monkey in this process, wait until its faults have ended, and return the result."""
-    with ExitStack() as on_error:
+    with ExitStack() as reporting, ExitStack() as on_error:
         with add_engine(fleet) as app, stop_on_signals(app.stopping, on_hangup=True) as stop:
             with leading(app, "the command was interrupted") as leadership:
                 on_warnings = partial(_print_warnings, options, set[str]())
                 fired = start_run(app, leadership, monkey, options.target, on_warnings)
+                reporting.enter_context(_reporting_outage(fired.run.id, leadership))
                 output.clear()
                 summary = {"run": fired.run.id, **with_todays_fields(fired.summary().data, EVENT_DATA)}
                 if options.as_json:
@@ -52,6 +55,15 @@ def run_here(fleet: Fleet, monkey: ConfiguredMonkey, options: RunOptions) -> Res
 
         save_run_reports(app.context, events, options.reports)
     return result
+
+
+@contextmanager
+def _reporting_outage(run: str, leadership: Leadership) -> Iterator[None]:
+    """Report a ledger error as an unknown result. The block must include the final reverts."""
+    try:
+        yield
+    except LedgerError as error:
+        raise ledger_gone(error, f"run {run}", may_be_active=leadership.not_reverted > 0) from error
 
 
 def _print_warnings(options: RunOptions, warned: set[str], target: Target, warnings: Sequence[str]) -> None:

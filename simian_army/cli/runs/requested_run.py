@@ -14,7 +14,7 @@ from simian_army.actions.runs.client import MayStillRun, SentRequest, Withdrawn
 from simian_army.agent.client import POLL_INTERVAL
 from simian_army.app.context import Context
 from simian_army.cli.runs.run_options import RunOptions
-from simian_army.core.errors import AgentGone, Refused
+from simian_army.core.errors import AgentGone, LedgerGone, Refused
 from simian_army.core.events import AuditEvent, Phase, target_name
 from simian_army.core.fault_evidence import ResultKind
 from simian_army.core.model import Json
@@ -68,7 +68,7 @@ class RequestedRun(Struct):
         except AgentGone as error:
             is_led = False
             output.note(str(error))
-        except (Withdrawn, MayStillRun) as error:
+        except (Withdrawn, MayStillRun, LedgerGone) as error:
             kind: ResultKind = "not tested" if isinstance(error, Withdrawn) else "inconclusive"
             return _print_result(self.context, self._view(is_led=None), options, result(kind, str(error)))
         finally:

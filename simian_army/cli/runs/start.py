@@ -42,7 +42,7 @@ def _ask_agent(context: Context, request: RunRequest, options: RunOptions, agent
     with stop_on_signals(on_hangup=True) as stop, sending(context, agent, request) as sent:
         run = RequestedRun(context, sent, options)
         result = run.follow(stop)
-    if options.reports and run.events:
+    if options.reports and run.events and not sent.outage.is_ongoing:
         from simian_army.cli.runs.reports import save_run_reports
 
         save_run_reports(context, list(context.ledger.query(run=sent.run)) if sent.run else run.events, options.reports)

@@ -6,6 +6,8 @@ from datetime import timedelta
 
 from msgspec import Struct
 
+from simian_army.core.errors import LedgerError
+from simian_army.core.ledger_outage import ledger_gone
 from simian_army.core.payloads.game_days import DayEndData
 from simian_army.features.gameday.running_steps import DAY, Ending, RunningSteps, not_reverted
 from simian_army.features.gameday.waits import DEFAULT_PATIENCE, Waiter
@@ -48,6 +50,9 @@ class GameDayRunner(Struct):
             problem = self._earlier_failure() or steps.begin_steady_state(DAY) or self._resume()
             problem = problem or self._run_steps() or steps.end_steady_state(DAY)
             result, why = self._break_off(*problem) if problem else _without_problem(steps)
+        except LedgerError as error:
+            # Unlike a run, a game day does not wait for the ledger: it could not revert a step that breaks its probes.
+            raise ledger_gone(error, f"game day {steps.day.id}", may_be_active=True) from error
         finally:
             # Stop the threads even after an error, because the process may keep running.
             for monitor in steps.monitors.values():

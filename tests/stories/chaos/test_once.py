@@ -224,7 +224,7 @@ def test_json_names_the_run_after_an_error(shop, monkeypatch):
 
     monkeypatch.setattr(local_progress, "wait_until_settled", fail)
     done = run_simian("once", "pods", "--json", "--target", "shop/web", cwd=shop.folder)
-    assert (done.returncode, json.loads(done.stdout)["taken"]) == (FAILED, 1)
+    assert (done.returncode, json.loads(done.stdout)["taken"]) == (INCONCLUSIVE, 1)
 
 
 @pytest.mark.slow
