@@ -177,6 +177,7 @@ class Feed(Struct):
     _version: int | None = None  # where the next watch starts; None if the pods must be listed
     _listed_after: int = 0  # a version from just before the latest list
     _owners: Owners | None = None
+    _unused: threading.Event = field(default_factory=threading.Event)  # set while there is no listener
     _learning: threading.Lock = field(default_factory=threading.Lock)  # guards `_owners`
     _listing: threading.Lock = field(default_factory=threading.Lock)  # so that no list overtakes a later one
     _lock: threading.Lock = field(default_factory=threading.Lock)
@@ -185,6 +186,7 @@ class Feed(Struct):
         """Add a listener, and return a function that removes it."""
         with self._lock:
             self.listeners.setdefault(group, []).append(listener)
+            self._unused.clear()
             if self._pods is not None:
                 listener.replace(list(self._pods[group].values()))
         return partial(self._remove, group, listener)
@@ -207,7 +209,7 @@ class Feed(Struct):
             if not isinstance(error, Forbidden):  # a missing permission is only reported, since no wait can help
                 self.interrupt()
             self._version = None
-        clock.wait(threading.Event(), max(0.0, started + RETRY_EVERY - clock.monotonic()))
+        clock.wait(self._unused, max(0.0, started + RETRY_EVERY - clock.monotonic()))
 
     def list_pods(self) -> None:
         """List the pods, and report them. The watch may run meanwhile: each pod's later version wins.
@@ -241,6 +243,8 @@ class Feed(Struct):
             self.listeners[group] = [other for other in self.listeners[group] if other is not listener]
             if not self.listeners[group]:
                 del self.listeners[group]
+            if not self.listeners:
+                self._unused.set()
 
     def _replace(self, listed: Sequence[PodState], versions: dict[str, int], listed_after: int) -> None:
         with self._lock:
