@@ -16,6 +16,7 @@ from botocore.client import ClientCreator
 from botocore.model import ServiceModel
 
 from simian_army.cli.commands import LazyCommands
+from simian_army.core import threads
 from simian_army.core.remote_user import is_restricted_session
 from simian_army.faults.kubernetes.secret_fault import secret_backup
 from simian_army.ledger import sqlite
@@ -36,6 +37,8 @@ def take_shortcuts() -> None:
     secret_backup._COST["n"] = 2
     # The first held fault of each agent waits for two heartbeats.
     heartbeat.INTERVAL = 0.1
+    # Each test would end by waiting for the idle threads of its time-limited calls.
+    threads.IDLE = 0.02
     # Each session would parse megabytes of AWS service models again.
     botocore.session.create_loader = lambda _data_path=None: LOADER
     # Each session would inspect and rename some hundred event handlers again.

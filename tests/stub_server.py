@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
+from weakref import WeakSet
 
 
 @dataclass(frozen=True)
@@ -118,6 +119,21 @@ class StubServer:
 class QuietServer(ThreadingHTTPServer):
     daemon_threads = True
     request_queue_size = 64
+
+    def __init__(self, *arguments: Any) -> None:
+        self._connections = WeakSet[socket.socket]()
+        super().__init__(*arguments)
+
+    def process_request(self, request: Any, client_address: Any) -> None:
+        self._connections.add(request)
+        super().process_request(request, client_address)
+
+    def server_close(self) -> None:
+        """Also end the connections that clients keep open, each of which has a thread."""
+        for connection in self._connections:
+            with suppress(OSError):
+                socket.socket.shutdown(connection, socket.SHUT_RDWR)  # unlike that of TLS, it is safe during a read
+        super().server_close()
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         """A client that gives up is no error."""

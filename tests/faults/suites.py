@@ -15,6 +15,7 @@ from simian_army.testing import CloudWorld, FaultCase, KubernetesWorld, LinkWorl
 from simian_army.testing.kubernetes_objects import NAMESPACE, OPT_IN_LABELS, target_objects
 from simian_army.testing.recording_server import SETTLE_TIME
 from tests.faults.routes import DEFINITIONS, ROUTED, ROUTES, SERVICE_USERS
+from tests.threads import shared_threads
 from tools.aws_admin import AwsAdmin
 
 
@@ -27,7 +28,8 @@ class SharedCloud(CloudWorld):
     def open(cls) -> Self:
         """Return the AWS that is open, or start one."""
         if cls.current is None:
-            cls.current = cls(role="arn:aws:iam::{account}:role/starter")
+            with shared_threads():
+                cls.current = cls(role="arn:aws:iam::{account}:role/starter")
             cls.current._register_ecs_host()
         found: Self = cls.current
         return found

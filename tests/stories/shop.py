@@ -44,6 +44,7 @@ from simian_army.engine.model import FiredRun
 from simian_army.recovery.watchdog.service import WatchdogService
 from simian_army.results.model import EXIT_CODES
 from tests.engine.fakes import FakeWatchdog
+from tests.threads import idle
 from tools.cluster.waiting import BUSY, until
 
 Json = dict[str, Any]
@@ -358,14 +359,15 @@ def result(app: App, run: str) -> Json:
 def skip_time(shop: Shop, app: App, seconds: float) -> None:
     """Let so much time pass, with the lease renewed meanwhile.
 
-    Each tick starts reading the halts in the background. A read that spanned the skip would look as if it had hung,
-    which ends every fault.
+    Each tick starts reads and checks in the background. One that spanned the skip would look as if it had hung, which
+    ends every fault.
     """
     halts = app.engine_context.halts
-    until("the halts to be read", lambda: not halts._reading, 60, 0.005)
-    app.context.lease.release()
-    shop.clock.passed += seconds
-    app.context.lease.acquire()
+    with idle(app.engine_context.executor):
+        until("the halts to be read", lambda: not halts._reading, BUSY, 0.005)
+        app.context.lease.release()
+        shop.clock.passed += seconds
+        app.context.lease.acquire()
 
 
 class NoSchedule:

@@ -110,6 +110,7 @@ def test_a_call_that_hangs_is_given_up_and_no_other_is_made_meanwhile(notifier: 
     notifier.answers.set()
     channel.put(3)
     channel.wait("sent")
+    channel.close(BUSY)
 
 
 def test_a_close_waits_for_neither_a_notifier_that_hangs_nor_the_next_try(notifier: FakeNotifier) -> None:
