@@ -6,6 +6,8 @@ recorded, so that the watchdog can revert them if the agent dies.
 
 from __future__ import annotations
 
+from typing import Literal
+
 from simian_army.config.model import Field, Section
 
 NAME = r"^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?)?$"
@@ -35,6 +37,18 @@ class HaltSection(Section):
         min_length=1,
         description="Name of the halt ConfigMap. Annotate it with `simian-army/halt` to halt all faults.",
     )
+    fallback: Literal["file", "configmap"] = Field(
+        default="file",
+        description=(
+            "Where `simian halt` stores a halt while the ledger is unavailable. With PostgreSQL, the chart sets "
+            "`configmap`, because its agents share no file."
+        ),
+    )
+
+    @property
+    def is_shared(self) -> bool:
+        """True if the agents run in pods, and share a halt through the ConfigMap while the ledger is unavailable."""
+        return self.fallback == "configmap"
 
 
 class WatchdogSection(Section):

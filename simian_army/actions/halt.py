@@ -7,8 +7,8 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from simian_army.agent.config_in_force import find_leader
-from simian_army.app.context import Context, open_context
-from simian_army.app.halt_sources import halt_file
+from simian_army.app.context import Context, actor, open_context
+from simian_army.app.halt_sources import halt_file, write_halt_configmap
 from simian_army.core.errors import LedgerError, SimianError
 from simian_army.core.events import AuditEvent, Phase, target_name
 from simian_army.core.model import Halt
@@ -28,27 +28,27 @@ class Halted(Value):
 
     - ``event``: the ledger event that records the halt.
     - ``ledger_error``: why the ledger could not be written. In that case, the halt file is used instead.
+    - ``configmap``: the namespace and name of the ConfigMap that has the halt, if that was used instead of the file.
     - ``doubt``: a warning for the user if an agent might not notice the halt.
-    - ``cluster_only``: True if the halt could be recorded only in the cluster's halt ConfigMap.
     - ``pending``: a message for each active fault that a revert cannot reliably stop, with its latest end.
     """
 
     reason: str
     event: AuditEvent | None = None
     ledger_error: str = ""
+    configmap: str = ""
     doubt: str = ""
-    cluster_only: bool = False
     pending: Sequence[str] = ()
 
 
 def halt_fleet(loaded: LoadedConfig, reason: str, acting: str = "", *, look_for_agent: bool = True) -> Halted:
-    """Halt the fleet by writing to the ledger or, if that fails, to the halt file.
+    """Halt the fleet by writing to the ledger or, if that fails, to the file or the ConfigMap (``halt.fallback``).
 
     ``acting`` is recorded as the halt's author, and defaults to the current user. If ``look_for_agent`` is True, the
     result includes a warning when the halt might not reach an agent.
 
     Raises:
-        LedgerError: neither the ledger nor the halt file can be written.
+        LedgerError: neither the ledger nor the fallback can be written.
     """
     why = reason.strip() or NO_REASON
     try:
@@ -57,13 +57,20 @@ def halt_fleet(loaded: LoadedConfig, reason: str, acting: str = "", *, look_for_
             (event,) = context.ledger.append(context.event_factory.create(Phase.HALTED, payload=data))
             return Halted(why, event, doubt=_doubt(context) if look_for_agent else "", pending=_pending(context))
     except LedgerError as ledger_error:
-        try:
-            halt_file(loaded).write(f"{why}, by {acting}" if acting else why)
-        except SimianError as error:
-            raise LedgerError(
-                f"failed to halt the fleet: {ledger_error}; {error}. Create the halt file manually"
-            ) from ledger_error
-        return Halted(why, ledger_error=str(ledger_error))
+        return _halt_without_ledger(loaded, why, acting, ledger_error)
+
+
+def _halt_without_ledger(loaded: LoadedConfig, reason: str, acting: str, ledger_error: LedgerError) -> Halted:
+    is_shared = loaded.settings.halt.is_shared
+    try:
+        if is_shared:  # a file would reach only the agent in this pod, and only until it restarts
+            configmap = write_halt_configmap(loaded, f"{reason}, by {acting or actor()}")
+            return Halted(reason, ledger_error=str(ledger_error), configmap=configmap)
+        halt_file(loaded).write(f"{reason}, by {acting}" if acting else reason)
+    except SimianError as error:
+        advice = "Annotate the halt ConfigMap" if is_shared else "Create the halt file"
+        raise LedgerError(f"failed to halt the fleet: {ledger_error}; {error}. {advice} manually") from ledger_error
+    return Halted(reason, ledger_error=str(ledger_error))
 
 
 def _pending(context: Context) -> list[str]:

@@ -119,4 +119,5 @@ def _own_names(settings: Settings, home: str) -> OwnNames:
         halt=settings.halt.namespace or default,
         records=settings.watchdog.namespace or default,
         configmap=settings.halt.configmap,
+        creates_halt=settings.halt.is_shared,
     )

@@ -102,7 +102,7 @@ def build_fleet(context: Context, *, dry_run: bool = False, stopping: threading.
 
         connected = connect(loaded, clock, closing, context.lease.seconds_left, interruption)
         platforms = connected.platforms
-        interruption.halts = halts = halt_reader(context, platforms)
+        interruption.halts = halts = halt_reader(context, platforms, closing)
         closing.callback(halts.close)
 
         kinds = load_faults(platforms)

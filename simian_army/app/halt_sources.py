@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 from simian_army.app.cluster import KUBERNETES, is_in_cluster, kubernetes_of, only_namespaces
 from simian_army.app.context import Context, open_context
 from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.errors import LedgerError, SimianError
+from simian_army.core.errors import LedgerError, SimianError, UsageError
 from simian_army.platforms.kubernetes.halts import HaltAnnotations
-from simian_army.platforms.kubernetes.settings import ClusterSettings, own_namespace
+from simian_army.platforms.kubernetes.settings import IN_CLUSTER, ClusterSettings, own_namespace
 from simian_army.safety.halts.file import FileSource
 from simian_army.safety.halts.kubernetes import ConfigMapSource, FleetHaltSource, NamespaceSource
 from simian_army.safety.halts.reader import HaltReader
@@ -31,7 +31,7 @@ CLUSTER_TIMEOUT = 3.0
 """How many seconds a CLI command waits for the API server when it checks whether the fleet is halted."""
 
 
-def halt_reader(context: Context, platforms: Mapping[str, Platform]) -> HaltReader:
+def halt_reader(context: Context, platforms: Mapping[str, Platform], closing: ExitStack) -> HaltReader:
     """Return a reader that checks the ledger, the halt file and the cluster for a halt (an emergency stop).
 
     The reader reuses the existing connections. Newly detected halts are recorded in the ledger.
@@ -43,6 +43,7 @@ def halt_reader(context: Context, platforms: Mapping[str, Platform]) -> HaltRead
     if kubernetes := kubernetes_of(platforms):
         port = HaltAnnotations(kubernetes.client, kubernetes.settings.page_size, only_namespaces(loaded))
         sources += _cluster_sources(loaded, port)
+    sources += _home_sources(loaded, context.clock, closing)
     return HaltReader(sources, context.clock, HaltRecorder(ledger, event_factory))
 
 
@@ -61,6 +62,7 @@ def open_halts(loaded: LoadedConfig, context: Context | None = None) -> Iterator
         except LedgerError as error:
             ledger_source = BrokenSource(LedgerSource.name, LedgerSource.where, str(error))
         cluster_sources = _connect_cluster_sources(loaded, SystemClock(), closing)
+        cluster_sources += _home_sources(loaded, SystemClock(), closing)
         halts = HaltReader([ledger_source, halt_file(loaded), *cluster_sources], SystemClock())
         closing.callback(halts.close)
         yield halts
@@ -69,6 +71,37 @@ def open_halts(loaded: LoadedConfig, context: Context | None = None) -> Iterator
 def halt_file(loaded: LoadedConfig) -> FileSource:
     """Return the ``FileSource`` for the configured halt file. The fleet is halted for as long as that file exists."""
     return FileSource((loaded.file.parent / loaded.settings.halt.file).absolute())
+
+
+def write_halt_configmap(loaded: LoadedConfig, reason: str) -> str:
+    """Set a halt in the ConfigMap that the fleet's agents read, and return its namespace and name.
+
+    Raises:
+        SimianError: the ConfigMap cannot be reached or written.
+    """
+    halt = loaded.settings.halt
+    namespace = _configmap_namespace(loaded)
+    with ExitStack() as closing:
+        _connect_to_configmap(loaded, SystemClock(), closing).set(namespace, halt.configmap, reason)
+    return f"{namespace}/{halt.configmap}"
+
+
+def _home_sources(loaded: LoadedConfig, clock: Clock, closing: ExitStack) -> list[HaltSource]:
+    """Return the shared ConfigMap of agents that inject faults only into AWS, or into another cluster than theirs."""
+    if _uses_configmap(loaded) or not loaded.settings.halt.is_shared:
+        return []
+    try:
+        return [_configmap_source(loaded, _connect_to_configmap(loaded, clock, closing))]
+    except SimianError as error:
+        return [_broken_configmap(loaded, error)]
+
+
+def _connect_to_configmap(loaded: LoadedConfig, clock: Clock, closing: ExitStack) -> HaltAnnotations:
+    kubernetes = loaded.settings.platforms.kubernetes
+    context = kubernetes.context if kubernetes and loaded.settings.halt.namespace else IN_CLUSTER
+    port = HaltAnnotations.connect(ClusterSettings(context=context, timeout=CLUSTER_TIMEOUT), clock)
+    closing.callback(port.close)
+    return port
 
 
 def _connect_cluster_sources(loaded: LoadedConfig, clock: Clock, closing: ExitStack) -> list[HaltSource]:
@@ -88,8 +121,7 @@ def _connect_cluster_sources(loaded: LoadedConfig, clock: Clock, closing: ExitSt
         namespaces = BrokenSource(NamespaceSource.name, NamespaceSource.where, str(error), KUBERNETES)
         if not _uses_configmap(loaded):
             return [namespaces]
-        configmap = f"configmap {loaded.settings.halt.configmap}"
-        return [BrokenSource(ConfigMapSource.name, configmap, str(error)), namespaces]
+        return [_broken_configmap(loaded, error), namespaces]
     closing.callback(port.close)
     return _cluster_sources(loaded, port)
 
@@ -100,12 +132,25 @@ def _cluster_sources(loaded: LoadedConfig, port: HaltAnnotations) -> list[HaltSo
     if not _uses_configmap(loaded):
         fleets = loaded.settings.personal.halt_namespaces if loaded.settings.personal else ()
         return [*(FleetHaltSource(port, each, halt.configmap) for each in fleets), namespaces]
-    own = halt.namespace or own_namespace()
-    if own:
-        return [ConfigMapSource(port, own, halt.configmap), namespaces]
-    problem = "this pod's namespace is unknown: set halt.namespace or the SIMIAN_NAMESPACE environment variable"
-    where = f"the annotation simian-army/halt on configmap {halt.configmap}"
-    return [BrokenSource("configmap", where, problem), namespaces]
+    return [_configmap_source(loaded, port), namespaces]
+
+
+def _configmap_source(loaded: LoadedConfig, port: HaltAnnotations) -> HaltSource:
+    try:
+        return ConfigMapSource(port, _configmap_namespace(loaded), loaded.settings.halt.configmap)
+    except UsageError as error:
+        return _broken_configmap(loaded, error)
+
+
+def _broken_configmap(loaded: LoadedConfig, error: SimianError) -> BrokenSource:
+    where = f"the annotation simian-army/halt on configmap {loaded.settings.halt.configmap}"
+    return BrokenSource(ConfigMapSource.name, where, str(error))
+
+
+def _configmap_namespace(loaded: LoadedConfig) -> str:
+    if namespace := loaded.settings.halt.namespace or own_namespace():
+        return namespace
+    raise UsageError("this pod's namespace is unknown: set halt.namespace or the SIMIAN_NAMESPACE environment variable")
 
 
 def _uses_configmap(loaded: LoadedConfig) -> bool:

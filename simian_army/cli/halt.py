@@ -13,6 +13,7 @@ from simian_army.app.context import read_config_for_revert
 from simian_army.app.halt_sources import halt_file
 from simian_army.core.errors import LedgerError
 from simian_army.core.printed_commands import simian
+from simian_army.core.remote_user import HALT_NOT_STORED, remote_user
 from simian_army.core.threads import in_background
 from simian_army.safety.halts.sources import NO_REASON
 from simian_army.terminal import output
@@ -31,8 +32,8 @@ def halt(
 ) -> int:
     """Block new faults and revert the active ones. `simian resume` lifts the halt.
 
-    The halt is recorded in the ledger or, if that is unavailable, in a file that the agent watches. If `halt.namespace`
-    is set, the halt is also written to a ConfigMap, so that it reaches an in-cluster agent that has its own ledger.
+    The halt is recorded in the ledger or, if that is unavailable, in a file or ConfigMap that the agents watch. If
+    `halt.namespace` is set, it is always written to that ConfigMap, so that it reaches an agent with its own ledger.
     Exit code 1 means that a fleet could not be halted, or that a fault cannot be reverted because it is in a cluster,
     account or server that this configuration does not connect to.
     """
@@ -43,7 +44,13 @@ def halt(
         revert = for_all("revert --all", paths)
         resume = for_all("resume --reason TEXT", paths)
     else:
-        result = _halt(paths[0], reason, as_json=as_json)
+        try:
+            result = _halt(paths[0], reason, as_json=as_json)
+        except LedgerError as error:
+            if not remote_user():
+                raise
+            output.print_error(error)
+            return HALT_NOT_STORED
         code = result.exit_code
         revert = simian("revert --all")
         resume = simian("resume --reason TEXT")
@@ -65,10 +72,9 @@ def _halt(file: Path, reason: str, *, as_json: bool) -> FleetResult:
     halted, cluster = _set_halts(loaded, reason.strip() or NO_REASON, look_for_agent=not as_json)
     if as_json:
         _dump(loaded, halted, cluster)
-    elif halted.ledger_error and not halted.cluster_only:
-        output.note(
-            f"the ledger is unavailable ({halted.ledger_error}), so the halt is stored in {halt_file(loaded).where}"
-        )
+    elif halted.ledger_error:
+        place = f"ConfigMap {halted.configmap}" if halted.configmap else halt_file(loaded).where
+        output.note(f"the ledger is unavailable ({halted.ledger_error}), so the halt is stored in {place}")
     note_mistakes(mistakes)
     result = _result(loaded, halted, cluster)
     out_of_reach = held_elsewhere(loaded) if halted.event and not result.exit_code else []
@@ -96,11 +102,12 @@ def _set_halts(loaded: LoadedConfig, reason: str, *, look_for_agent: bool) -> tu
     except LedgerError as error:
         if cluster.result().error:
             raise
-        return Halted(reason, ledger_error=str(error), cluster_only=True), cluster.result()
+        return Halted(reason, ledger_error=str(error), configmap=cluster.result().configmap), cluster.result()
 
 
 def _result(loaded: LoadedConfig, halted: Halted, cluster: ClusterHalt | None) -> FleetResult:
-    if (halted.event and not halted.doubt) or (cluster and cluster.has_agent):
+    is_shared = bool(halted.configmap) and loaded.settings.halt.is_shared
+    if (halted.event and not halted.doubt) or is_shared or (cluster and cluster.has_agent):
         return FleetResult(HALTED)
     if cluster and cluster.error:
         problem = f"cannot annotate ConfigMap {cluster.configmap}: {cluster.error}"
@@ -119,7 +126,7 @@ def _dump(loaded: LoadedConfig, halted: Halted, cluster: ClusterHalt | None) -> 
         document = output.event_json(halted.event)
     else:
         place = {"source": "file", "path": str(halt_file(loaded).path)}
-        place = {"source": "configmap"} if halted.cluster_only else place
+        place = {"source": "configmap"} if halted.configmap else place
         document = {"halted": True, **place, "reason": halted.reason, "ledger": halted.ledger_error}
     if cluster:
         document["configmap"] = {"name": cluster.configmap, "halted": not cluster.error, "error": cluster.error}

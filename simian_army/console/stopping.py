@@ -98,7 +98,9 @@ def _stop_everything(visit: Visit) -> Answer:
             "failed" if left.held else "inconclusive",
             lines,
         )
-    if halted.event is None:
+    if halted.configmap:
+        lines.append(f"The halt is stored in ConfigMap {halted.configmap}, which every agent reads.")
+    elif halted.event is None:
         lines.append(f"The halt is stored in {halt_file(loaded).where}, so it only affects agents that read that file.")
     elif not leader and not error:
         lines.append(

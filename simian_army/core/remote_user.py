@@ -7,6 +7,9 @@ from typing import NamedTuple
 
 UNKNOWN_USER = "an unknown user"
 
+HALT_NOT_STORED = 3
+"""The exit code of a session that could not store a halt. The plug-in then tries with the user's own permissions."""
+
 
 class RemoteUser(NamedTuple):
     """The user on whose behalf this process runs a command.

@@ -160,9 +160,9 @@ class LedgerRetries(Struct):
     def write_waiting(self) -> None:
         """Try once to write the buffered events and any halt changes to the ledger."""
         try:
-            self.ledger.halted()  # only to test that the ledger responds
-            for event in self.halts.new_events():
+            for event in self.halts.new_events():  # first, because a halt may be lifted before the ledger is back
                 self.outbox.write(event)
+            self.ledger.halted()  # only to test that the ledger responds
             self.outbox.retry()
         except LedgerError:
             self.outbox.ledger_is_away()  # so that reverts do not each have to wait to find out

@@ -90,6 +90,7 @@ compares with the program's own). Each is a key "scope|group|resource|name|verb"
 {{- $_ := set $conditions "summaries" (dig "observe" "summaries" false $config) -}}
 {{- $_ := set $conditions "gameDays" $values.gameDays.enabled -}}
 {{- $_ := set $conditions "restricted" $values.operators.restricted -}}
+{{- $_ := set $conditions "createsHalt" (eq (dig "halt" "fallback" (ternary "configmap" "file" (not (empty $values.ledger.url))) $config) "configmap") -}}
 {{- $revisions := $conditions.rollouts -}}
 {{- range $config.monkeys -}}{{- if dig "schedule" "after" "" . -}}{{- $revisions = true -}}{{- end -}}{{- end -}}
 {{- $_ := set $conditions "revisions" $revisions -}}

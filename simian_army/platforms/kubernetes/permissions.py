@@ -298,6 +298,7 @@ TABLE: tuple[PermissionRow, ...] = (
     PermissionRow(_AGENT, "lease", "coordination.k8s.io", ("leases",), ("get", "update"), names="lease"),
     PermissionRow(_AGENT, "lease", "coordination.k8s.io", ("leases",), ("create",)),
     PermissionRow(_AGENT, "halt", "", ("configmaps",), ("get", "patch"), names="halt"),
+    PermissionRow(_AGENT, "halt", "", ("configmaps",), ("create",), when="createsHalt"),
     PermissionRow(_AGENT, "records", "", ("secrets",), ("get", "list", "create", "patch", "delete")),
     PermissionRow(("watchdog",), "records", "", ("secrets",), ("get", "list", "create", "patch")),
     # to uninstall
@@ -423,6 +424,7 @@ def _applies(when: str, needs: PermissionNeeds) -> bool:
         "policies": settings.policies,
         "gameDays": settings.game_days,
         "restricted": settings.is_restricted,
+        "createsHalt": settings.own.creates_halt,
     }[when]
 
 

@@ -34,6 +34,7 @@ class OwnNames(Value):
 
     - ``lease``: the namespace of the Lease.
     - ``halt``, ``configmap``: the namespace and name of the halt ConfigMap.
+    - ``creates_halt``: True if the agent creates that ConfigMap for a halt that the ledger cannot take.
     - ``records``: the namespace of the watchdog's fault records.
     - ``home``, ``deployments``: the namespace and names of Simian Army's Deployments.
     """
@@ -45,6 +46,7 @@ class OwnNames(Value):
     home: str = ""
     configmap: str = ""
     deployments: tuple[str, ...] = ()
+    creates_halt: bool = False
 
 
 class ObjectDefaults(Value):
