@@ -30,7 +30,8 @@ from simian_army.cli.kubectl.protocol import (
     Start,
     check_protocols,
 )
-from simian_army.cli.kubectl.watch_slots import is_watching, take_watch_slot
+from simian_army.cli.kubectl.session_slots import slot_kind, take_slot
+from simian_army.core.clock import SystemClock
 from simian_army.core.errors import UsageError
 from simian_army.core.remote_user import RemoteUser, set_remote_user
 from simian_army.core.threads import start_thread
@@ -86,8 +87,8 @@ def serve_session(command: str, operator: str | None = None) -> int:
 def _run_command(command: str, hello: Hello, start: Start, user: RemoteUser) -> None:
     check_protocols(command, hello, start)
     arguments = start.arguments
-    if is_watching(command, arguments):  # before the imports below, so that a crowd of refused watchers stays small
-        take_watch_slot()
+    if kind := slot_kind(command, arguments):  # before the imports below, so that a crowd of waiting sessions is small
+        take_slot(kind, SystemClock())
     if not user.is_restricted:
         app()
         return

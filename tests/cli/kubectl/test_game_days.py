@@ -93,22 +93,20 @@ def test_killed_session_of_a_game_day_without_probes_is_reverted(shop: Shop, lap
 
 
 @pytest.mark.usefixtures("agent")
-def test_watcher_without_a_slot_is_refused_but_other_commands_are_not(shop: Shop, laptop: Laptop) -> None:
+def test_watcher_without_a_slot_is_refused_but_a_stop_is_not(shop: Shop, laptop: Laptop) -> None:
     (shop.folder / "limit").write_text(str(256 << 20))
     small_container = (
-        "import pathlib, tempfile; from simian_army.cli.kubectl import watch_slots; "
-        "tempfile.tempdir = '.'; watch_slots.LIMIT_FILES = [pathlib.Path('limit')]"
+        "import pathlib, tempfile; from simian_army.cli.kubectl import session_slots as slots; "
+        "tempfile.tempdir = '.'; slots.LIMIT_FILES = [pathlib.Path('limit')]; slots.PATIENCE = 0"
     )
     laptop.set_cluster(program=f"{small_container}; {CURRENT_AGENT}")
     laptop.write_day(CORDON_FOR_LONG)
     with laptop.start("gameday", "day.yaml"):
         until("the fault", shop.cordoned)
-        with laptop.start("day", "watch"):
-            until("the only slot", (shop.folder / "simian-watch-0.lock").exists)
-            refused = laptop.run("day", "--json", "watch")
-            assert laptop.run("day", "stop", "--reason", "watch").returncode == 0
+        refused = laptop.run("day", "--json", "watch")
+        assert laptop.run("day", "stop", "--reason", "watch").returncode == 0
     assert refused.returncode == 3
-    assert "kubectl simian --context prod console" in flat(refused.stderr)
+    assert "agent.resources.limits.memory" in refused.stderr
 
 
 @pytest.mark.usefixtures("agent")
