@@ -55,7 +55,7 @@ def test_role_follows_the_halt_and_the_console(helm):
     usual = operators_rights(render(helm))
     assert {(HOME, "create", "pods/portforward"), (HOME, "patch", "configmaps", "simian-army-halt")} <= usual
     assert operators_rights(render(helm, halt={"namespace": "ops", "configmap": "stop"}, console={"listen": ""})) == {
-        *((HOME, "get", "pods"), (HOME, "list", "pods"), (HOME, "list", "configmaps")),
+        *((HOME, "get", "pods"), (HOME, "list", "pods"), (HOME, "list", "configmaps"), (HOME, "list", "leases")),
         *((HOME, "get", "pods/exec"), (HOME, "create", "pods/exec")),
         *(
             ("ops", "create", "configmaps"),

@@ -65,6 +65,7 @@ spec:
 {{- $rules := dict $.Release.Namespace (list
   (dict "apiGroups" (list "") "resources" (list "pods") "verbs" (list "get" "list"))
   (dict "apiGroups" (list "") "resources" $connections "verbs" (list "get" "create"))
+  (dict "apiGroups" (list "coordination.k8s.io") "resources" (list "leases") "verbs" (list "list"))
   (dict "apiGroups" (list "") "resources" (list "configmaps") "verbs" (list "list"))) }}
 {{- /* For a halt while no agent is running. RBAC cannot limit `create` to one name. */}}
 {{- $haltNamespace := default $.Release.Namespace (dig "halt" "namespace" "" $.Values.config) }}

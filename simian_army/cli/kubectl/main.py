@@ -15,6 +15,7 @@ from simian_army.cli.kubectl.halt import halt_without_agent
 from simian_army.core.clock import SystemClock
 from simian_army.core.errors import Forbidden, SimianError, UsageError
 from simian_army.core.printed_commands import FLEET_NAMESPACE, LOCAL_COMMANDS, PLUGIN
+from simian_army.core.remote_user import HALT_NOT_STORED
 from simian_army.terminal import output
 from simian_army.terminal.kubectl.cluster import Cluster, printed
 from simian_army.terminal.kubectl.invocation import FleetCommand
@@ -69,7 +70,7 @@ def _run(words: Sequence[str]) -> int:
         return _halt(cluster, command)
     if not cluster.may_exec():
         return _run_without_exec(cluster, command)
-    return _run_in_pod(cluster, cluster.find_agents()[0], command, files)
+    return _run_in_pod(cluster, cluster.find_best_agent(), command, files)
 
 
 def _halt(cluster: Cluster, command: FleetCommand) -> int:
@@ -91,8 +92,9 @@ def _halt(cluster: Cluster, command: FleetCommand) -> int:
     if agent_code in (0, INTERRUPTED):
         return agent_code
     with redirect_stdout(sys.stderr if document else sys.stdout):
-        # An agent also fails if it cannot revert a fault, which the ConfigMap does not fix.
-        return halt_without_agent(cluster, command) or agent_code or 0
+        code = halt_without_agent(cluster, command)
+    # An agent also fails if it cannot revert a fault, which the ConfigMap does not fix.
+    return code if code or agent_code in (None, HALT_NOT_STORED) else agent_code
 
 
 def _halt_in_pods(cluster: Cluster, pods: Sequence[str], command: FleetCommand) -> tuple[int | None, str]:

@@ -38,6 +38,8 @@ def operator_objects(group: str, home: str, halt_namespace: str, halt_configmap:
         Grant(home, "", "pods/exec", "create"),
         Grant(home, "", "pods/portforward", "get"),
         Grant(home, "", "pods/portforward", "create"),
+        # the Lease names the leader's pod
+        Grant(home, "coordination.k8s.io", "leases", "list"),
         # the chart's configuration has the console's port and the halt ConfigMap's name
         Grant(home, "", "configmaps", "list"),
         # to halt while no agent is running; RBAC cannot limit `create` to one name

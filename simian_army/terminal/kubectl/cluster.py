@@ -25,6 +25,7 @@ from simian_army.terminal.kubectl.invocation import Invocation
 CHART_OBJECTS = "app.kubernetes.io/name=simian-army"
 AGENT_PODS = f"{CHART_OBJECTS},app.kubernetes.io/component=agent"
 WATCHDOG_PODS = f"{CHART_OBJECTS},app.kubernetes.io/component=watchdog"
+OWN_OBJECTS = "app.kubernetes.io/managed-by=simian-army"
 AGENT_CONTAINER = "agent"
 CONFIG_KEY = "simian.yaml"
 
@@ -123,12 +124,15 @@ class Cluster(Value):
         return actor()
 
     def find_agents(self) -> list[str]:
-        """Return the names of the running agents' pods, ready ones first. Any will do, since they share a ledger.
+        """Return the names of the running agents' pods, ready ones first.
 
         Raises:
             PlatformError: no agent is running, or the pods cannot be listed.
             UsageError: the namespace has the agents of several releases.
         """
+        return [pod["metadata"]["name"] for pod in self._running_agents()]
+
+    def _running_agents(self) -> list[dict[str, Any]]:
         pods = self._list("pods", AGENT_PODS)
         releases = sorted({pod["metadata"]["labels"].get("app.kubernetes.io/instance", "") for pod in pods})
         if len(releases) > 1:
@@ -138,7 +142,7 @@ class Cluster(Value):
             )
         running = [pod for pod in pods if _is_running(pod)]
         if running:
-            return [pod["metadata"]["name"] for pod in sorted(running, key=_is_ready, reverse=True)]
+            return sorted(running, key=_is_ready, reverse=True)
 
         place = f"namespace {self.fleet_namespace} of context {self.context}"
         watchdogs = self._list("pods", WATCHDOG_PODS)
@@ -146,6 +150,24 @@ class Cluster(Value):
             hint = "if the chart is in another namespace, name it with --fleet-namespace"
             raise PlatformError(f"no agent is running in {place}; {hint}")
         raise PlatformError(f"the agent is down in {place}\n{self._without_agent(watchdogs)}")
+
+    def find_best_agent(self) -> str:
+        """Return the leader's pod if it is known and ready, because a standby may have a newer configuration.
+
+        Raises:
+            PlatformError, UsageError: as for ``find_agents``.
+        """
+        pods = self._running_agents()
+        ready = [pod["metadata"]["name"] for pod in pods if _is_ready(pod)]
+        leaders = self._lease_holders() if len(ready) > 1 else ()
+        return next((name for name in ready if name in leaders), str(pods[0]["metadata"]["name"]))
+
+    def _lease_holders(self) -> set[str]:
+        """Return the pods that hold a fleet's Lease, whose holder has the form ``user@pod/pid/random``."""
+        with suppress(PlatformError):  # any agent is better than none
+            holders = [lease["spec"].get("holderIdentity", "") for lease in self._list("leases", OWN_OBJECTS)]
+            return {holder.partition("@")[2].partition("/")[0] for holder in holders}
+        return set()
 
     def _without_agent(self, watchdogs: Sequence[Mapping[str, Any]]) -> str:
         """Explain what becomes of active faults while the agent is down, and how to check."""

@@ -33,7 +33,7 @@ def kubectl(words: list[str], cluster: dict[str, Any]) -> int:
         print(cluster["user"])
         return 0 if cluster["user"] else 1
     elif verb == "get":
-        items = cluster.get("watchdogs", []) if "component=watchdog" in arguments[2] else cluster[arguments[0]]
+        items = cluster.get("watchdogs" if "component=watchdog" in arguments[2] else arguments[0], [])
         print(json.dumps({"items": items if namespace == cluster["namespace"] else []}))
     elif verb == "port-forward":
         print("Forwarding", flush=True)

@@ -166,6 +166,21 @@ def test_halt_that_fails_in_every_agent_annotates_the_configmap(laptop):
     assert laptop.calls("annotate")
 
 
+def test_halt_that_no_agent_can_store_succeeds_through_the_configmap(shop, laptop):
+    shop.configure(more="ledger: sqlite:////missing/simian.db\nhalt: {fallback: configmap}")
+    laptop.set_chart_config("halt: {fallback: configmap}")
+    assert laptop.run("halt").returncode == 0
+    assert laptop.calls("annotate")
+
+
+def test_commands_run_in_the_leaders_pod(shop, laptop):
+    lease = {"spec": {"holderIdentity": "simian@leader/1/0badcafe"}}
+    laptop.set_cluster(pods=[agent_pod("standby"), agent_pod("leader")], leases=[lease])
+    laptop.run("status")
+    (session,) = laptop.calls("exec")
+    assert "leader" in session
+
+
 @pytest.mark.parametrize("second_pod", ["healthy", "failing", "unreachable"])
 def test_repeated_halt_prints_only_the_last_agents_json(shop, laptop, second_pod):
     laptop.set_cluster(pods=[agent_pod("failing"), agent_pod(second_pod)])
