@@ -13,6 +13,11 @@ StorageClass. Only Helm sees the cluster; for `helm template` and Argo CD it is 
 {{- end -}}
 {{- end -}}
 
+{{/* Whether the generated key outlives the release, because its ledger does. */}}
+{{- define "simian-army.keepsKey" -}}
+{{- if and (include "simian-army.makesKey" .) (or .Values.ledger.keep .Values.ledger.url .Values.ledger.existingClaim) -}}true{{- end -}}
+{{- end -}}
+
 {{- define "simian-army.dryRun" -}}
 {{- if dig "dry_run" true .Values.config -}}true{{- end -}}
 {{- end -}}

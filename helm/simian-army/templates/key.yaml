@@ -2,14 +2,14 @@
 {{- if not .Values.key.existingSecret }}
 {{- /* Without a value, the watchdog generates the key once. A template would generate a new one on each Argo CD sync. */}}
 {{- $secret := include "simian-army.secret" . }}
-{{- $keep := and (not .Values.key.value) (or .Values.ledger.keep .Values.ledger.url .Values.ledger.existingClaim) }}
+{{- $keep := include "simian-army.keepsKey" . }}
 apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $secret | quote }}
   namespace: {{ .Release.Namespace | quote }}
   {{- /* a ledger that outlives the release can only be opened with this key */}}
-  {{- include "simian-army.about" (dict "root" . "annotations" (ternary (dict "helm.sh/resource-policy" "keep") dict (not (empty $keep)))) | nindent 2 }}
+  {{- include "simian-army.about" (dict "root" . "annotations" (ternary (dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" "Delete=false") dict (not (empty $keep)))) | nindent 2 }}
 type: Opaque
 {{- if .Values.key.value }}
 {{- /* Not `data`: Helm would delete the key once key.value is unset. GitOps tools compare stringData with the stored data. */}}
