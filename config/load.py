@@ -17,7 +17,7 @@ from simian_army.config.model import LocatedError, Vet, fields_of, keys_of
 from simian_army.config.monkey_section import MonkeySection
 from simian_army.config.reading import allow_any_plugin, read_section
 from simian_army.config.schema import SHORTEST_KEY, Settings
-from simian_army.config.yaml_text import LARGEST, Lines, read_keys
+from simian_army.config.yaml_text import LARGEST, InputFile, Lines, read_keys
 from simian_army.core.errors import ConfigError, Mistake
 from simian_army.core.manual_pages import manual_page
 from simian_army.core.text import decode
@@ -25,6 +25,8 @@ from simian_army.core.values import Value, replace
 
 _REFERENCE = re.compile(r"\$\{(env|file):([^}]*)\}")
 """A reference to a secret in an environment variable or a file."""
+_PLACEHOLDER = "x" * 32
+"""Takes the place of a secret that was not read, so that the rest of the file is still checked."""
 _SHELL_VARIABLE = re.compile(r"\$\{(\w+)\}")
 _SECRET_KEYS = ("key", "ledger", "observe.token", "serve.token")
 """The keys that hold secrets.
@@ -118,6 +120,32 @@ def load_monkeys(path: Path, vet: Vet = allow_any_plugin) -> tuple[MonkeySection
         ConfigError: the rest of the file is invalid.
     """
     return _read(path, vet).monkeys()
+
+
+def load_offline(file: InputFile, vet: Vet) -> tuple[LoadedConfig | None, list[str]]:
+    """Validate a configuration without reading any secret. Each reference is replaced with a placeholder.
+
+    A notifier's references stay as they are, so ``vet`` must not check the values of its parameters.
+
+    If some keys do not accept a placeholder, return those keys instead of the configuration.
+
+    Raises:
+        ConfigError: another part of the file is invalid.
+    """
+    values, lines, text = read_keys(file)
+    mistakes = list[Mistake]()
+    skipped = list[str]()
+    resolved = _ReferenceResolver(file.path, lines, mistakes, sends_notices=False, skipped=skipped).resolve(values)
+    loaded = None
+    unresolved = list[str]()
+    try:
+        loaded = _Document(file.path, text, resolved, lines, vet, sends_notices=False).validate()
+    except ConfigError as error:
+        unresolved = [mistake.path for mistake in error.mistakes if _is_about(mistake.path, skipped)]
+        mistakes += [mistake for mistake in error.mistakes if mistake.path not in unresolved]
+    if mistakes:
+        raise ConfigError(mistakes)
+    return loaded, unresolved
 
 
 def load_for_serving(path: Path) -> LoadedConfig:
@@ -300,7 +328,8 @@ def insert_secrets(path: Path, lines: Lines, value: Any, where: str) -> Any:
 class _ReferenceResolver(Value):
     """Replaces ``${env:NAME}`` and ``${file:PATH}`` with their values, and adds any failures to ``mistakes``.
 
-    If there is a list of ``tolerated`` errors, a blank reference in the fleet's scope is added to that instead.
+    If there is a list of ``tolerated`` errors, a blank reference in the fleet's scope is added to that instead. If
+    there is a list of ``skipped`` keys, nothing is read, and each key with a reference is added to it.
     """
 
     path: Path
@@ -308,6 +337,7 @@ class _ReferenceResolver(Value):
     mistakes: list[Mistake]
     sends_notices: bool = True
     tolerated: list[Mistake] | None = None
+    skipped: list[str] | None = None
 
     def resolve(self, value: Any, where: str = "") -> Any:
         if isinstance(value, dict):
@@ -324,6 +354,9 @@ class _ReferenceResolver(Value):
         return _REFERENCE.sub(lambda match: self._read(match, where), value)
 
     def _read(self, match: re.Match[str], where: str) -> str:
+        if self.skipped is not None:
+            self.skipped.append(where)
+            return _PLACEHOLDER
         try:
             secret = _read_secret(match[1], match[2], self.path.parent)
             if not secret.strip():
@@ -354,7 +387,7 @@ class _ReferenceResolver(Value):
 
     def _mistake(self, where: str, message: str, hint: str) -> str:
         self.mistakes.append(Mistake(str(self.path), line_of(self.lines, where), where, message, hint))
-        return "x" * 32  # so that the rest of the file is still checked
+        return _PLACEHOLDER
 
 
 def _read_secret(kind: str, name: str, folder: Path) -> str:

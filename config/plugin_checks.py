@@ -59,6 +59,14 @@ def check_use(kind: str, name: str, arguments: Mapping[str, Any], on: str = "") 
     return created
 
 
+def check_use_offline(kind: str, name: str, arguments: Mapping[str, Any], on: str = "") -> object:
+    """Like ``check_use``, but check only the names of a notifier's arguments, whose values may be secrets."""
+    plugin = installed(kind).get(name)
+    if kind != "notifier" or plugin is None or plugin.make is None or _wrong_names(plugin, arguments):
+        return check_use(kind, name, arguments, on)
+    return None
+
+
 def _fault_problems(plugin: Plugin, monkey: Monkey, arguments: Mapping[str, Any], on: str) -> list[Problem]:
     """Check that a monkey's faults can be used on its platform and, if so, that their parameters are valid.
 
@@ -131,7 +139,9 @@ def _wrong_names(plugin: Plugin, arguments: Mapping[str, Any]) -> list[Problem]:
     known = dict(plugin.signature())
     names = {**known, **plugin.passed_on(str(arguments.get("fault", "")))}
     unknown = [
-        (key, f"unknown parameter of {plugin.name}", suggest(key, names)) for key in arguments if key not in names
+        (key, f"unknown parameter of {plugin.name}", _hint_for_params(key, arguments, known) or suggest(key, names))
+        for key in arguments
+        if key not in names
     ]
     missing = [
         (name, f"{plugin.name} requires the parameter {name}", "")
@@ -139,6 +149,15 @@ def _wrong_names(plugin: Plugin, arguments: Mapping[str, Any]) -> list[Problem]:
         if parameter.default is parameter.empty and name not in arguments
     ]
     return unknown or missing
+
+
+def _hint_for_params(key: str, arguments: Mapping[str, Any], known: Collection[str]) -> str:
+    """Return a hint if ``key`` is a parameter of the monkey's fault, and so belongs under ``params``."""
+    fault = installed("fault").get(str(arguments.get("fault")))
+    params = fault.options.params if fault else None
+    if fault and "params" in known and isinstance(params, Mapping) and key in params:
+        return f"it is a parameter of {fault.name}, so move it under `params`: params: {{{key}: ...}}"
+    return ""
 
 
 def _keys_beside(kind: str) -> Collection[str]:

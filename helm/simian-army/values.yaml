@@ -54,7 +54,7 @@ ledger:
   storageClass: ""             # empty for the cluster's default, "-" for no StorageClass
   volumeName: ""
   accessModes: [ReadWriteOnce]
-  keep: false                  # if true, `helm uninstall` keeps the claim and the ledger
+  keep: true                   # if false, `helm uninstall` and Argo CD delete the claim and the generated key
 
 rights:
   create: true                 # to apply the output of `simian rbac` yourself, set this and both serviceAccounts' create to false
@@ -89,7 +89,7 @@ agent:
   grace: 60                    # termination grace period in seconds; the agent reverts its faults before it exits
   resources:
     requests: {cpu: 50m, memory: 192Mi}
-    limits: {memory: 512Mi}
+    limits: {memory: 1536Mi}   # shared with the sessions of `kubectl simian`; a lower limit admits fewer at a time
   annotations: {}
   labels: {}
   nodeSelector: {}
@@ -110,6 +110,13 @@ watchdog:
     - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
   affinity: {}                 # by default, prefers nodes without an agent
   priorityClassName: ""
+
+# The pre-upgrade Job. It validates the new configuration, so that a mistake stops the upgrade instead of the agents.
+validate:
+  enabled: true
+  resources:
+    requests: {cpu: 50m, memory: 128Mi}
+    limits: {memory: 256Mi}
 
 # The pre-delete Job. It halts the fleet, reverts all faults, stops the agent and the watchdog, and deletes the Lease,
 # the records, the summaries and the halt ConfigMap.

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from base64 import b64decode
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -44,6 +45,15 @@ def check(
         bool, typer.Option("--all", help="List every granted permission, and how each workload is measured.")
     ] = False,
     notify: Annotated[bool, typer.Option("--notify", help="Send a test message to every notifier.")] = False,
+    chart: Annotated[
+        str,
+        typer.Option(
+            "--chart",
+            metavar="FILE",
+            help="Only validate the configuration in the output of `helm template`, offline. Use - for standard input.",
+        ),
+    ] = "",
+    encoded: Annotated[list[str] | None, typer.Option("--encoded-config", hidden=True)] = None,  # the chart's hook
     config: ConfigFile = DEFAULT_CONFIG,
     as_json: AsJson = False,
 ) -> int:
@@ -52,6 +62,10 @@ def check(
     Each line reports a passed check or suggests a fix. A question mark (?) flags a valid setting that may not do what
     you intend. Exit code 1 means that problems were found.
     """
+    if chart or encoded:
+        _check_chart(chart, encoded or (), as_json=as_json)
+        return 0
+
     problems = granted = asked = 0
     with output.working("checking ..."):
         for evidence in _checks(config, notify=notify, lists_all=every or as_json):
@@ -68,6 +82,17 @@ def check(
         result = f"{output.count(problems, 'problem')} found" if problems else fine
         output.say(f"{output.count(asked, 'question')}, {result}" if asked else result, "bold")
     return 1 if problems else 0
+
+
+def _check_chart(rendered: str, encoded: Sequence[str], *, as_json: bool) -> None:
+    from simian_army.actions.check.chart import check_chart_config, read_chart_config
+
+    text = b64decode("".join(encoded)).decode() if encoded else read_chart_config(rendered)
+    unresolved = check_chart_config(text)
+    _print(Evidence(holds=True, detail="values: no mistakes found"), as_json=as_json)
+    if unresolved:
+        detail = f"the checks that span several keys were skipped, because of references in {', '.join(unresolved)}"
+        _print(Evidence(holds=True, detail=detail, facts={NOTE: True}), as_json=as_json)
 
 
 def _checks(config: Path, *, notify: bool, lists_all: bool) -> Iterator[Evidence]:

@@ -34,8 +34,8 @@ def config(**more: Any) -> dict[str, Any]:
 
 
 def pods(objects: list[dict[str, Any]]) -> dict[str, dict[str, Any]]:
-    """The pod specs, by the name of what makes the pods."""
-    made = of_kind(objects, "Deployment", "Job")
+    """The pod specs, by the name of what makes the pods. The pre-upgrade hook has its own tests."""
+    made = [one for one in of_kind(objects, "Deployment", "Job") if one["metadata"]["name"] != f"{FULL}-validate"]
     found = {one["metadata"]["name"].removeprefix(f"{FULL}-"): one["spec"]["template"]["spec"] for one in made}
     return found | {one["metadata"]["name"].removeprefix(f"{FULL}-"): one["spec"] for one in of_kind(objects, "Pod")}
 
@@ -344,7 +344,7 @@ def test_a_job_reverts_everything_before_the_release_goes(helm: Helm) -> None:
     accounts = {one["metadata"]["name"]: one["metadata"].get("annotations", {}) for one in of_kind(made, ACCOUNT)}
     allowed = [name for name, notes in accounts.items() if role.items() <= notes.items()]
     assert allowed == [f"{FULL}-watchdog", f"{FULL}-leaver"]
-    (job,) = of_kind(made, "Job")
+    (job,) = [one for one in of_kind(made, "Job") if one["metadata"]["name"] == f"{FULL}-leaver"]
     about = job["spec"]["template"]["metadata"]
     assert mine["labels"].items() <= about["labels"].items()
     assert about["annotations"] == mine["annotations"]
@@ -354,18 +354,15 @@ def test_a_job_reverts_everything_before_the_release_goes(helm: Helm) -> None:
     assert notes.keys() == {ACCOUNT, "Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding", "Job"}
     assert all("hook-succeeded" in one["helm.sh/hook-delete-policy"] for one in notes.values())
     assert max(notes, key=lambda kind: int(notes[kind]["helm.sh/hook-weight"])) == "Job", "it needs the others"
-    assert of_kind(helm.template({**config(), "leave": {"enabled": False}}), "Job") == []
+    assert "leaver" not in pods(helm.template({**config(), "leave": {"enabled": False}}))
 
 
 ACCOUNT = "ServiceAccount"
 
 
 def test_pods_that_must_complete_get_no_istio_sidecar(rendered: list[dict[str, Any]]) -> None:
-    (job,) = of_kind(rendered, "Job")
-    (pod,) = of_kind(rendered, "Pod")
-    assert [each["metadata"]["labels"]["sidecar.istio.io/inject"] for each in (job["spec"]["template"], pod)] == [
-        "false"
-    ] * 2
+    finite = [*(job["spec"]["template"] for job in of_kind(rendered, "Job")), *of_kind(rendered, "Pod")]
+    assert [pod["metadata"]["labels"]["sidecar.istio.io/inject"] for pod in finite] == ["false"] * 3
 
 
 def test_a_network_policy_lets_only_the_named_pods_read_metrics(helm: Helm, rendered: list[dict[str, Any]]) -> None:

@@ -20,6 +20,7 @@
 {{- end -}}
 {{- $halt := deepCopy (default dict $config.halt) -}}
 {{- if not $halt.file -}}{{- $_ := set $halt "file" "/var/lib/simian-army/simian.halt" -}}{{- end -}}
+{{- if and .Values.ledger.url (not $halt.fallback) -}}{{- $_ := set $halt "fallback" "configmap" -}}{{- end -}}
 {{- $_ := set $config "halt" $halt -}}
 {{- $kubernetes := dig "platforms" "kubernetes" dict $config -}}
 {{- if $kubernetes -}}
@@ -43,6 +44,23 @@
 {{- toYaml $left -}}
 {{- end -}}
 
+{{/*
+A digest of the settings that the agents of a fleet must share. If it changes, old and new agents could both lead, or
+miss each other's halts, so an upgrade must stop the old ones first.
+*/}}
+{{- define "simian-army.identity" -}}
+{{- $config := .Values.config -}}
+{{- $election := list $config.leader (dig "platforms" "kubernetes" "context" "" $config) -}}
+{{- $shared := list $config.fleet .Values.key .Values.ledger.url $election -}}
+{{- range .Values.env -}}
+  {{- if contains (printf "${env:%s}" .name) (toJson $shared) -}}{{- $shared = append $shared . -}}{{- end -}}
+{{- end -}}
+{{- with .Values.key.existingSecret -}}
+  {{- $shared = append $shared (dig "data" $.Values.key.secretKey "" (lookup "v1" "Secret" $.Release.Namespace .)) -}}
+{{- end -}}
+{{- toJson $shared | sha256sum -}}
+{{- end -}}
+
 {{/* OpenShift assigns IDs from the namespace's range if the pod requests none. */}}
 {{- define "simian-army.podSecurity" -}}
 runAsNonRoot: true
@@ -56,11 +74,26 @@ seccompProfile:
   type: RuntimeDefault
 {{- end -}}
 
-{{/* Common container fields. Takes root, config (the text that the container reads) and resources. */}}
-{{- define "simian-army.container" -}}
+{{/* The fields of every container. Takes root and resources. */}}
+{{- define "simian-army.program" -}}
 image: {{ include "simian-army.image" .root | quote }}
 imagePullPolicy: {{ .root.Values.image.pullPolicy }}
 command: [simian]
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  runAsNonRoot: true
+  capabilities:
+    drop: [ALL]
+{{- with .resources }}
+resources:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{/* Those fields, and the environment of the fleet's containers. Also takes config, the text that the container reads. */}}
+{{- define "simian-army.container" -}}
+{{ include "simian-army.program" . }}
 env:
   - name: SIMIAN_KEY
     valueFrom:
@@ -96,23 +129,15 @@ env:
   - {{- toYaml . | nindent 4 }}
   {{- end }}
   {{- end }}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  runAsNonRoot: true
-  capabilities:
-    drop: [ALL]
-{{- with .resources }}
-resources:
-  {{- toYaml . | nindent 2 }}
-{{- end }}
 {{- end -}}
 
-{{/* Common pod fields. Takes root, values (the agent's or the watchdog's), account, and apart, which adds anti-affinity. */}}
+{{/* Common pod fields. Takes root, values (the agent's or the watchdog's), account (if it needs one), and apart, which adds anti-affinity. */}}
 {{- define "simian-army.pod" -}}
-serviceAccountName: {{ .account | quote }}
-automountServiceAccountToken: true
 enableServiceLinks: false
+automountServiceAccountToken: {{ not (empty .account) }}
+{{- with .account }}
+serviceAccountName: {{ . | quote }}
+{{- end }}
 {{- with include "simian-army.pullSecrets" (dict "root" .root "secrets" .root.Values.imagePullSecrets) | fromJsonArray }}
 imagePullSecrets:
   {{- range . }}

@@ -1,20 +1,29 @@
 {{- include "simian-army.values" . -}}
 {{- $config := include "simian-army.config" . -}}
 {{- $ledger := include "simian-army.ledger" . -}}
+{{- $name := printf "%s-agent" (include "simian-army.fullname" .) -}}
+{{- $identity := include "simian-army.identity" . -}}
+{{- /* Empty under `helm template` and Argo CD, which cannot see what an upgrade changes. */ -}}
+{{- $installedIdentity := dig "metadata" "annotations" "simian-army/identity" "" (lookup "apps/v1" "Deployment" .Release.Namespace $name) -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ printf "%s-agent" (include "simian-army.fullname" .) | quote }}
+  name: {{ $name | quote }}
   namespace: {{ .Release.Namespace | quote }}
   {{- /* Argo CD deletes the highest wave first and waits for its pods: the agent reverts its faults while it still has permissions */}}
-  {{- include "simian-army.about" (dict "root" . "component" "agent" "annotations" (dict "argocd.argoproj.io/sync-wave" "2")) | nindent 2 }}
+  {{- include "simian-army.about" (dict "root" . "component" "agent" "annotations" (dict "argocd.argoproj.io/sync-wave" "2" "simian-army/identity" $identity)) | nindent 2 }}
 spec:
   {{- if and (gt (int .Values.agent.replicas) 1) (ne $ledger "postgresql") }}
   {{- fail "agent.replicas above 1 needs ledger.url, because agents cannot share an SQLite ledger" }}
   {{- end }}
   replicas: {{ .Values.agent.replicas }}
   strategy:
-    type: Recreate # only one agent may use the ledger's volume
+    {{- if and (eq $ledger "postgresql") (eq $identity $installedIdentity) }}
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+    {{- else }}
+    type: Recreate # old and new agents might not share a ledger and a leader
+    {{- end }}
   selector:
     matchLabels:
       {{- include "simian-army.selector" . | nindent 6 }}

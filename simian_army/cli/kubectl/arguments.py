@@ -28,7 +28,7 @@ INPUT_FILES = {"gameday": "file", "analyse": "file"}
 OUTPUT_OPTIONS = frozenset({"--report", "--output"})
 """The options that name a file to receive from the agent."""
 
-OTHER_FILE_OPTIONS = frozenset({"--filename"})
+OTHER_FILE_OPTIONS = frozenset({"--filename", "--chart"})
 """The options that name a file, although their type is not a path."""
 
 LOCAL_TEST_OPTIONS = ("compose", "job")
