@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from simian_army.core.clock import Clock, wait_until
 from simian_army.core.errors import STOPPING, Refused
 from simian_army.core.events import HeldFault
+from simian_army.core.key_ids import key_id
 from simian_army.core.printed_commands import simian
 from simian_army.core.reasons import Reason
 from simian_army.recovery.watchdog.heartbeat import HeartbeatReader, HeartbeatWriter
@@ -119,6 +120,8 @@ class WatchdogClient:
             return ""
         if self._error:
             return self._error
+        if self._watchdog.has_other_key(key_id(self.key)):
+            return f"the watchdog for {self.records.place} has a different fleet key"
         if self._watchdog.stopped:
             return f"the watchdog for {self.records.place} has exited"
         if self._watchdog.age() > HEARTBEAT_TIMEOUT:
@@ -142,7 +145,7 @@ class WatchdogClient:
         if self._thread:
             self._thread.join()
             with suppress(RecordsError):
-                HeartbeatWriter("agent", self.records, self.clock).write_stopped()
+                HeartbeatWriter("agent", self.records, self.clock, key_id(self.key)).write_stopped()
 
     def _ensure_running(self) -> None:
         self.start()
@@ -150,6 +153,8 @@ class WatchdogClient:
             return
         self.start_watchdog()
         if not self._wait_until(self._is_running):
+            if self._watchdog.has_other_key(key_id(self.key)):
+                raise Refused(f"{self.problem()}; restart it and the agent with the same key")
             reason = self.problem() or f"no heartbeat within {START_TIMEOUT:g} s"
             raise Refused(f"no watchdog is running ({reason}); start one with `{simian('watchdog')}`")
 
@@ -184,7 +189,7 @@ class WatchdogClient:
         return in_time
 
     def _exchange_heartbeats(self) -> None:
-        writer = HeartbeatWriter("agent", self.records, self.clock)
+        writer = HeartbeatWriter("agent", self.records, self.clock, key_id(self.key))
         while not self._stop.is_set():
             try:
                 writer.write_if_due()

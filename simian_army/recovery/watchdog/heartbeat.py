@@ -31,11 +31,12 @@ Do not change this string: it is stored, and other processes read it.
 
 
 class HeartbeatWriter(Struct):
-    """Writes this process's heartbeats. Each has a timestamp and a counter, so that no two are identical."""
+    """Writes this process's heartbeats. Each has a timestamp, a counter that makes it unique, and the key's ID."""
 
     role: Role
     records: RecordStore
     clock: Clock
+    key_id: str
     _numbers: count[int] = field(default_factory=count)
     _next: float = 0.0
 
@@ -48,7 +49,8 @@ class HeartbeatWriter(Struct):
         now = self.clock.monotonic()
         if now >= self._next:
             self._next = now + max(INTERVAL, self.records.poll_interval * 4)
-            self.records.write_heartbeat(self.role, f"{self.clock.now().isoformat()} {next(self._numbers)}")
+            heartbeat = f"{self.clock.now().isoformat()} {next(self._numbers)} {self.key_id}"
+            self.records.write_heartbeat(self.role, heartbeat)
 
     def write_stopped(self) -> None:
         """Record that this process is shutting down cleanly.
@@ -67,6 +69,7 @@ class HeartbeatReader(Struct):
 
     clock: Clock
     _last: str = ""
+    _key_id: str = ""
     _changed_at: float | None = None
     _started_at: float = 0.0
 
@@ -79,6 +82,12 @@ class HeartbeatReader(Struct):
             # The first heartbeat proves nothing: the process that wrote it may have died long ago.
             self._changed_at = self.clock.monotonic() if self._last else self._changed_at
             self._last = heartbeat
+            if heartbeat != STOPPED:
+                self._key_id = "".join(heartbeat.split()[2:3])
+
+    def has_other_key(self, key_id: str) -> bool:
+        """Return whether the monitored process is known to have another fleet key than the one with this ID."""
+        return self._key_id not in ("", key_id)
 
     @property
     def stopped(self) -> bool:

@@ -16,6 +16,7 @@ from typing import TypeAlias
 from simian_army.core.clock import Clock
 from simian_army.core.events import HeldFault
 from simian_army.core.fault_options import FaultKinds
+from simian_army.core.key_ids import key_id
 from simian_army.core.model import Evidence
 from simian_army.core.reasons import Code
 from simian_army.engine.revert import HEAD_START, STUCK_AFTER, batches, revert_batch
@@ -100,7 +101,7 @@ class WatchdogService:
 
     def __post_init__(self) -> None:
         self._agent = HeartbeatReader(self.clock)
-        self._heartbeat = HeartbeatWriter("undertaker", self.records, self.clock)
+        self._heartbeat = HeartbeatWriter("undertaker", self.records, self.clock, key_id(self.key))
 
     def run(self) -> None:
         """Poll until ``stopping`` is set, or until there are no faults left to watch and no agent is alive."""
@@ -143,6 +144,9 @@ class WatchdogService:
                 for watched in batch:
                     watched.reverting = True
                 submit(partial(self._revert, batch))
+        if self._agent.alive and self._agent.has_other_key(key_id(self.key)) and not self._watched:
+            log.warning("the agent has a different fleet key, so the watchdog exits to restart with the current one")
+            return True
         agent_gone = self._agent.stopped or self._agent.age() > self.agent_timeout
         return agent_gone and not (self._watched or self.keep_running)
 

@@ -96,7 +96,7 @@ def test_without_a_watchdog_nothing_is_held_and_no_record_is_left(
 def test_a_watchdog_that_does_not_understand_the_record_does_not_acknowledge_it(
     setup: Setup, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    setup.watchdog.key = b"the-key-of-another-fleet-entirely"
+    setup.watchdog.fleet = "another-fleet"
     client = setup.client()
     client.ready()
     monkeypatch.setattr(client_module, "START_TIMEOUT", 0.5)
