@@ -34,6 +34,7 @@ from simian_army.monitoring.notifications.channel import Notifications
 from simian_army.monitoring.open_faults import OpenFaultCounts
 
 if TYPE_CHECKING:
+    from simian_army.app.build import App
     from simian_army.config.load import LoadedConfig
 
 HALTS = (Phase.HALTED, Phase.RESUMED)
@@ -132,7 +133,7 @@ class Monitoring:
             cache.close()
 
     @contextmanager
-    def watching(self, agent: Agent, event_writers: Sequence[Listener] = ()) -> Iterator[None]:
+    def watching(self, agent: Agent, app: App) -> Iterator[None]:
         """Serve this agent's metrics and health endpoints. Enter this context before running the agent.
 
         Raises:
@@ -152,9 +153,10 @@ class Monitoring:
             ledger,
             self.clock,
             on_attempts=self.metrics.open_counts.correct,
-            on_event=partial(self._handle_others, event_writers),
+            on_event=partial(self._handle_others, app.event_writers),
             is_leader=lambda: lease.seconds_left() > 0,
             head_log=HeadLog(ledger, self.clock, hash_interval),
+            check_if_full=app.context.ledger.database.is_full,
         )
         status = self.metrics.agent_status = AgentStatus(
             lease_left=lease.seconds_left,
@@ -163,6 +165,7 @@ class Monitoring:
             next_fires=trigger.fires,
             lease_trouble=lambda: self.mask(lease.error),
             ledger_trouble=lambda: self.mask(reader.trouble()),
+            is_ledger_full=lambda: reader.is_full,
         )
         with ExitStack() as closing:
             if listening := open_monitoring_socket(self.loaded):

@@ -146,7 +146,7 @@ class AgentProcess(Struct):
             task = PeriodicTask(watcher, context.clock, EVERY)
             collector = PeriodicTask(GarbageCollector(), context.clock, COLLECTION_INTERVAL)
             with (
-                monitoring.watching(agent, app.event_writers),
+                monitoring.watching(agent, app),
                 monitoring.reporting_coverage(app),
                 _answering(app),
                 self._console(app),

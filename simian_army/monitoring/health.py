@@ -42,6 +42,7 @@ class AgentStatus(Value):
         next_fires: the time of each monkey's next scheduled run.
         lease_trouble: why the leader is unknown; empty if it is known.
         ledger_trouble: why the ledger is unreachable; empty if it is reachable.
+        is_ledger_full: whether its disk is full. The agent stays ready, so that commands can still reach it.
     """
 
     lease_left: Callable[[], float]
@@ -50,6 +51,7 @@ class AgentStatus(Value):
     next_fires: Callable[[], Mapping[str, datetime]]
     lease_trouble: Callable[[], str] = _no_trouble
     ledger_trouble: Callable[[], str] = _no_trouble
+    is_ledger_full: Callable[[], bool] = lambda: False
 
 
 def alive(agent_status: AgentStatus) -> Reply:

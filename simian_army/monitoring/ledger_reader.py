@@ -19,6 +19,7 @@ from simian_army.core.log import info
 
 INTERVAL = 2.0  # seconds between two reads
 MAX_ANSWER_AGE = 15.0  # seconds that a result stays valid: a read may take 5 s, and the next may be late too
+SPACE_INTERVAL = 20.0  # seconds between two checks for a full disk, which make PostgreSQL write a temporary table
 
 
 class LedgerReader(Struct):
@@ -30,6 +31,7 @@ class LedgerReader(Struct):
         on_event: called with each new event, even if this process wrote it. Only called while this agent is the leader.
         is_leader: returns whether this agent is the leader.
         head_log: logs the ledger's newest row; None if this process is not an agent.
+        check_if_full: returns whether the ledger's disk is full. Reads still succeed then.
     """
 
     ledger: Ledger
@@ -38,7 +40,10 @@ class LedgerReader(Struct):
     on_event: Callable[[AuditEvent], None]
     is_leader: Callable[[], bool]
     head_log: HeadLog | None = None
+    check_if_full: Callable[[], bool] = lambda: False
     error: str = "not read yet"
+    is_full: bool = False
+    _next_space_check: float = -math.inf
     _last_answer: float = 0.0
     _last_seq: int | None = None
     _stop: threading.Event = field(default_factory=threading.Event)
@@ -74,6 +79,9 @@ class LedgerReader(Struct):
             self._pass_on_new_events()
             if self.head_log:
                 self.head_log.update()
+            if self._last_answer >= self._next_space_check:
+                self._next_space_check = self._last_answer + SPACE_INTERVAL
+                self.is_full = self.check_if_full()
         except LedgerError as error:
             self.error = str(error)
 

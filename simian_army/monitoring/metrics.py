@@ -259,9 +259,9 @@ def _read_agent_status(agent_status: AgentStatus, monkey_label: BoundedLabel) ->
     # A family whose value is None has no sample.
     yield GaugeMetricFamily("simian_heartbeat_age_seconds", "Time since the scheduler's last heartbeat", heartbeat_age)
     is_halted = agent_status.is_halted()
-    has_ledger = not agent_status.ledger_trouble()
+    has_ledger = not (agent_status.ledger_trouble() or agent_status.is_ledger_full())
     yield GaugeMetricFamily("simian_halted", "1 if the fleet is halted or its halt status is unknown", int(is_halted))
-    yield GaugeMetricFamily("simian_ledger_reachable", "1 if the ledger is reachable", int(has_ledger))
+    yield GaugeMetricFamily("simian_ledger_reachable", "1 if the ledger is reachable and not full", int(has_ledger))
     fires = [((monkey_label(monkey),), at.timestamp()) for monkey, at in agent_status.next_fires().items()]
     yield _gauge("simian_next_fire_timestamp_seconds", "Time of the monkey's next scheduled run", ("monkey",), fires)
 

@@ -98,7 +98,7 @@ def start_agent(shop: Shop, settings: str = LISTEN) -> Iterator[RunningAgent]:
         build_app(context, start_watchdog=shop.start_watchdog) as app,
     ):
         agent = build_agent(app)
-        with monitoring.watching(agent, app.event_writers):
+        with monitoring.watching(agent, app):
             thread = threading.Thread(target=agent.run)
             thread.start()
             try:
@@ -114,6 +114,18 @@ def test_agent_writes_the_files_for_the_charts_probes(shop: Shop, monkeypatch: p
     monkeypatch.setenv("SIMIAN_HEALTH_DIR", str(folder))
     with start_agent(shop):
         until("both files", lambda: (folder / "healthz").exists() and (folder / "readyz").exists(), 60)
+
+
+@pytest.mark.slow
+def test_full_ledger_counts_as_unreachable(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("simian_army.monitoring.ledger_reader.SPACE_INTERVAL", 0)
+    monkeypatch.setattr("simian_army.monitoring.ledger_reader.INTERVAL", 0.05)
+    with start_agent(shop) as agent:
+        agent.wait_for("simian_ledger_reachable", 1)
+        with monkeypatch.context() as disk:
+            disk.setattr("shutil.disk_usage", lambda _path: SimpleNamespace(total=1 << 30, free=8192))
+            agent.wait_for("simian_ledger_reachable", 0)
+        agent.wait_for("simian_ledger_reachable", 1)
 
 
 def notify(web_hook: Receiver, phases: str) -> str:

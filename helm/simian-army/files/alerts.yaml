@@ -29,7 +29,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The ledger is unreachable, so no faults are injected.
+          summary: The ledger is unreachable or full, so no faults are injected.
           runbook: docs/guides/monitoring.md#health
       - alert: SimianNoticesLost
         expr: >-

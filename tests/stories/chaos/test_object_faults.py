@@ -123,7 +123,7 @@ def test_the_value_of_a_secret_is_told_nowhere(
             build_app(context, start_watchdog=secret.start_watchdog) as app,
         ):
             context.lease.acquire()
-            with monitoring.watching(build_agent(app)):
+            with monitoring.watching(build_agent(app), app):
                 outcome = app.engine.fire(app.monkeys_by_name["some"], NOON)
                 outputs += [str(outcome), files(secret), json.dumps(other_objects(secret))]
                 for words in (["status"], ["plan"], ["audit", "--json"], ["check"], ["why", "secret shop/token"]):
