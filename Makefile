@@ -18,8 +18,8 @@ SHUTDOWN_OPTIONS = $(if $(REPEATS),--repeats $(REPEATS)) $(if $(BUSY),--busy $(B
 WEAKNESS_OPTIONS = --services $(COMPARED:%='%') $(if $(RESULTS),--results '$(RESULTS)')
 # crash tests mostly wait for heartbeats, deadlines and timeouts
 crash: WORKERS = 8
-# two workers serve the shared clusters, and most other real tests wait
-test-parallel: WORKERS = 6
+# one worker serves the shared cluster, and most other real tests wait
+test-real: WORKERS = 6
 # without cached bytecode, every worker and every process that a test starts would recompile all modules
 unexport PYTHONDONTWRITEBYTECODE
 
@@ -32,11 +32,12 @@ REGISTRY_TESTS = $(shell grep -rl --include='test_*.py' 'pytest.mark.registry' t
 # Hypothesis's plugin parses all our modules in each worker, so targets without property tests turn it off
 NO_PROPERTIES := -p no:hypothesispytest
 NODE_SLICE := tests/real/e2e/test_weaknesses_slice.py
+INSTALL_TEST := tests/real/e2e/test_context.py
 CRASH_TESTS := tests/crash
 
 EVERYDAY := demo quick test test-slow test-real coverage check format lint docs site clean
 
-.PHONY: help help-all demo quick test test-slow test-crash coverage test-chart test-real test-parallel test-alone test-node test-no-node test-context test-lowest test-weaknesses test-weaknesses-node test-weaknesses-local programs check format lint crash soak freezes mutants bench verdict latency monkeys packets fleet weaknesses cluster docs site screenshot lock image push release clean
+.PHONY: help help-all demo quick test test-slow test-crash coverage test-chart test-real test-install test-node test-context test-lowest programs check format lint crash soak freezes mutants bench verdict latency monkeys packets fleet weaknesses cluster docs site screenshot lock image push release clean
 
 help: ## list the everyday targets
 	@for target in $(EVERYDAY); do awk -F ':.*## ' -v target=$$target '$$1 == target {printf "  %-12s%s\n", $$1, $$2}' Makefile; done
@@ -137,34 +138,24 @@ programs: .venv/.ready ## install and build the real tests' programs in advance
 test-chart: .venv/.ready ## run the chart's tests that need no cluster
 	@$(PYTEST) -n $(WORKERS) -m "chart or not real" tests/helm
 
-test-real: .venv/.ready ## run the tests that need a real cluster, node, PostgreSQL or Helm (REAL=1 also installs the parts that need root)
-	@$(MAKE) --no-print-directory --keep-going --jobs=1 test-parallel test-alone
-
-test-parallel: .venv/.ready ## run the part of `make test-real` that can share the machine
-	@$(PYTEST) -n $(WORKERS) --dist=loadgroup -m "real and not alone and not crash and not weaknesses"
-
-test-alone: .venv/.ready ## run the part of `make test-real` that measures delays
-	@$(PYTEST) $(NO_PROPERTIES) -m alone
-
-test-node: .venv/.ready ## run the part of `make test-parallel` that needs a real node
-	@$(PYTEST) $(NO_PROPERTIES) -m "node and not alone and not crash and not weaknesses"
-
-test-no-node: .venv/.ready ## run the part of `make test-real` that needs no real node
+test-real: .venv/.ready ## run the tests that need a real control plane, PostgreSQL, Helm or Chromium (REAL=1 installs them as root)
 	@$(PYTEST) -n $(WORKERS) --dist=loadgroup -m "real and not node and not crash"
 
-test-context: .venv/.ready ## install the chart in your own cluster, and inject two faults: make test-context CONTEXT=kind-try [IMAGE=...] [VALUES='{...}']
+test-install: .venv/.ready ## install the chart on a real node, and run the three monkeys (as root)
+	@REAL=1 $(PYTEST) $(NO_PROPERTIES) $(INSTALL_TEST)
+
+# Two cores serve one node at a time, and a node runs until its pytest session ends.
+test-node: .venv/.ready ## run the other tests that need a real node, which CI omits (as root)
+	@export REAL=1; status=0; \
+	$(PYTEST) $(NO_PROPERTIES) -m "node and not alone and not crash and not weaknesses" --ignore=$(INSTALL_TEST) || status=1; \
+	$(PYTEST) $(NO_PROPERTIES) -m alone || status=1; \
+	$(PYTEST) $(NODE_SLICE) || status=1; \
+	$(PYTEST) $(NO_PROPERTIES) -m weaknesses --ignore=$(NODE_SLICE) && exit $$status
+
+test-context: .venv/.ready ## install the chart in your own cluster, and run the three monkeys: make test-context CONTEXT=kind-try [IMAGE=...] [VALUES='{...}']
 	@test -n "$(CONTEXT)" || { echo "name a kubectl context that the test may change: make test-context CONTEXT=kind-try"; exit 2; }
 	@SIMIAN_TEST_CONTEXT='$(CONTEXT)' SIMIAN_TEST_IMAGE='$(IMAGE)' SIMIAN_TEST_VALUES='$(VALUES)' \
-		$(PYTEST) $(NO_PROPERTIES) tests/real/e2e/test_context.py
-
-test-weaknesses: .venv/.ready ## run a slice of `make weaknesses` (as root, with REAL=1)
-	@$(MAKE) --no-print-directory --keep-going --jobs=1 test-weaknesses-node test-weaknesses-local
-
-test-weaknesses-node: .venv/.ready
-	@$(PYTEST) $(NODE_SLICE)
-
-test-weaknesses-local: .venv/.ready
-	@$(PYTEST) $(NO_PROPERTIES) -m weaknesses --ignore=$(NODE_SLICE)
+		$(PYTEST) $(NO_PROPERTIES) $(INSTALL_TEST)
 
 ##@ Test exhaustively
 
@@ -173,7 +164,7 @@ crash: .venv/.ready ## kill an agent at every step, fail each of its API calls i
 
 soak: .venv/.ready ## fuzz the guards with a million random scenarios, the parsers with random text, and verdicts with 20,000 histories, and try each probe in every place; SIMIAN_SEED repeats a run
 	@export SIMIAN_SCENES=$${SIMIAN_SCENES:-1000000} SIMIAN_HISTORIES=$${SIMIAN_HISTORIES:-20000} SIMIAN_SEED=$${SIMIAN_SEED:-$$RANDOM$$RANDOM}; \
-	echo "SIMIAN_SEED=$$SIMIAN_SEED"; nice $(PYTEST) -n $(WORKERS) -q -rP --timeout=0 \
+	echo "SIMIAN_SEED=$$SIMIAN_SEED"; $(PYTEST) -n $(WORKERS) -q -rP --timeout=0 \
 	--hypothesis-profile=soak --hypothesis-seed="$$SIMIAN_SEED" \
 	tests/safety/oracle/test_oracle.py::test_the_guards_and_the_oracle_agree tests/config/parsers \
 	tests/histories/test_histories.py tests/histories/pods/test_pod_histories.py::test_verdicts_meet_the_criteria \
@@ -184,7 +175,7 @@ freezes: .venv/.ready ## run the measuring stories 20 times, or ROUNDS, with ran
 	@$(BIN)/python -m tools.freezes --parallel $(WORKERS) $(if $(ROUNDS),--rounds $(ROUNDS)) $(ONLY)
 
 mutants: .venv/.ready ## flip each comparison in the guards and the calendar, and check that a test fails
-	@WORKERS=$(WORKERS) nice $(BIN)/python -m tests.safety.mutants $(MODULES)
+	@WORKERS=$(WORKERS) $(BIN)/python -m tests.safety.mutants $(MODULES)
 
 ##@ Measure
 

@@ -53,7 +53,7 @@ jobs:
         env:
           TARGET: ${{ matrix.target }}
 
-  # A real node needs cgroup v1, which GitHub's runners lack. `.ci/run` includes its tests.
+  # A real node needs cgroup v1, which GitHub's runners lack. `.ci/run` and `make test-node` run its tests.
   real:
     name: Real components
     runs-on: ubuntu-24.04
@@ -65,7 +65,7 @@ jobs:
         with:
           persist-credentials: false
       # The runner has conda and Go. The tests install system packages, and therefore run as root.
-      - run: sudo env "PATH=$PATH" CI=true make programs test-no-node
+      - run: sudo env "PATH=$PATH" CI=true make programs test-real
 
   macos:
     name: macOS

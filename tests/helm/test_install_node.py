@@ -44,6 +44,15 @@ MONKEYS = [
 ]
 
 
+KEPT = {f"{HOME} PersistentVolumeClaim/{FULL}-ledger", f"{HOME} Secret/{FULL}-key"}
+
+
+def deleting(notes: str) -> list[str]:
+    """Return kubectl's arguments from the command in the notes that deletes what an uninstall keeps."""
+    (command,) = [line for line in notes.splitlines() if "secret/" in line]
+    return command.split()[3:]
+
+
 def test_a_release_injects_answers_halts_reverts_and_leaves_nothing(release: Release) -> None:
     node = release.node
     release.deploy("web", "desk", "shy")
@@ -94,6 +103,8 @@ def test_a_release_injects_answers_halts_reverts_and_leaves_nothing(release: Rel
     assert not release.has_failing_image(), "the job of the chart reverted it"
     calls = release.calls(since)
     assert "pods" in [call.resource for call in calls if call.writes and call.user.endswith("-leaver")]
+    assert release.objects() >= KEPT
+    node.kubectl(*deleting(notes))
     until("all objects to be gone", lambda: release.objects() <= before)
     assert (set(release.pods("shy")), release.restarts("shy")) == (shy, 0), "it did not opt in"
     atoms = granted(release.helm.template(release.values(MONKEYS)), f"{FULL}-agent")
@@ -124,6 +135,7 @@ def test_one_command_installs_a_dry_run_where_no_volume_is_provided(release: Rel
     refused = release.helm.run("upgrade", RELEASE, str(CHART), *live, KUBECONFIG=str(release.node.kubeconfig))
     assert "live faults require a persistent ledger" in refused.stderr
     release.run("uninstall", RELEASE, "--wait")
+    release.node.kubectl(*deleting(notes))
     until("all objects to be gone", lambda: release.objects() <= before)
 
 

@@ -32,6 +32,12 @@ USERS_ENVIRONMENT = dict(os.environ)
 """The contributor's own kubeconfig and credentials, which the fixtures hide from every other test."""
 
 DELAY = 1.0
+BY_HAND = {"on": "kubernetes", "schedule": {"manual": True}}
+MONKEYS = [
+    {"name": "rules", "use": "conformity", **BY_HAND},
+    {"name": "pods", "use": "chaos", "with": {"fault": "pod-evict"}, **BY_HAND},
+    {"name": "slow", "use": "latency", "with": {"latency": f"{DELAY}s"}, "hold": "10m", **BY_HAND},
+]
 TIME_A_REQUEST = """import sys, time, urllib.request
 start = time.monotonic()
 urllib.request.urlopen(sys.argv[1], timeout=30).read()
@@ -131,12 +137,12 @@ def install(cluster: Cluster, home: str, shop: str, folder: Path) -> None:
     values = {
         "fullnameOverride": "army",
         "image": {"repository": repository, "tag": tag},
-        "rights": {"faults": ["pod-evict", "service-latency"]},
         "config": {
             "fleet": home,
             "dry_run": False,
             "platforms": {"kubernetes": {"cluster_uid": uid, "namespaces": [shop]}},
             "safety": {"min_age": "0s", "budget": {"at_least_one": True, "cooldown": "0s"}},
+            "monkeys": MONKEYS,
         },
     }
     options = []
@@ -147,7 +153,7 @@ def install(cluster: Cluster, home: str, shop: str, folder: Path) -> None:
     cluster.helm("install", home, str(CHART), "-n", home, *options)
 
 
-def test_install_evict_delay_halt_and_uninstall(cluster: Cluster, namespaces: tuple[str, str], tmp_path: Path) -> None:
+def test_install_run_three_monkeys_and_uninstall(cluster: Cluster, namespaces: tuple[str, str], tmp_path: Path) -> None:
     home, shop = namespaces
     in_agent = ("exec", "-n", home, "deployment/army-agent", "--")
     cluster.kubectl("apply", "-n", shop, "-f", "-", stdin=json.dumps(web(cluster.image)))
@@ -164,13 +170,15 @@ def test_install_evict_delay_halt_and_uninstall(cluster: Cluster, namespaces: tu
     address = before["clusterIP"]
     url = f"http://[{address}]:8080/" if ":" in address else f"http://{address}:8080/"
 
-    output = cluster.kubectl(*in_agent, "simian", "inject", "pod-evict", f"{shop}/web", "--json")
+    cluster.kubectl(*in_agent, "simian", "once", "rules")
+    assert "disruption-budget" in cluster.kubectl(*in_agent, "simian", "audit", "--monkey", "rules", "--json")
+
+    output = cluster.kubectl(*in_agent, "simian", "once", "pods", "--json")
     verdict = json.loads(output.splitlines()[-1])["verdict"]
     assert verdict["result"] == "passed", verdict
     assert verdict.get("qualifier") != "unmeasured", verdict
 
-    delay = ("simian", "inject", "service-latency", f"{shop}/web", "--set", f"latency={DELAY}s", "--hold", "10m")
-    with subprocess.Popen(cluster.command(*in_agent, *delay), env=cluster.environment) as command:
+    with subprocess.Popen(cluster.command(*in_agent, "simian", "once", "slow"), env=cluster.environment) as command:
         try:
             until("the Service to be redirected", lambda: command.poll() is not None or service() != before, 240, 2)
             assert command.poll() is None, "the delay was not injected"

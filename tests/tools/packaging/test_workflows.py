@@ -21,7 +21,7 @@ FILES = {file.stem: file for file in FOLDER.glob("*.yml")}
 ACTION = HOME / "action.yml"
 PAGES = sorted([*(HOME / "docs").rglob("*.md"), *(HOME / "examples").rglob("*.yaml")])
 PYTHON_TARGETS = ["lint", "site", "test", "test-slow", "test-crash"]
-REAL_TARGETS = ["test-node", "test-no-node", "test-alone", "test-weaknesses-node", "test-weaknesses-local"]
+REAL_TARGETS = ["test-real", "test-install"]
 CI_TARGETS = [*PYTHON_TARGETS, *REAL_TARGETS, "programs", "test-lowest"]
 OURS = ("uses: ./", "uses: OWNER/simian-army@")
 
@@ -50,7 +50,7 @@ def test_every_push_runs_the_linters_and_the_tests() -> None:
     assert commands("test") == ["make test"]
     assert commands("suite") == ['make "$TARGET"']
     assert {"test", *jobs("test")["suite"]["strategy"]["matrix"]["target"]} == {*PYTHON_TARGETS, "test-lowest"}
-    assert [command.split()[-1] for command in commands("real")] == ["test-no-node"]
+    assert [command.split()[-1] for command in commands("real")] == ["test-real"]
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason=".ci/run needs Linux")
