@@ -14,6 +14,7 @@ from simian_army.core.kubernetes.workload_facts import (
     budget_status_of,
 )
 from simian_army.core.printed_commands import kubectl
+from simian_army.core.text import join_first
 from simian_army.monkeys.conformity.remedies import SCALING, least_pods, patch
 from simian_army.monkeys.conformity.rule import POD, REPLICATED, RESTART_POLICY, Problem, Rule
 
@@ -41,30 +42,47 @@ def check_drain(target: Target) -> Problem | None:
     """Report PodDisruptionBudgets that would block a node drain, even if they cover a single operator-managed pod.
 
     A drain is blocked if several budgets select the same pods, or if a budget allows no evictions even when all pods
-    are healthy.
+    are healthy. It is also blocked if the budget's pods cannot be counted, or have been unready for a long time.
     """
     budgets = budget_status_of(target.facts) or []
     if target.kind == POD:
         return _check_only_pod(target, budgets)
     if len(budgets) > 1:
         return _several_budgets(target, budgets)
-    for budget in filter(_allows_no_eviction, budgets):
-        # With a number as minAvailable, the status omits the pods that the workload wants but could not create.
-        if not isinstance(budget.min_available, int) or budget.min_available >= (least_pods(target) or 0):
-            return _blocking_budget(target, budget)
+    return _check_only_budget(target, budgets[0]) if budgets else None
+
+
+def _check_only_budget(target: Target, budget: BudgetStatus) -> Problem | None:
+    if failure := budget.failure:
+        problem = (
+            f"{_describe(budget)} allows no evictions, because Kubernetes cannot count its pods ({failure.reason})"
+        )
+        return Problem(f"{problem}; {failure.advice}", failure.command)
+
+    # With a number as minAvailable, the status omits the pods that the workload wants but could not create.
+    is_short_of_pods = isinstance(budget.min_available, int) and budget.min_available < (least_pods(target) or 0)
+    if _allows_no_eviction(budget) and not is_short_of_pods:
+        return _blocking_budget(target, budget)
+
+    if budget.stuck_pods:
+        return Problem(
+            f"{_describe(budget)} allows no eviction of the unready pods ({join_first(budget.stuck_pods, 3)}), so a "
+            "drain cannot complete until they recover; set spec.unhealthyPodEvictionPolicy: AlwaysAllow",
+            patch(target, {"spec": {"unhealthyPodEvictionPolicy": "AlwaysAllow"}}, "poddisruptionbudget", budget.name),
+        )
     return None
 
 
 def _check_only_pod(pod: Target, budgets: Sequence[BudgetStatus]) -> Problem | None:
     """Check an operator's pod. A primary with standbys is skipped, because its operator switches over in a drain."""
     is_long_running = pod.facts.get(RESTART_POLICY) == "Always"  # a drain can wait for a Job
-    blocking = [budget for budget in budgets if budget.has_failed or _allows_no_eviction(budget)]
+    blocking = [budget for budget in budgets if budget.failure or _allows_no_eviction(budget)]
     if pod.facts.get(OWNER_PODS) != 1 or not is_long_running or not blocking:
         return None
 
     owner = " ".join(pod.group.split("/")[1:])
     advice = f"add a replica to {owner}, or turn off its budget if the pod can safely be evicted at any time"
-    if blocking[0].has_failed:
+    if blocking[0].failure:
         advice = "Kubernetes cannot count this owner's pods, so add a replica and set spec.minAvailable: 1 instead"
     return Problem(
         f"{_describe(blocking[0])} allows no eviction of the only pod of {owner}, so a drain never completes; {advice}"
@@ -82,7 +100,7 @@ def _missing_budget(target: Target, count: int) -> Problem:
 
 
 def _allows_every_eviction(budget: BudgetStatus) -> bool:
-    if budget.disruptions_allowed is None or budget.current_healthy is None:
+    if budget.failure or budget.disruptions_allowed is None or budget.current_healthy is None:
         return False
     return budget.disruptions_allowed >= budget.current_healthy > 0
 

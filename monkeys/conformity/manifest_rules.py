@@ -9,6 +9,7 @@ from simian_army import Json, Target
 from simian_army.core.kubernetes.fields import items_at
 from simian_army.core.kubernetes.workload_facts import (
     API_EXTENSIONS,
+    DECLARED_REPLICAS,
     DEFAULT_REQUESTS,
     SERVICES,
     ServedBy,
@@ -63,6 +64,20 @@ def check_replicas(target: Target) -> Problem | None:
         advice.remedy,
         ("spec.replicas",),
         severity,
+    )
+
+
+def check_fixed_replicas(target: Target) -> Problem | None:
+    """Report a manifest whose `replicas` is below its autoscaler's minimum. This rule applies only to files."""
+    declared = target.facts.get(DECLARED_REPLICAS)
+    autoscaler = next(iter(autoscalers_of(target.facts) or ()), None)
+    if autoscaler is None or not isinstance(declared, int) or declared >= autoscaler.least:
+        return None
+    return Problem(
+        f"spec.replicas is {declared}, but {autoscaler.kind} {autoscaler.name} keeps at least {autoscaler.least} pods, "
+        "so applying this manifest removes pods, whatever a disruption budget allows; remove spec.replicas (the "
+        "first deployment without it may reset the count one last time)",
+        parts=("spec.replicas",),
     )
 
 
@@ -165,6 +180,14 @@ RULES = (
         facts=(*SCALING, SERVICES, API_EXTENSIONS),
         kinds=REPLICATED,
         survives=POD,
+    ),
+    Rule(
+        "fixed-replicas",
+        "warning",
+        "The manifest sets fewer replicas than its autoscaler's minimum, so applying it removes pods.",
+        check_fixed_replicas,
+        facts=(*SCALING, DECLARED_REPLICAS),
+        kinds=REPLICATED,
     ),
     Rule(
         "readiness-probe",

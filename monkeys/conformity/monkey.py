@@ -7,9 +7,9 @@ from random import Random
 from typing import Any, ClassVar
 
 from simian_army import Finding, Needs, Target
+from simian_army.core.kubernetes.hooks import runs_once
 from simian_army.core.kubernetes.workload_facts import (
     ALL_PODS,
-    HELM_HOOK,
     HISTORY,
     OWN_NAMESPACE,
     OWNER_PODS,
@@ -51,7 +51,7 @@ CONFORMITY_LABEL = "simian-army/conformity"
 
 _POD_RULES = (*manifest_rules.RULES, *disruption_budget_rules.RULES, *placement_rules.RULES, *recovery_rules.RULES)
 _FOR_RUNNING_PODS = frozenset(rule.name for rule in _POD_RULES)
-"""The rules that skip Helm hooks and workloads without replicas."""
+"""The rules that skip hooks that run once, and workloads without replicas."""
 
 
 class ConformityMonkey:
@@ -170,6 +170,13 @@ class ConformityMonkey:
         findings.extend(exemptions_on_namespaces(targets))
         return findings
 
+    def skips(self, target: Target) -> bool:
+        """Return whether a target is exempt from the built-in rules as a whole, so that it is not really checked."""
+        levels = list(_levels(target))
+        return (
+            _has_opted_out(levels) or _is_dormant(target) or all(_is_disabled(rule.name, levels) for rule in self.rules)
+        )
+
     def as_requirement(
         self, selecting: Callable[[Target], Sequence[object]]
     ) -> Callable[[Sequence[Target]], list[Finding]]:
@@ -209,7 +216,7 @@ class ConformityMonkey:
     def _apply_rules(self, target: Target) -> Iterator[Finding]:
         """Yield the target's findings, skipping the rules that its labels disable or an earlier finding supersedes."""
         levels = list(_levels(target))
-        if any(labels.get(OPT_OUT, "false") != "false" for labels in levels):
+        if _has_opted_out(levels):
             return
 
         conformity_levels = [labels for labels in levels if _has_conformity_label(labels)]
@@ -241,10 +248,13 @@ def facts_for(rule: Rule) -> list[str]:
     return facts
 
 
+def _has_opted_out(levels: Sequence[Mapping[str, str]]) -> bool:
+    return any(labels.get(OPT_OUT, "false") != "false" for labels in levels)
+
+
 def _is_dormant(target: Target) -> bool:
-    """Return True for a Helm hook, or a workload without replicas that KEDA will not scale up."""
-    annotations = target.facts.get(ANNOTATIONS)
-    if isinstance(annotations, Mapping) and HELM_HOOK in annotations:
+    """Return True for a hook that runs once, or a workload without replicas that KEDA will not scale up."""
+    if runs_once(target.kind, target.facts.get(ANNOTATIONS)):
         return True
     return replicas_of(target) == 0 and not any(scaler.may_leave_none for scaler in autoscalers_of(target.facts) or ())
 

@@ -26,7 +26,7 @@ from simian_army.core.model import Finding, Target
 from simian_army.core.plugins import CONFORMITY
 from simian_army.core.printed_commands import Destination, set_destination, simian
 from simian_army.core.resilience.weakness_ids import WEAKNESS_IDS
-from simian_army.core.targets import FILE, LINE, LINES, file_lines_of, is_called, owners_of
+from simian_army.core.targets import FILE, LINE, LINES, file_lines_of, group_label, is_called, owners_of
 from simian_army.core.text import join_first, quoted, suggest_or_list
 from simian_army.core.threads import in_background
 from simian_army.core.values import replace
@@ -120,8 +120,8 @@ def conform(
         _print(found, again, rule, verbose=verbose)
     else:
         output.document(_text(found, form))
-    if found.unchecked and form is not Form.JSON:
-        output.note(_unchecked_text(found.unchecked))
+    if form is not Form.JSON:
+        _note_unchecked(found)
     if mistakes:
         raise mistakes
     failing = {Severity.ERROR, fail_on} if fail_on else set()
@@ -135,22 +135,25 @@ def _only_target(found: Findings, name: str, again: str) -> Findings:
     # a namespace is not among the checked targets, but it can still have findings
     findings = [finding for finding in found.findings if _is_meant(name, finding.target)]
     unchecked = [owner for owner in found.unchecked if _is_owner_meant(name, owner)]
-    if not checked and not findings and not unchecked:
+    skipped = [target for target in found.skipped if _is_meant(name, target)]
+    if not (checked or findings or unchecked or skipped):
         raise UsageError(
             f"{name} is not among the checked targets; run `{simian(f'conform{again}')}` to check all targets"
         )
-    return replace(found, checked=checked, findings=findings, unchecked=unchecked)
+    return replace(found, checked=checked, findings=findings, unchecked=unchecked, skipped=skipped)
 
 
 def _only_owner(found: Findings, owner: str | None) -> Findings:
     if owner is None:
         return found
     checked = [target for target in found.checked if owner in _owners(target)]
-    if not checked and not found.gaps:
+    skipped = [target for target in found.skipped if owner in _owners(target)]
+    if not (checked or skipped or found.gaps):
         known = {name for target in found.checked for name in _owners(target)}
         raise UsageError(f"--owner {quoted(owner)} matches no workload; {suggest_or_list(owner, sorted(known))}")
     findings = [finding for finding in found.findings if owner in _owners(finding.target)]
-    return replace(found, checked=checked, findings=findings, coverage=found.coverage and found.coverage.only(owner))
+    coverage = found.coverage and found.coverage.only(owner)
+    return replace(found, checked=checked, findings=findings, coverage=coverage, skipped=skipped)
 
 
 def _owners(target: Target) -> Sequence[str]:
@@ -176,10 +179,15 @@ def _is_owner_meant(name: str, owner: str) -> bool:
     return name in (owner, scope, short_name, f"{scope}/{short_name}")
 
 
-def _unchecked_text(owners: Sequence[str]) -> str:
-    parts = [owner.split("/", 2) for owner in owners]
-    names = sorted(f"{kind} {scope}/{name}" for scope, kind, name in parts)
-    return f"not checked for replicas, probes or placement (unsupported kind): {join_first(names, output.MAX_ROWS)}"
+def _note_unchecked(found: Findings) -> None:
+    parts = [owner.split("/", 2) for owner in found.unchecked]
+    unsupported = sorted(f"{kind} {scope}/{name}" for scope, kind, name in parts)
+    skipped = sorted(map(str, found.skipped))
+    if unsupported:
+        names = join_first(unsupported, output.MAX_ROWS)
+        output.note(f"not checked for replicas, probes or placement (unsupported kind): {names}")
+    if skipped:
+        output.note(f"not checked (opted out, scaled to zero or one-off hook): {join_first(skipped, output.MAX_ROWS)}")
 
 
 def _check_platforms(config: Path, *, with_coverage: bool) -> Findings:
@@ -230,8 +238,8 @@ def _text(found: Findings, form: Form) -> str:
         {"target": str(finding.target), **_place(finding), **finding_data(finding).data} for finding in found.findings
     ]
     content: dict[str, object] = {"checked": len(found.checked), "findings": findings, "gaps": list(found.gaps)}
-    if found.unchecked:
-        content["unchecked"] = list(found.unchecked)
+    if unchecked := [*found.unchecked, *map(group_label, found.skipped)]:
+        content["unchecked"] = unchecked
     if coverage := found.coverage:
         content["coverage"] = {**coverage.totals_json(), "untested": [workload.id for workload in coverage.untested]}
     return json.dumps(content) + "\n"

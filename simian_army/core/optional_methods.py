@@ -140,6 +140,11 @@ def rule_names_of(monkey: object) -> Collection[str]:
     return getattr(monkey, "rule_names", ())
 
 
+def is_skipped_by(monkey: object, target: Target) -> bool:
+    """Return whether a read-only monkey declares that it does not check this target."""
+    return hasattr(monkey, "skips") and monkey.skips(target)
+
+
 def optional_kinds_of(monkey: object, platform: str, affected: Collection[str]) -> tuple[str, ...]:
     """Return any extra kinds of resource that a read-only monkey needs to inspect.
 

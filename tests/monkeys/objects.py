@@ -50,6 +50,17 @@ def budget(app: str, suffix: str = "", **limit: Any) -> Obj:
     return manifest("policy/v1", "PodDisruptionBudget", app + suffix, selector=selector(app), **limit)
 
 
+def job(name: str, app: str) -> Obj:
+    """Return a Job whose pods have the labels of ``app``."""
+    template = {"metadata": {"labels": {"app": app}}, "spec": pod(name, restartPolicy="Never")["spec"]}
+    return manifest("batch/v1", "Job", name, template=template)
+
+
+def autoscaler(name: str, **spec: Any) -> Obj:
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": name}
+    return manifest("autoscaling/v2", "HorizontalPodAutoscaler", name, scaleTargetRef=target, maxReplicas=4, **spec)
+
+
 def service(name: str) -> Obj:
     """Return a Service with no address and no port 443, so calling it as a webhook fails without any traffic."""
     return manifest("v1", "Service", name, selector={"app": name}, ports=[{"port": 80}], clusterIP="None")

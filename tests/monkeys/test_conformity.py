@@ -156,8 +156,8 @@ def test_a_level_whose_labels_cannot_be_read_is_named() -> None:
 @pytest.mark.parametrize(
     ("rules", "message"),
     [
-        (["replica"], f"rules: 'replica' is not one of {', '.join(RULES)}, "),
-        ([], f"rules: must be a non-empty list of rule names, not []; available: {', '.join(RULES)}, "),
+        (["replica"], "rules: 'replica' is not one of replicas, "),
+        ([], "rules: must be a non-empty list of rule names, not []; available: replicas, "),
         ("replicas", "rules: must be a non-empty list of rule names, not 'replicas'; available:"),
     ],
 )

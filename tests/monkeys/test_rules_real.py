@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from pathlib import Path
 from uuid import uuid4
@@ -15,8 +16,10 @@ from tests.monkeys.objects import (
     ZONE,
     Obj,
     app,
+    autoscaler,
     budget,
     claim,
+    job,
     manifest,
     mounting,
     pod,
@@ -34,6 +37,7 @@ from tools.cluster.api import ApiSaidError
 from tools.cluster.mesh import defined
 from tools.cluster.plane import Cluster
 from tools.cluster.waiting import until
+from tools.command import run_simian
 
 TEMPLATES: dict[str, Obj] = {
     "readiness-probe": {"container": {"readinessProbe": None}},
@@ -61,11 +65,6 @@ def fix(namespace: Namespace, broken: set[tuple[str, str]]) -> None:
     until("the findings to disappear", lambda: broken.isdisjoint(namespace.findings()))
     namespace.settle()  # a finding also disappears while pods are not ready
     assert broken & namespace.findings().keys() == set()
-
-
-def autoscaler(name: str) -> Obj:
-    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": name}
-    return manifest("autoscaling/v2", "HorizontalPodAutoscaler", name, scaleTargetRef=target, maxReplicas=4)
 
 
 def test_template_patches(namespace: Namespace) -> None:
@@ -105,6 +104,92 @@ def test_budget_and_replica_commands(namespace: Namespace) -> None:
     unprotected = {(name, "disruption-budget") for name in ("missing", "useless")}
     fix(namespace, {*blocked, *unprotected, ("scaled", "replicas"), ("gate", "blocking-webhook")})
     namespace.cluster.admin.create(path, eviction)
+
+
+def may_evict(namespace: Namespace, name: str) -> bool:
+    """Ask the API server, with a dry run."""
+    path = f"/api/v1/namespaces/{namespace.name}/pods/{name}/eviction?dryRun=All"
+    try:
+        namespace.cluster.admin.create(
+            path, {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
+        )
+    except ApiSaidError as error:
+        assert "429" in str(error)  # noqa: PT017 - any other error is a mistake in the test
+        return False
+    return True
+
+
+def pod_names(namespace: Namespace, labels: str) -> list[str]:
+    return [each["metadata"]["name"] for each in namespace.cluster.pods(namespace.name, labels)]
+
+
+def test_budget_that_selects_a_job(namespace: Namespace) -> None:
+    namespace.deploy(app("web"))
+    name, _ = pod_names(namespace, "app=web")
+    until("the budget's status", lambda: may_evict(namespace, name))
+    namespace.deploy([job("archive", "web")])
+    until("the budget to fail", lambda: not may_evict(namespace, name))
+
+    finding = namespace.findings()["web", "blocked-drain"]
+    assert "jobs.batch" in finding["detail"]
+    denial = run_simian("inject", "pod-evict", f"pod/{name}", "--dry-run", cwd=namespace.folder).stdout
+    assert finding["remedy"] in denial
+    fix(namespace, {("web", "blocked-drain")})
+    until("the eviction to be allowed", lambda: may_evict(namespace, name))
+
+
+def test_unready_pods_that_block_a_drain(namespace: Namespace) -> None:
+    namespace.deploy(app("web", 3))
+    names = pod_names(namespace, "app=web")[:2]
+
+    def make_unready(since: str) -> None:
+        unready = {"conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": since}]}
+        for name in names:
+            namespace.cluster.admin.patch(
+                f"/api/v1/namespaces/{namespace.name}/pods/{name}/status", {"status": unready}
+            )
+
+    make_unready("2999-01-01T00:00:00Z")
+    until("the budget to notice", lambda: not may_evict(namespace, names[0]))
+    assert ("web", "blocked-drain") not in namespace.findings()
+
+    make_unready("2020-01-01T00:00:00Z")
+    finding = until("the finding", lambda: namespace.findings().get(("web", "blocked-drain")))
+    namespace.run(finding["remedy"])
+    assert may_evict(namespace, names[0])
+    assert ("web", "blocked-drain") not in namespace.findings()
+
+
+@pytest.mark.parametrize("replicas", [1, None])
+def test_replicas_below_the_autoscalers_minimum(namespace: Namespace, replicas: int | None) -> None:
+    file = namespace.folder / "web.json"
+    items = [*app("web", replicas), autoscaler("web", minReplicas=3)]
+    if replicas is None:
+        del items[0]["spec"]["replicas"]
+    file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    apply = f"kubectl apply -n {namespace.name} -f {file}"
+    path = f"{namespace.path(items[0])}/web"
+
+    namespace.run(apply)
+    until("the autoscaler", lambda: namespace.cluster.admin.get(path)["spec"]["replicas"] == 3)
+    generation = namespace.cluster.admin.get(path)["metadata"]["generation"]
+    namespace.run(apply)
+    was_scaled_down = namespace.cluster.admin.get(path)["metadata"]["generation"] > generation
+    assert was_scaled_down is (replicas == 1)
+    assert ("fixed-replicas" in namespace.conform("-f", str(file))) is was_scaled_down
+
+
+def test_budget_with_both_numbers_is_invalid(namespace: Namespace) -> None:
+    both = budget("web", minAvailable=1, maxUnavailable=1)
+    with pytest.raises(ApiSaidError, match="422"):
+        namespace.cluster.admin.create(namespace.path(both), both)
+
+
+def test_deployment_installed_as_a_hook(namespace: Namespace) -> None:
+    hooked = workload("web")
+    hooked["metadata"]["annotations"] = {"helm.sh/hook": "post-install"}
+    namespace.deploy([hooked])
+    fix(namespace, {("web", "disruption-budget")})
 
 
 def test_old_pods_do_not_push_the_new_ones_together(namespace: Namespace) -> None:

@@ -66,8 +66,8 @@ pods, unless it also requests ``ALL_PODS``.
 
 ALL_PODS = "all_pods"
 
-HELM_HOOK = "helm.sh/hook"
-"""The annotation on objects that Helm creates for a single step, such as a migration or a test."""
+DECLARED_REPLICAS = "status.declaredReplicas"
+"""The key in ``Target.facts`` for a manifest's replicas, before an autoscaler changes them. Only files have it."""
 
 REVISION_LABELS = {"deployment": "pod-template-hash", "rollout": "rollouts-pod-template-hash"}
 """The pod label that distinguishes a workload's revisions, by kind."""
@@ -116,12 +116,22 @@ Without this data, a rule judges the workload at its current size, or gives less
 WORKLOAD_FACTS = HELPFUL.union(SOURCES)
 
 
+class BudgetFailure(Value):
+    """The disruption controller's ``reason`` for not counting a budget's pods, and how to fix it."""
+
+    reason: str
+    advice: str
+    command: str = ""
+
+
 class BudgetStatus(Value, rename="camel"):
     """A PodDisruptionBudget's requirement (``minAvailable`` or ``maxUnavailable``) and the pod counts in its status.
 
     The fields have the same names and meanings as in the Kubernetes API. The counts are None until the controller has
     observed the current spec. If ``AUTOSCALERS`` is requested too, the counts are those at the autoscalers' minimum.
-    ``has_failed`` is True if the controller cannot compute the counts, which blocks all evictions.
+
+    - ``failure``: why the controller cannot compute the counts, which blocks all evictions.
+    - ``stuck_pods``: the pods that have long been unready, and that the budget does not allow to be evicted.
     """
 
     name: str
@@ -130,7 +140,8 @@ class BudgetStatus(Value, rename="camel"):
     disruptions_allowed: int | None = None
     current_healthy: int | None = None
     expected_pods: int | None = None
-    has_failed: bool = False
+    failure: BudgetFailure | None = None
+    stuck_pods: tuple[str, ...] = ()
 
 
 class Limits(Value):

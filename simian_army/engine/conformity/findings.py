@@ -9,7 +9,7 @@ from typing import Any
 
 from simian_army.core.kubernetes.workload_facts import OWNER_PODS
 from simian_army.core.model import Finding, Selector, Target
-from simian_army.core.optional_methods import needs_of, optional_kinds_of, rule_names_of
+from simian_army.core.optional_methods import is_skipped_by, needs_of, optional_kinds_of, rule_names_of
 from simian_army.core.plugins import CONFORMITY, pick
 from simian_army.core.protocols import ConfiguredMonkey, Monkey, Platform
 from simian_army.core.targets import FILE, LINE, LINES, is_whole_group
@@ -27,7 +27,8 @@ class Findings(Value):
     """The result of a conformity check.
 
     ``gaps`` has an error for each namespace or region that could not be read. ``unchecked`` names the owners of pods
-    that the workload rules do not cover, such as ``shop/Cluster/db``. ``rules`` names the monkeys' rules.
+    that the workload rules do not cover, such as ``shop/Cluster/db``. ``skipped`` has the targets that opted out or
+    run no lasting pods. ``rules`` names the monkeys' rules.
     """
 
     checked: Sequence[Target]
@@ -36,6 +37,7 @@ class Findings(Value):
     coverage: Coverage | None = None
     unchecked: Sequence[str] = ()
     rules: Collection[str] = ()
+    skipped: Sequence[Target] = ()
 
 
 def check_platforms(context: EngineContext, platforms: Mapping[str, Platform]) -> Findings:
@@ -53,6 +55,7 @@ def check_platforms(context: EngineContext, platforms: Mapping[str, Platform]) -
     checked: dict[str, Target] = {}
     findings: dict[tuple[str, str, str], Finding] = {}
     gaps: list[str] = []
+    examined = set[str]()
     for monkey in monkeys:
         listed, unreadable = monkey.search(in_parallel=True)
         # The guards filter a configured monkey's targets, whereas a default monkey checks everything.
@@ -61,6 +64,7 @@ def check_platforms(context: EngineContext, platforms: Mapping[str, Platform]) -
         checked |= {target.id: target for target in targets}
         findings |= {_key(finding): finding for finding in _findings(monkey.plugin, targets)}
         gaps += unreadable
+        examined.update(target.id for target in targets if not is_skipped_by(monkey.plugin, target))
 
     # At most the budget of another owner's pod was examined, so the pod counts as checked only if it has a finding.
     reported = {finding.target.id for finding in findings.values()}
@@ -68,7 +72,8 @@ def check_platforms(context: EngineContext, platforms: Mapping[str, Platform]) -
     owners = [target.group for target in checked.values() if target.facts.get(OWNER_PODS)]
     unchecked = _not_among(covered, owners)
     rules = {rule for monkey in monkeys for rule in rule_names_of(monkey.plugin)}
-    return Findings(covered, list(findings.values()), list(dict.fromkeys(gaps)), unchecked=unchecked, rules=rules)
+    found = Findings(covered, list(findings.values()), list(dict.fromkeys(gaps)), unchecked=unchecked, rules=rules)
+    return _set_aside_skipped(found, examined)
 
 
 def check_manifests(
@@ -82,11 +87,13 @@ def check_manifests(
     checked: dict[str, Target] = {}
     findings: dict[tuple[str, str, str], Finding] = {}
     rules = set[str]()
+    examined = set[str]()
     for with_ in monkeys or [{}]:
         monkey = pick("monkey", CONFORMITY).create_monkey(with_, KUBERNETES)
         rules.update(rule_names_of(monkey))
         targets = find_in_manifests(manifests, _selectors(monkey, KUBERNETES), namespace)
         checked |= {target.id: target for target in targets}
+        examined.update(target.id for target in targets if not is_skipped_by(monkey, target))
         for finding in _findings(monkey, targets):
             manifest = manifests[int(finding.target.id)]
             lines = sorted({manifest.line_of(part) for part in finding.parts})
@@ -95,7 +102,15 @@ def check_manifests(
             # No remedy command: the fix belongs in the file, not in the cluster.
             findings[_key(finding)] = replace(finding, target=target, remedy="")
     unchecked = _not_among(checked.values(), find_unchecked_owners(manifests, namespace))
-    return Findings(list(checked.values()), list(findings.values()), unchecked=unchecked, rules=rules)
+    found = Findings(list(checked.values()), list(findings.values()), unchecked=unchecked, rules=rules)
+    return _set_aside_skipped(found, examined)
+
+
+def _set_aside_skipped(found: Findings, examined: set[str]) -> Findings:
+    """List the targets that no monkey ``examined`` as skipped. Only one with a finding still counts as checked."""
+    counted = examined | {finding.target.id for finding in found.findings}
+    checked = [target for target in found.checked if target.id in counted]
+    return replace(found, checked=checked, skipped=[target for target in found.checked if target.id not in examined])
 
 
 def _not_among(checked: Collection[Target], owners: Sequence[str]) -> list[str]:

@@ -13,11 +13,12 @@ from typing import Any
 
 import kubernetes
 
+from simian_army.core.kubernetes.fields import at
 from simian_army.core.kubernetes.rules import is_quantity
 from simian_army.core.model import Json
 from simian_army.core.text import quoted, suggest
 from simian_army.core.values import Value
-from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT
+from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT, BUDGET
 
 LIST = "List"
 SERVED: Mapping[str, tuple[str, ...]] = {
@@ -110,6 +111,8 @@ def find_mistakes(content: Json) -> Iterator[FieldMistake]:
     metadata = content.get("metadata")
     if not isinstance(metadata, Mapping) or not (metadata.get("name") or metadata.get("generateName")):
         yield FieldMistake("metadata.name", MISSING)
+    if kind == BUDGET.name and None not in (at(content, "spec.minAvailable"), at(content, "spec.maxUnavailable")):
+        yield FieldMistake("spec.maxUnavailable", "cannot be set together with minAvailable", "remove one of them")
 
 
 def _check_rollout(spec: object) -> Iterator[FieldMistake]:

@@ -16,6 +16,7 @@ from simian_army.core.model import NOTHING, Fix, Floor, Json
 from simian_army.core.printed_commands import kubectl
 from simian_army.core.text import counted
 from simian_army.core.values import Value
+from simian_army.platforms.kubernetes.blocked_budgets import allows_unready_eviction, failure_of
 from simian_army.platforms.kubernetes.facts import at
 from simian_army.platforms.kubernetes.kinds import AUTOSCALER, BUDGET, FLOORS, PDB
 from simian_army.platforms.kubernetes.listing import ObjectLists, run_in_parallel
@@ -253,12 +254,10 @@ def _budget(name: str, budget: Json, workload: LimitedWorkload, ready: int | Non
         return Floor(name, None, f"{name}: the status does not report how many disruptions are allowed")
     allowed, healthy, needed = counts
     detail = f"{name}: {counted(allowed, 'disruption')} allowed, {healthy} healthy, {needed} needed"
-    if not workload.ready and _allows_unready_eviction(budget, healthy, needed):
+    if not workload.ready and allows_unready_eviction(budget, healthy, needed):
         return Floor(name, max(allowed, 1), f"{detail}, but this pod can be evicted because it is not ready")
-    generation = at(budget, "metadata.generation") or 0
-    observed = at(budget, "status.observedGeneration") or 0
-    if observed < generation:
-        return Floor(name, 0, f"{name}: the status is out of date (generation {generation}, observed {observed})")
+    if unreliable := _unreliable_status(name, budget):
+        return unreliable
     expected = at(budget, "status.expectedPods")
     if ready is not None and ready < healthy and isinstance(expected, int) and expected <= workload.wanted:
         # The budget selects only this workload's pods, and its controller has not noticed yet that some are gone.
@@ -269,6 +268,18 @@ def _budget(name: str, budget: Json, workload: LimitedWorkload, ready: int | Non
         # With a number as minAvailable, expectedPods omits the pods that the workload wants but could not create.
         pods = max(pods, healthy + workload.wanted - ready)
     return Floor(name, allowed, detail, _fix_for(budget, pods, workload))
+
+
+def _unreliable_status(name: str, budget: Json) -> Floor | None:
+    """Return a limit without room if the controller has failed to update the budget's counts, or has not yet."""
+    if failure := failure_of(budget):
+        fix = Fix("command" if failure.command else "other", failure.advice, value=failure.command or None)
+        return Floor(name, 0, f"{name} allows no evictions, because its pods cannot be counted ({failure.reason})", fix)
+    generation = at(budget, "metadata.generation") or 0
+    observed = at(budget, "status.observedGeneration") or 0
+    if observed < generation:
+        return Floor(name, 0, f"{name}: the status is out of date (generation {generation}, observed {observed})")
+    return None
 
 
 def _fix_for(budget: Json, pods: object, workload: LimitedWorkload) -> Fix | None:
@@ -293,10 +304,6 @@ def _fix_for(budget: Json, pods: object, workload: LimitedWorkload) -> Fix | Non
         return Fix("other", f"{text}, but only if it is safe to evict the workload's single pod at any time")
     template = "patch poddisruptionbudget {} --namespace {} --type merge --patch {}"
     return Fix("command", text, value=kubectl(template, name, workload.scope, json.dumps(change)))
-
-
-def _allows_unready_eviction(budget: Json, healthy: int, needed: int) -> bool:
-    return at(budget, "spec.unhealthyPodEvictionPolicy") == "AlwaysAllow" or 0 < needed <= healthy
 
 
 def _autoscalers(found: Sequence[Json], workload: LimitedWorkload, ready: int | None) -> list[Floor]:

@@ -12,11 +12,15 @@ import msgspec
 
 from simian_army.core.clock import SystemClock
 from simian_army.core.errors import Gone
+from simian_army.core.kubernetes.hooks import is_deleted_on_success
 from simian_army.core.kubernetes.workload_facts import SCALED_OBJECT
 from simian_army.core.model import Json
 from simian_army.platforms.kubernetes.argo_rollouts import REPLICA_FIELDS, with_pod_template
+from simian_army.platforms.kubernetes.blocked_budgets import JOB_LABEL, JOBS, SYNC_FAILED
 from simian_army.platforms.kubernetes.client import KubernetesClient, Started
 from simian_army.platforms.kubernetes.disruption_budgets import (
+    Budgets,
+    has_number,
     healthy_status,
     list_budgets,
     scaled_by,
@@ -31,6 +35,9 @@ BORN = "1970-01-01T00:00:00Z"
 PAGE = 500
 KEDA = "keda.sh"
 
+_WITHOUT_REPLICAS = {"Job": JOBS, "CronJob": JOBS, "DaemonSet": "daemonsets.apps"}
+"""The kinds whose pods a disruption budget cannot count, and the resource that its controller then names."""
+
 
 class ManifestClient(KubernetesClient):
     """An offline client that serves reads from an in-memory list of objects with their defaults filled in."""
@@ -44,6 +51,7 @@ class ManifestClient(KubernetesClient):
     @classmethod
     def of(cls, objects: Sequence[Json]) -> ManifestClient:
         """Create an offline client that responds as if these objects had been applied to a cluster."""
+        objects = [_with_declared_replicas(obj) for obj in objects]
         applied = cls([_made_by_keda(obj) if _is_keda(obj) else fill_defaults(obj) for obj in objects])
         stored = _scaled([with_pod_template(applied, obj) if _is_rollout(obj) else obj for obj in applied.objects])
         return cls([*_with_budget_status(stored), *_missing_namespaces(stored), *_provisioned_volumes(stored)])
@@ -87,6 +95,14 @@ def _is_rollout(obj: Json) -> bool:
 
 def _is_keda(obj: Json) -> bool:
     return (obj.get("kind"), group_of(obj)) == (SCALED_OBJECT, KEDA)
+
+
+def _with_declared_replicas(obj: Json) -> Json:
+    """Record a workload's replicas for the fact ``DECLARED_REPLICAS``, before defaults and autoscalers change them."""
+    replicas = at(obj, "spec.replicas")
+    if replicas is None or obj.get("kind") not in REPLICA_FIELDS:
+        return obj
+    return {**obj, "status": {**(obj.get("status") or {}), "declaredReplicas": replicas}}
 
 
 def _made_by_keda(scaled: Json) -> Json:
@@ -136,11 +152,33 @@ def _with_budget_status(objects: Sequence[Json]) -> Iterator[Json]:
         wanted = at(obj, REPLICA_FIELDS.get(str(obj.get("kind")), ""))
         selecting = budgets.over(scope, pod_labels(str(obj.get("kind")).lower(), obj)) if scope in scopes else ()
         pods.update({(scope, budget.name): wanted for budget in selecting or () if isinstance(wanted, int)})
+    failures = dict(_find_sync_failures(objects, budgets))
     for obj in objects:
-        count = pods[at(obj, "metadata.namespace"), str(at(obj, "metadata.name"))]
+        key = (at(obj, "metadata.namespace"), str(at(obj, "metadata.name")))
         seen = {"observedGeneration": at(obj, "metadata.generation")}  # set in manifests exported from a cluster
-        status = {**healthy_status(obj.get("spec") or {}, count), **seen}
+        status = {**healthy_status(obj.get("spec") or {}, pods[key]), **seen, **failures.get(key, {})}
         yield {**obj, "status": status} if obj.get("kind") == BUDGET.name else obj
+
+
+def _find_sync_failures(objects: Sequence[Json], budgets: Budgets) -> Iterator[tuple[tuple[object, str], Json]]:
+    """Yield the namespace, name and status of each budget that selects pods which its controller could not count."""
+    for obj in objects:
+        kind = str(obj.get("kind"))
+        labels = pod_labels(kind.lower(), obj)
+        # A drain can wait for a hook that is deleted afterwards.
+        if kind not in _WITHOUT_REPLICAS or labels is None or is_deleted_on_success(at(obj, "metadata.annotations")):
+            continue
+        name = str(at(obj, "metadata.name"))
+        resource = _WITHOUT_REPLICAS[kind]
+        if resource == JOBS:
+            labels = {**labels, JOB_LABEL: name, "job-name": name}
+
+        message = f"{resource} does not implement the scale subresource, and the selector matches {kind} {name}"
+        status = {"disruptionsAllowed": 0, "conditions": [{"reason": SYNC_FAILED, "message": message}]}
+        for budget in budgets.over(at(obj, "metadata.namespace"), labels) or ():
+            spec = budget.whole["spec"]
+            if has_number(spec) and not isinstance(spec.get("minAvailable"), int):
+                yield (budget.scope, budget.name), status
 
 
 def _missing_namespaces(objects: Sequence[Json]) -> Iterator[Json]:

@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
-from simian_army.core.kubernetes.workload_facts import HELM_HOOK, REVISION_LABELS
+from simian_army.core.kubernetes.workload_facts import REVISION_LABELS
 from simian_army.core.marks import LABEL
 from simian_army.core.model import Json
 from simian_army.core.resilience.names import POD_PREFIX
 from simian_army.core.values import Value
-from simian_army.platforms.kubernetes.facts import at
 from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT, POD, group_of
 from simian_army.platforms.kubernetes.listing import ObjectLists
 from simian_army.platforms.kubernetes.metadata import Entry, Meta
@@ -59,10 +58,8 @@ def is_unchecked_owner(manifest: Json) -> bool:
 
     Only its operator knows what a custom resource creates, so this looks for the usual field names.
     """
-    annotations = at(manifest, "metadata.annotations")
-    is_hook = isinstance(annotations, dict) and HELM_HOOK in annotations
     kind = manifest.get("kind")
-    if is_hook or kind == "ScaledObject" or (group_of(manifest), kind) in _CHECKED:  # KEDA has fallback.replicas
+    if kind == "ScaledObject" or (group_of(manifest), kind) in _CHECKED:  # KEDA has fallback.replicas
         return False
     return _describes_pods(manifest.get("spec"), _DEEPEST)
 

@@ -49,6 +49,7 @@ from simian_army.platforms.kubernetes.admission import (
     list_webhooks,
 )
 from simian_army.platforms.kubernetes.argo_rollouts import REPLICA_FIELDS
+from simian_army.platforms.kubernetes.blocked_budgets import failure_of, find_stuck_pods
 from simian_army.platforms.kubernetes.disruption_budgets import (
     Budget,
     Budgets,
@@ -141,6 +142,8 @@ class WorkloadFacts(Value):
             surroundings = replace(surroundings, services=self._services(scopes, workloads, wide=wide))
         if RESCHEDULING in wanted:
             surroundings = self._for_rescheduling(surroundings, workloads)
+        if BUDGET_STATUS in wanted:
+            surroundings = replace(surroundings, stuck_pods=self._stuck_pods(surroundings, workloads))
         if AUTOSCALERS in wanted:
             surroundings = surroundings.at_minimum(workloads)
         return [
@@ -173,6 +176,16 @@ class WorkloadFacts(Value):
             neighbours=neighbours,
             has_cluster_autoscaler=has_cluster_autoscaler(self.lists),
         )
+
+    def _stuck_pods(self, related: RelatedObjects, workloads: Sequence[Workload]) -> dict[tuple[str, str], list[str]]:
+        """Return the long-unready pods whose eviction a budget blocks, by the budget's namespace and name."""
+        stuck_pods: dict[tuple[str, str], list[str]] = {}
+        for workload in workloads:
+            for budget in related.budgets_over(workload) or ():
+                if (budget.scope, budget.name) not in stuck_pods:
+                    found = self._try(POD.plural, partial(find_stuck_pods, budget=budget.whole))
+                    stuck_pods[budget.scope, budget.name] = found or []
+        return stuck_pods
 
     def _try(self, resource: str, read: Callable[[ObjectLists], T]) -> T | None:
         """Return the result of ``read``, or None if it fails. A repeated failure is logged once."""
@@ -264,6 +277,7 @@ class RelatedObjects(Value):
     volumes: Volumes | None = None
     neighbours: Mapping[str, Sequence[ReadyPod]] = {}
     has_cluster_autoscaler: bool = False
+    stuck_pods: Mapping[tuple[str, str], Sequence[str]] = {}
     minimums: Mapping[str, int] = {}
     scaled_down: Mapping[tuple[str, str], Budget] = {}
 
@@ -295,7 +309,12 @@ class RelatedObjects(Value):
     def budget_status(self, workload: Workload) -> list[BudgetStatus] | None:
         """Return the spec and status of each PodDisruptionBudget that selects the workload's pods; None if unknown."""
         budgets = self.budgets_over(workload)
-        return None if budgets is None else [_status(budget) for budget in budgets]
+        if budgets is None:
+            return None
+        return [
+            replace(_status(each), stuck_pods=tuple(self.stuck_pods.get((each.scope, each.name), ())))
+            for each in budgets
+        ]
 
     def limits(self, workload: Workload) -> Limits | None:
         """Return the limits on how many pods the workload may lose, or None if they cannot be determined.
@@ -416,8 +435,7 @@ def _status(budget: Budget) -> BudgetStatus:
     counts = ("disruptionsAllowed", "currentHealthy", "expectedPods")
     known = [status.get(count) for count in counts] if observed >= generation else [None] * len(counts)
     result = BudgetStatus(budget.name, spec.get("minAvailable"), spec.get("maxUnavailable"), *known)
-    has_failed = any(condition.get("reason") == "SyncFailed" for condition in items_at(status, "conditions"))
-    return replace(result, has_failed=True) if has_failed else result
+    return replace(result, failure=failure_of(budget.whole))
 
 
 def is_for_clients(port: Json) -> bool:
