@@ -100,8 +100,8 @@ def agent_round(cluster: Cluster, scheduled: Fleet) -> Cost:
     finally:
         process.stop()
     events = scheduled.events()
-    fire_times = {event["run"]: event["data"]["at"] for event in events if event["phase"] == "fired"}
-    runs = {event["target"]: event["run"] for event in events if event["phase"] == "intended"}
+    fire_times = {event["run"]: event["data"]["at"] for event in events if event["event"] == "fired"}
+    runs = {event["target"]: event["run"] for event in events if event["event"] == "intended"}
     seconds = [
         (call.done - datetime.fromisoformat(fire_times[runs[call.uid]])).total_seconds()
         for call in kills(cluster, position)

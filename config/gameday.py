@@ -33,7 +33,6 @@ from simian_army.core.errors import ConfigError, Mistake
 from simian_army.core.fault_options import LONGEST_HOLD
 from simian_army.core.manual_pages import manual_page
 from simian_army.core.measure_options import MeasureOptions
-from simian_army.core.older_names import EXPECTATIONS
 from simian_army.core.params import find_admin_values
 from simian_army.core.plugins import installed
 from simian_army.core.remote_user import is_restricted_session
@@ -49,10 +48,6 @@ MOST_STEPS = 100
 
 Text = Annotated[str, AfterValidator(str.strip), Field(min_length=1, max_length=200)]
 ONLY_FAULTS = ("use", "params")
-
-
-def _by_todays_name(value: object) -> object:
-    return EXPECTATIONS.get(value, value) if isinstance(value, str) else value
 
 
 def _pause(value: object) -> timedelta | str:
@@ -88,7 +83,7 @@ class StepSection(Section):
     overlap: bool = False
     traffic: bool | None = None
     restart_callers: bool = False
-    expect: Annotated[Literal["injected", "denied", "any"], BeforeValidator(_by_todays_name)] = "injected"
+    expect: Literal["injected", "denied", "any"] = "injected"
     steady_state: tuple[SteadyStateSection, ...] = ()
 
     @model_validator(mode="after")

@@ -22,7 +22,6 @@ from simian_army.cli.why import note_other_configuration
 from simian_army.core.denial_keys import key_of
 from simian_army.core.errors import UsageError
 from simian_army.core.model import Halt
-from simian_army.core.older_names import with_older_fields
 from simian_army.core.payloads.runs import SEE_REASON
 from simian_army.core.plugins import runs_tests
 from simian_army.core.targets import group_label
@@ -288,7 +287,7 @@ def _round_json(outlook: Outlook, runs: Sequence[Forecast]) -> dict[str, Any] | 
 
 
 def _run_json(run: Forecast) -> dict[str, Any]:
-    fields = {
+    return {
         "monkey": run.entry,
         "at": run.at.isoformat(),
         "run": run.run.id,
@@ -309,7 +308,6 @@ def _run_json(run: Forecast) -> dict[str, Any]:
         "refused": len(run.refused),
         "due": dict(run.due.groups),
     }
-    return with_older_fields(fields)
 
 
 SHORTEST = timedelta(minutes=1)

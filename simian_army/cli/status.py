@@ -28,7 +28,6 @@ from simian_army.cli.common.summary_output import headline, print_conditions, pr
 from simian_army.core.approvals import PendingApproval, pending_approvals
 from simian_army.core.errors import SimianError
 from simian_army.core.events import AuditEvent, Phase, target_name
-from simian_army.core.older_names import with_older_fields
 from simian_army.core.payloads.faults import EndData, IntentData
 from simian_army.core.printed_commands import simian
 from simian_army.core.text import one_line
@@ -176,7 +175,7 @@ def _as_json(context: Context, found: _Status) -> dict[str, Any]:
         "agent_with_other_ledger": state.remote,
         "ledger_full": "" if state.remote else context.ledger.database.describe_if_full(),
     }
-    return {**with_older_fields(fields), **{key: value for key, value in optional.items() if value}}
+    return {**fields, **{key: value for key, value in optional.items() if value}}
 
 
 def _fleet_result(fleet: str, state: FleetState, summary: FleetSummary) -> FleetResult:

@@ -20,7 +20,7 @@ from simian_army.core.payloads.base import AnyData, EventData, TargetRow
 from simian_army.core.probe_limits import RequiredLimits
 from simian_army.core.retest_requests import RequestedRetest
 from simian_army.core.targets import WORKLOAD_OWNERS, owners_of
-from simian_army.core.values import RenamedValue, Value, replace
+from simian_army.core.values import PublicValue, Value, replace
 from simian_army.core.waivers import Waiver
 
 
@@ -68,7 +68,7 @@ A fault counts as active from its INTENDED event until the ledger records one of
 """
 
 
-class AuditEvent(RenamedValue):
+class AuditEvent(PublicValue):
     """One row of the ledger.
 
     - ``actor``: who acted, as ``user@host``. ``entry``: the monkey's configured name; empty if there is none.

@@ -7,14 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
-from typing import Any, Protocol, Self, TypeAlias
+from typing import Protocol, Self, TypeAlias
 
 from msgspec import field, to_builtins
 
 from simian_army.core.conversion import convert
 from simian_army.core.errors import Refused
 from simian_army.core.model import Evidence, Fault, Json, Mark, Target
-from simian_army.core.older_names import FAULT_KIND
 from simian_army.core.packets import PacketCounters
 from simian_army.core.params import ParamProblem, Params, find_blanks, find_problems
 from simian_army.core.partial_drains import DrainedArea
@@ -242,7 +241,7 @@ class FaultOptions(Value):
         """
         declared = {name: getattr(kind, name) for name in _NAMES if hasattr(kind, name)}
         if "unavailable" in declared:
-            declared["unavailable"] = _todays_value(declared["unavailable"])
+            declared["unavailable"] = str(declared["unavailable"])
         if not is_built_in:
             declared.pop("is_test", None)
             declared.pop("is_partial", None)
@@ -315,7 +314,7 @@ class FaultOptions(Value):
         The result is ``TARGET`` (only the target), ``BLAST_RADIUS`` (everything that the fault affects) or ``NOBODY``
         (nothing). Values supplied by plug-ins are not validated here.
         """
-        return _todays_value(self.unavailable if self.unavailable_for is None else self.unavailable_for(fault))
+        return str(self.unavailable if self.unavailable_for is None else self.unavailable_for(fault))
 
     def leaves_pods(self, fault: Fault) -> bool:
         """Return True for a partial drain, which leaves the pods that a guard denies running."""
@@ -378,38 +377,6 @@ class FaultOptions(Value):
 
 
 _NAMES = FaultOptions.__struct_fields__
-
-
-def _todays_value(unavailable: object) -> str:
-    # Plug-ins written for earlier releases use "reach" for the blast radius.
-    return BLAST_RADIUS if unavailable == "reach" else str(unavailable)
-
-
-class _SameAs:
-    """A descriptor that aliases another attribute, on both the class and its instances."""
-
-    def __init__(self, name: str) -> None:
-        self.name = name
-
-    def __get__(self, instance: object, owner: type) -> Any:
-        return getattr(owner if instance is None else instance, self.name)
-
-
-def add_new_names(kind: type) -> None:
-    """Make a fault class that was written for an older release work with the current attribute names.
-
-    Each current name is added as an alias for the old one. If the class hierarchy defines both names, the definition
-    that comes first in the MRO wins.
-    """
-    for older, new in FAULT_KIND.items():
-        if _distance(kind, older) < _distance(kind, new) or not hasattr(kind, new):
-            setattr(kind, new, _SameAs(older))
-
-
-def _distance(kind: type, name: str) -> int:
-    """Return the MRO position of the class that declares an attribute, ignoring protocols such as ``FaultKind``."""
-    bases = (number for number, base in enumerate(kind.__mro__) if name in vars(base))
-    return next((number for number in bases if not vars(kind.__mro__[number]).get("_is_protocol")), len(kind.__mro__))
 
 
 class FaultKinds(Mapping[str, FaultKind]):

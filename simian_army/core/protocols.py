@@ -39,11 +39,11 @@ from simian_army.core.probe_limits import RequiredLimits
 from simian_army.core.retest_requests import RequestedRetest
 from simian_army.core.text import plural
 from simian_army.core.threads import in_background
-from simian_army.core.values import PublicValue, RenamedValue, Value
+from simian_army.core.values import PublicValue, Value
 from simian_army.core.waivers import Waiver
 
 
-class Scene(RenamedValue):
+class Scene(PublicValue):
     """The input to a guard: a proposed or active fault, and the context needed to check it.
 
     - ``now``: the current time, as a timezone-aware datetime in UTC. ``fleet``: the fleet's name.

@@ -14,7 +14,6 @@ from simian_army.core.fault_options import FaultOptions
 from simian_army.core.model import Decision, Fault, Target
 from simian_army.core.protocols import ConfiguredMonkey, Scene
 from simian_army.core.text import plural
-from simian_army.core.values import constructor
 from simian_army.engine.context import CheckContext
 from simian_army.engine.decisions.guards import ask_guard
 from simian_army.engine.model import Candidates
@@ -71,11 +70,10 @@ def early_guards(context: CheckContext, monkey: ConfiguredMonkey) -> Callable[[F
     """
     guards = context.guards.early
     now = context.clock.now()
-    create_scene = constructor(Scene)
 
     def first_denial(fault: Fault) -> Decision | None:
         fault = context.kinds.classify(fault)
-        scene = create_scene(
+        scene = Scene(
             now, context.fleet, monkey.use, monkey.name, fault, dry_run=context.dry_run, by_hand=monkey.by_hand
         )
         for guard in guards:

@@ -15,7 +15,7 @@ from simian_army.core.model import Halt
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.fleet import HaltData
 from simian_army.core.severity import is_bad_outcome
-from simian_army.core.values import constructor, replace
+from simian_army.core.values import replace
 from simian_army.ledger.database import Connection, Row
 from simian_army.ledger.fault_tables import FaultKey, read_open_faults, stopped_groups
 from simian_army.ledger.rows import from_row, read_attempt_data, to_phase, to_timestamp
@@ -57,9 +57,6 @@ _OPEN_INTENTS = "SELECT events.* FROM open_faults JOIN events ON events.seq = op
 _LATEST_HALT = """
 SELECT * FROM events WHERE phase IN ('halted', 'resumed') AND length(name) = 0 ORDER BY seq DESC LIMIT 1
 """
-
-
-_new_attempt = constructor(Attempt)
 
 
 class FaultHistory(Struct):
@@ -155,7 +152,7 @@ class FaultHistory(Struct):
             known: str = self.shared.setdefault(text, text)
             return known
 
-        return _new_attempt(
+        return Attempt(
             run=row["run"],
             entry=shared(row["entry"]),
             kind=shared(data.fault),

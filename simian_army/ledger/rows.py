@@ -25,7 +25,7 @@ from simian_army.core.payloads.faults import AttemptKeys, IntentData, SubjectKey
 from simian_army.core.payloads.older_keys import with_todays_guards
 from simian_army.core.printed_commands import simian
 from simian_army.core.severity import is_bad_outcome
-from simian_army.core.values import Value, constructor
+from simian_army.core.values import Value
 from simian_army.ledger.database import Row
 
 FIRST_PREVIOUS = "0" * 64
@@ -63,9 +63,6 @@ def to_row(event: AuditEvent) -> Row:
     return row
 
 
-_new_event = constructor(AuditEvent)
-
-
 @cache
 def to_phase(name: str) -> Phase:
     """Convert a stored phase name. This is cached, because calling the enum for every row is slow.
@@ -90,7 +87,7 @@ def from_row(row: Row) -> AuditEvent:
         LedgerError: the row was tampered with and is unreadable.
     """
     try:
-        return _new_event(
+        return AuditEvent(
             at=datetime.fromisoformat(row["at"]),
             run=row["run"],
             phase=to_phase(row["phase"]),

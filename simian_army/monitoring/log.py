@@ -13,7 +13,6 @@ from typing import Any, TextIO
 from simian_army.core import log
 from simian_army.core.clock import SystemClock
 from simian_army.core.events import AuditEvent, Phase, target_name
-from simian_army.core.older_names import with_older_fields
 from simian_army.core.payloads.base import AnyData
 from simian_army.core.payloads.results import ResilienceData
 from simian_army.core.payloads.runs import IneligibleRow, SummaryData
@@ -48,7 +47,6 @@ def configure(stream: TextIO | None = None, *, as_json: bool | None = None) -> N
         renderers = [
             structlog.processors.TimeStamper(fmt="iso", utc=True),
             structlog.processors.format_exc_info,
-            lambda _logger, _method, fields: with_older_fields(fields),
             structlog.processors.JSONRenderer(),
         ]
     structlog.configure(

@@ -13,7 +13,6 @@ from msgspec import Struct, field
 
 from simian_army.core.backends import Ledger
 from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.older_names import STATES
 from simian_army.core.payloads.fleet import RequestData
 from simian_army.core.payloads.game_days import (
     DayEndData,
@@ -26,6 +25,7 @@ from simian_army.core.payloads.game_days import (
     StepStartData,
     WaitData,
 )
+from simian_army.core.payloads.older_keys import STATES
 from simian_army.core.payloads.runs import RunData
 from simian_army.core.reasons import Code
 from simian_army.core.values import Value, replace

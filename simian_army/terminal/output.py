@@ -21,8 +21,7 @@ import typer
 from simian_army.core import log
 from simian_army.core.errors import UsageError
 from simian_army.core.log_lines import json_without_commands, message_lines, safe_line, without_commands
-from simian_army.core.older_names import EVENT_JSON, with_older_fields, with_todays_fields
-from simian_army.core.payloads.older_keys import EVENT_DATA
+from simian_army.core.payloads.older_keys import with_todays_keys
 from simian_army.core.printed_commands import EMBEDDED, SHELL_COMMANDS, as_called
 from simian_army.core.remote_user import is_restricted_session, remote_user
 from simian_army.core.resilience.masking import without_request_values
@@ -314,18 +313,19 @@ def document(text: str) -> None:
 
 def event_json(event: AuditEvent) -> dict[str, Any]:
     """Return the event as ``simian audit --json`` prints it."""
-    names = ("run", "entry", "target", "actor", "dry_run", "embedded", "config", "key")
+    names = ("target", "actor", "dry_run", "embedded", "config", "key")
     data = without_request_values(event.data)
-    fields = {
+    return {
         "seq": event.seq,
         "at": event.at.isoformat(timespec="microseconds"),
-        "phase": str(event.phase),
+        "event": str(event.phase),
+        "run": event.run,
+        "monkey": event.entry,
         **{name: getattr(event, name) for name in names},
-        "data": with_todays_fields(for_operator(data) if is_restricted_session() else data, EVENT_DATA),
+        "data": with_todays_keys(for_operator(data) if is_restricted_session() else data),
         "previous": event.previous,
         "hash": event.hash,
     }
-    return with_older_fields(with_todays_fields(fields, EVENT_JSON))
 
 
 def save(file: Path, text: str) -> None:

@@ -7,7 +7,6 @@ from typing import Any
 
 from simian_army.core.attempts import Attempt
 from simian_army.core.model import Halt
-from simian_army.core.older_names import with_older_fields
 from simian_army.safety.halts.reader import SourceAnswer
 
 
@@ -40,4 +39,4 @@ def stopped_groups_json(attempts: Sequence[Attempt]) -> Iterator[dict[str, Any]]
             stopped = {"since": attempt.stopped.since.isoformat(), "outcome": attempt.stopped.outcome}
             is_other = attempt.stopped.only_callers_failed or attempt.stopped.analysed
             group = attempt.blocked[0] if is_other else attempt.group or attempt.target
-            yield with_older_fields({"group": group, "run": attempt.run, **stopped})
+            yield {"group": group, "run": attempt.run, **stopped}

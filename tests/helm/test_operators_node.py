@@ -46,7 +46,7 @@ def test_operators_need_only_the_charts_role(release, tmp_path):
     halts_and_resumes_in_the_console(ada, bob)
 
     names = {
-        event["actor"] for event in audit(ada) if event["phase"] in ("requested", "approved", "gameday", "resumed")
+        event["actor"] for event in audit(ada) if event["event"] in ("requested", "approved", "gameday", "resumed")
     }
     assert names >= {f"{ADA} (kubectl, verified)", f"{BOB} (kubectl, verified)", f"{BOB} (console, verified)"}
     assert not [name for name in names if "self-declared" in name]
@@ -129,7 +129,7 @@ def has_no_shell(release, operator, admin):
 
 def request_run(operator):
     operator.simian("once", "pods", "--wait", "0s", code=3)
-    return [event["run"] for event in audit(operator) if event["phase"] == "pending"][-1]
+    return [event["run"] for event in audit(operator) if event["event"] == "pending"][-1]
 
 
 def needs_a_second_operator(ada, bob, release):

@@ -44,7 +44,7 @@ def test_operator_and_engineer_need_only_kubectl(release: Release, tmp_path: Pat
         assert visitor.get().status == 200
 
     events = map(json.loads, operator.simian("audit", "--json", "--last", "1000").splitlines())
-    phases = {event["phase"] for event in events if event["actor"] == f"{OPERATOR} (kubectl, self-declared)"}
+    phases = {event["event"] for event in events if event["actor"] == f"{OPERATOR} (kubectl, self-declared)"}
     assert phases >= {"requested", "gameday", "halted", "resumed"}
     proof = [call.uri for call in node.calls(since) if call.user == OPERATOR and call.resource == "pods/exec"]
     assert any("command=halt" in uri for uri in proof)

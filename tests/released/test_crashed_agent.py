@@ -81,8 +81,8 @@ def test_the_ledger_is_whole_and_tells_what_to_revert(cluster: KubeServer, simia
     assert simian("audit", "verify")[0] == 0
     status = json.loads(simian("status", "--json")[1])
     assert len(status["open"]) == HELD + 1  # besides, a pod was evicted whose group is not whole
-    assert len(status["lines"]) == 1
-    guards = {verdict["guard"] for event in _events(simian, "intended") for verdict in event["data"]["verdicts"]}
+    assert len(status["stopped"]) == 1
+    guards = {verdict["guard"] for event in _events(simian, "intended") for verdict in event["data"]["guards"]}
     assert len(guards) == 19
     assert guards <= {guard.name for guard in BUILT_IN}, "they are shown by today's names"
     assert simian("revert", "--all")[0] == 0

@@ -123,7 +123,7 @@ class HangingFault(PodDelete):
 class IncompleteFault:
     name = "theirs"
     platform = "kubernetes"
-    strikes = "pod"
+    target_kind = "pod"
 
 
 class FaultPosingAsTest(PodEvict):

@@ -32,7 +32,7 @@ from tests.stories.shop import (
 EVICT = "{monkey: pods, target: shop/web}"
 CORDON = "{fault: node-cordon, target: node node-c, hold: 2s, traffic: false}"
 CORDON_FOR_LONG = "{fault: node-cordon, target: node node-c, hold: 1h, traffic: false}"
-REFUSED = "{monkey: pods, target: shop/checkout, expect: refused}"
+REFUSED = "{monkey: pods, target: shop/checkout, expect: denied}"
 
 
 def write_steps(shop: Shop, *steps: str, steady_state: str = "[]") -> Path:

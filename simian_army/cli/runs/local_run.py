@@ -14,8 +14,7 @@ from simian_army.cli.runs.run_options import RunOptions
 from simian_army.core.errors import LedgerError
 from simian_army.core.ledger_outage import ledger_gone
 from simian_army.core.model import Target
-from simian_army.core.older_names import with_todays_fields
-from simian_army.core.payloads.older_keys import EVENT_DATA
+from simian_army.core.payloads.older_keys import with_todays_keys
 from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.core.threads import stop_on_signals
 from simian_army.results.view import view_ended_run
@@ -34,7 +33,7 @@ def run_here(fleet: Fleet, monkey: ConfiguredMonkey, options: RunOptions) -> Res
                 fired = start_run(app, leadership, monkey, options.target, on_warnings)
                 reporting.enter_context(_reporting_outage(fired.run.id, leadership))
                 output.clear()
-                summary = {"run": fired.run.id, **with_todays_fields(fired.summary().data, EVENT_DATA)}
+                summary = {"run": fired.run.id, **with_todays_keys(fired.summary().data)}
                 if options.as_json:
                     on_error.callback(output.dump, summary)  # on an error, scripts still learn what was injected
                 # The code that prints is loaded only now, so that it does not delay the injection.

@@ -1,11 +1,28 @@
-"""Translate the keys and guard names that earlier releases stored."""
+"""Translate the keys, guard names and states that earlier releases stored."""
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Mapping
+from typing import Any, TypeAlias
 
 from simian_army.core.model import Json
-from simian_army.core.older_names import GUARDS, Names
+
+Names: TypeAlias = Mapping[str, str]
+"""A mapping from stored names to current ones."""
+
+GUARDS: Names = {
+    "behind": "webhooks",
+    "leash": "dry-run",
+    "line": "recovery",
+    "look": "probes",
+    "shared": "blast-radius",
+}
+
+STATES: Names = {"hit": "injected"}
+"""The results of game day steps."""
+
+EXPECTATIONS: Names = {"hit": "injected", "refused": "denied"}
+"""The values of a game day step's ``expect``. The ledger and JSON output still use ``refused``."""
 
 EVENT_DATA: Names = {
     "born": "created",
@@ -16,10 +33,15 @@ EVENT_DATA: Names = {
     "strikes": "target_kind",
     "verdicts": "guards",
 }
-"""Maps the keys stored in event data to their current names. ``--json`` output includes both."""
-
+"""The keys of event data, which are still stored under their first names."""
 
 _OLDER_GUARDS = frozenset(GUARDS)
+
+
+def with_todays_keys(data: Json) -> Json:
+    """Return an event's data with the keys that ``--json`` output uses."""
+    renamed = {key: name for key, name in EVENT_DATA.items() if name not in data}
+    return {renamed.get(key, key): _rename_keys(value) if key in renamed else value for key, value in data.items()}
 
 
 def with_todays_guards(data: Json) -> Json:
@@ -49,3 +71,9 @@ def _rename_guards(data: Json) -> Json:
     if data.get("drawn"):
         changed["drawn"] = [_rename_guards(fault) for fault in data["drawn"]]
     return {**data, **changed} if changed else data
+
+
+def _rename_keys(value: Any) -> Any:
+    if isinstance(value, Mapping):
+        return {EVENT_DATA.get(key, key): _rename_keys(inner) for key, inner in value.items()}
+    return [_rename_keys(inner) for inner in value] if isinstance(value, list | tuple) else value

@@ -5,7 +5,6 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any
 
-from simian_army.core.older_names import with_older_fields
 from simian_army.results.denials import refusals
 from simian_army.results.faults import fault_result
 from simian_army.results.game_day_progress import GameDayProgress, StepProgress
@@ -21,7 +20,7 @@ SHOWN = 10
 
 def report(day: GameDayProgress, views: RunViews, fleet: str) -> dict[str, Any]:
     """Return a game day's full report as a JSON object."""
-    fields = {
+    return {
         "gameday": day.id,
         "name": day.name,
         "file": day.file,
@@ -49,7 +48,6 @@ def report(day: GameDayProgress, views: RunViews, fleet: str) -> dict[str, Any]:
         ],
         "steps": [step_report(day, day.step(number), views) for number in range(1, len(day.planned) + 1)],
     }
-    return with_older_fields(fields)
 
 
 def step_report(day: GameDayProgress, progress: StepProgress, views: RunViews) -> dict[str, Any]:
@@ -59,7 +57,7 @@ def step_report(day: GameDayProgress, progress: StepProgress, views: RunViews) -
     result = view.record
     denied = refusals(result.summary)[:SHOWN]
     has_verdict = progress.started or progress.state == SKIPPED
-    fields = {
+    return {
         "number": progress.number,
         "name": planned.name,
         "what": planned.what,
@@ -81,7 +79,6 @@ def step_report(day: GameDayProgress, progress: StepProgress, views: RunViews) -
         "spared": [row.data for row in result.summary.not_eligible],
         "other_tries": [step_report(day, each, views) for each in progress.other_tries],
     }
-    return with_older_fields(fields)
 
 
 def _fault_report(fault: FaultRecord) -> dict[str, Any]:

@@ -10,8 +10,8 @@ from simian_army.actions.open_days import open_days
 from simian_army.actions.report import read_views
 from simian_army.app.context import Context
 from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.older_names import STATES
 from simian_army.core.payloads.game_days import GameDayData, PlannedStep, WaitData
+from simian_army.core.payloads.older_keys import STATES
 from simian_army.core.payloads.results import SteadyStateData
 from simian_army.core.times import TimeForm, format_time
 from simian_army.core.values import replace

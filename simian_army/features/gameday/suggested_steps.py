@@ -13,7 +13,7 @@ from simian_army.core.kubernetes.workload_facts import PastFault
 from simian_army.core.log import warn
 from simian_army.core.manual_pages import manual_page
 from simian_army.core.model import Selector, Target
-from simian_army.core.older_names import EXPECTATIONS
+from simian_army.core.payloads.older_keys import EXPECTATIONS
 from simian_army.core.printed_commands import simian
 from simian_army.core.protocols import Platform
 from simian_army.core.targets import group_names

@@ -14,7 +14,6 @@ from simian_army.core.approvals import from_event
 from simian_army.core.callers import MOST_NAMED
 from simian_army.core.events import AuditEvent, EventFactory, Phase, target_name
 from simian_army.core.fault_evidence import ResultKind
-from simian_army.core.older_names import with_older_fields
 from simian_army.core.payloads.base import AnyData, EventData
 from simian_army.core.payloads.faults import EndData, PendingData
 from simian_army.core.payloads.findings import ChangeData, FindingData
@@ -284,7 +283,7 @@ def _author(event: AuditEvent) -> str:
 
 def _facts(event: AuditEvent, fleet: str) -> dict[str, object]:
     """Return the event's fields, for notifiers that send structured data instead of a text message."""
-    fields = {
+    return {
         "fleet": fleet,
         "phase": str(event.phase),
         "run": plain(event.run),
@@ -298,4 +297,3 @@ def _facts(event: AuditEvent, fleet: str) -> dict[str, object]:
         "embedded": event.embedded,
         **({"rollout": case.data} if (case := OutcomeData.of(event).case) and event.phase is Phase.JUDGED else {}),
     }
-    return with_older_fields(fields)

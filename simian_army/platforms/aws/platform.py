@@ -17,7 +17,6 @@ from simian_army.core.errors import Gone, PlatformError, SimianError, Unknown
 from simian_army.core.kubernetes.fields import at
 from simian_army.core.log import warn
 from simian_army.core.model import Evidence, Health, Identity, Json, Mark, Selector, Target
-from simian_army.core.older_names import with_older_names
 from simian_army.core.patterns import Scopes
 from simian_army.core.protocols import FaultKind
 from simian_army.core.tag_spellings import with_usual_tags
@@ -51,7 +50,6 @@ _IS_MARKED = (TagRequirement(marks.LABEL, None),)
 _MAY_AFFECT_NODES = ("instance", "experiment-template", "load-balancer")
 
 
-@with_older_names("AwsPort")
 class Aws(Value):
     """Finds, reads and modifies resources in the configured AWS accounts and regions. Thread-safe.
 

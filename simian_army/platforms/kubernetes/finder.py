@@ -23,7 +23,7 @@ from simian_army.core.kubernetes.workload_facts import (
 from simian_army.core.model import NOTHING, Json, Selector, Target
 from simian_army.core.patterns import Scopes
 from simian_army.core.subjects import REVISION
-from simian_army.core.values import Value, constructor, replace
+from simian_army.core.values import Value, replace
 from simian_army.platforms.kubernetes.argo_rollouts import rollout_facts, with_pod_template
 from simian_army.platforms.kubernetes.discovery import Catalog
 from simian_army.platforms.kubernetes.facts import USES, at, facts_of, mounted_keys, select_facts, uses
@@ -307,9 +307,6 @@ def _scope(kind: Kind, entry: ReadObject) -> str:
     return entry.metadata.name if kind.name == "Namespace" else entry.metadata.namespace
 
 
-_new_target = constructor(Target)
-
-
 def make_target(kind: str, meta: Meta, family: Family, facts: Json = NOTHING) -> Target:
     """Build a ``Target`` from an object's metadata and its chain of owners (``family``)."""
     labels: Mapping[str, str] = meta.labels or NOTHING
@@ -321,7 +318,7 @@ def make_target(kind: str, meta: Meta, family: Family, facts: Json = NOTHING) ->
     levels = family.levels
     replaced = kind == "pod" and bool(group)
     facts = {**facts, **family.facts} if facts and family.facts else facts or family.facts
-    return _new_target(PLATFORM, kind, meta.uid, meta.name, scope, group, created, labels, levels, facts, replaced)
+    return Target(PLATFORM, kind, meta.uid, meta.name, scope, group, created, labels, levels, facts, replaced)
 
 
 def _read_facts(selector: Selector, entry: Entry, *, reach: bool, nodes: frozenset[str]) -> ReadObject | None:

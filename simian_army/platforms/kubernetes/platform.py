@@ -12,7 +12,6 @@ from simian_army.core.fault_options import FaultOptions
 from simian_army.core.log import warn
 from simian_army.core.marks import signed_target
 from simian_army.core.model import Evidence, Health, Identity, Mark, Selector, Target
-from simian_army.core.older_names import with_older_names
 from simian_army.core.patterns import Scopes
 from simian_army.core.ports.kubernetes import ObjectEvent
 from simian_army.core.printed_commands import how_to_grant
@@ -50,7 +49,6 @@ from simian_army.platforms.kubernetes.webhooks import WebhookServices
 from simian_army.platforms.kubernetes.zonal_shifts import with_shifted_pods
 
 
-@with_older_names("KubernetesNearPort")
 class Kubernetes(FaultPorts):
     """Implements ``Platform`` for one cluster, and is the port that its faults receive. Thread-safe."""
 

@@ -289,7 +289,6 @@ class Observed(KubernetesFault):
     """Reports which writes inject a fault, and which reverts fail before they can write."""
 
     platform = "memory"
-    strikes = "node"
 
     def inject(self, fault: Fault, mark: Mark) -> None:
         with cast("Port", self.port).injection(mark):
@@ -301,9 +300,6 @@ class Observed(KubernetesFault):
             # The revert fails on its first read, so the server never sees its write. The retry backs off all the same.
             port.server.observer.write_failed(Write(port.process, fault.target.id, (), None))
         return super().revert(fault, mark)  # type: ignore[misc]
-
-    def reach(self, fault: Fault) -> None:
-        return None
 
 
 class Cordon(Observed, NodeCordon):

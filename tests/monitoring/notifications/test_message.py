@@ -81,7 +81,6 @@ def test_a_notice_has_its_facts_for_programs() -> None:
         "at": "2026-11-23T12:00:00+00:00",
         "actor": "ann\uff20host",
         "dry_run": False,
-        "leashed": False,
         "embedded": False,
     }
 

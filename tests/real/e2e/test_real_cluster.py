@@ -57,7 +57,7 @@ def test_the_ledger_and_the_audit_log_agree_although_the_agent_is_killed(shop: C
     events = made.events()
     assert {call.name.split("-")[0] for call in evicted} <= {"web", "cart"}
     uids = [call.uid for call in evicted]
-    targets = {phase: [event["target"] for event in events if event["phase"] == phase] for phase in PHASES}
+    targets = {phase: [event["target"] for event in events if event["event"] == phase] for phase in PHASES}
     assert len(set(uids)) == len(uids)
     assert set(uids) <= set(targets["intended"]), "the intent is recorded first"
     assert sorted(targets["injected"]) == sorted(set(targets["injected"]) & set(uids))

@@ -62,7 +62,7 @@ class Processes:
         until("the revert to be recorded", lambda: self.fleet.events("--phase", "reverted"), 60)
         agent.stop()
         assert agent.code == 0, self.fleet.logs()
-        assert [event["phase"] for event in self.fleet.events()].count("intended") == 1
+        assert [event["event"] for event in self.fleet.events()].count("intended") == 1
         assert len(self.fleet.events("--phase", "reverted")) == 1
         assert sum(f"/nodes/{NODE} 200" in write for write in self.shop.writes()) == 2
 

@@ -98,7 +98,7 @@ class Draft:
             scope_halts=self.scope_halts,
             health=self.health if stopped_by(fault) == "target" else None,
             scope_size=self.scope_size,
-            group_health=self._health_of_groups(reach or ()) if stopped_by(fault) == "reach" else None,
+            group_health=self._health_of_groups(reach or ()) if stopped_by(fault) == "blast_radius" else None,
             most_unavailable=self.most_unavailable,
             nodes=tuple(self.nodes),
         )

@@ -249,7 +249,7 @@ def quorum(case: Case) -> bool:
     """Check the target's group, or every group in reach if the fault stops all of these."""
     stops = stopped_by(case.scene.fault)
     settings = case.config.safety.get("quorum", {})
-    if stops == "reach":
+    if stops == "blast_radius":
         return _all_groups_can(case, settings)
     if stops != "target":
         return stops == "nobody"
@@ -316,7 +316,7 @@ def nodes(case: Case) -> bool:
 def _drain_begins(case: Case) -> bool:
     """While a fault that stops others than its target begins, it is unknown which."""
     begun = [fault for fault in case.scene.recent if fault.open and fault.phase is Phase.INTENDED]
-    return any(fault.kind in KINDS and KINDS[fault.kind].stops == "reach" for fault in begun)
+    return any(fault.kind in KINDS and KINDS[fault.kind].stops == "blast_radius" for fault in begun)
 
 
 def _can(case: Case, group: str, health: Health, going: Collection[str]) -> bool:

@@ -147,7 +147,7 @@ def test_once_prints_no_acknowledgement(shop, app):
     with running_agent(app):
         done = run_simian(*ONCE, "--json", cwd=shop.folder)
     first = json.loads(done.stdout.splitlines()[0])
-    assert (done.returncode, first["phase"], verbs(app)) == (DONE, "fired", ["once", ACKNOWLEDGE])
+    assert (done.returncode, first["event"], verbs(app)) == (DONE, "fired", ["once", ACKNOWLEDGE])
 
 
 def test_acknowledged_request_outlasts_a_slow_search(shop, app):

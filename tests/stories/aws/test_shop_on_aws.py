@@ -68,7 +68,7 @@ def test_the_agent_is_killed_while_a_zone_is_left_and_the_database_fails_over(sh
 
     def phases(entry: str) -> list[str]:
         """Return what the ledger says of the monkey's fault."""
-        return [event["phase"] for event in fleet.events("--monkey", entry) if event["target"]]
+        return [event["event"] for event in fleet.events("--monkey", entry) if event["target"]]
 
     def report(entry: str) -> str:
         (intent,) = fleet.events("--monkey", entry, "--phase", "intended")

@@ -104,7 +104,7 @@ def configmap_halt(shop: Shop) -> str | None:
 
 def ledger_phases(shop: Shop) -> list[str]:
     lines = run_simian("audit", "--json", cwd=shop.folder).stdout.splitlines()
-    return [json.loads(line)["phase"] for line in lines]
+    return [json.loads(line)["event"] for line in lines]
 
 
 @pytest.mark.slow

@@ -95,8 +95,8 @@ def test_audit_finds_the_drain_that_evicted_the_pods_of_a_workload(
     for target in ("shop/web", "deploy/web"):
         print_events(shop.config, EVERYTHING, target=target, as_json=True)
         found = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
-        assert {event["entry"] for event in found} == {"nodes"}, "a cordon evicts nothing"
-        assert {"injected", "reverted"} <= {event["phase"] for event in found}
+        assert {event["monkey"] for event in found} == {"nodes"}, "a cordon evicts nothing"
+        assert {"injected", "reverted"} <= {event["event"] for event in found}
     print_events(shop.config, EVERYTHING, target="shop/search", as_json=False)
     assert capsys.readouterr().out == "no events match\n", "it has no pods on that node"
 

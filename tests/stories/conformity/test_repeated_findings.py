@@ -25,7 +25,7 @@ def test_unchanged_run_is_small_but_complete(shop: Shop, has_agent: bool) -> Non
     def once() -> tuple[str, list[dict]]:
         lines = simian("once", "rules")
         (summary,) = (data for line in lines if "findings" in (data := line.get("data", line)))
-        assert sum(line.get("phase") == "found" for line in lines) == (len(summary["findings"]) if has_agent else 0)
+        assert sum(line.get("event") == "found" for line in lines) == (len(summary["findings"]) if has_agent else 0)
         return lines[-1]["run"], summary["findings"]
 
     shop.configure(RULES)

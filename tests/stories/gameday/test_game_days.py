@@ -66,7 +66,7 @@ def test_steps_run_in_order_each_to_its_end(shop: Shop, game_days: GameDays) -> 
     first, second, third, fourth = report["steps"]
     assert first["ended"] <= second["begun"] <= second["ended"] < third["begun"] <= fourth["begun"]
     assert fourth["begun"] < third["injected"][0]["ended"], "the last step overlaps the one before"
-    assert first["injected"][0]["outcome"] == third["hits"][0]["outcome"] == "clean"
+    assert first["injected"][0]["outcome"] == third["injected"][0]["outcome"] == "clean"
     assert {denial["guard"] for denial in second["refused"]} == {"quorum"}
     assert shop.evictions() == 1
     assert shop.cordoned() == []
@@ -86,7 +86,7 @@ def test_the_report_of_an_expected_refusal_says_what_the_game_day_says(shop: Sho
     ("step", "safety", "result"),
     [
         (EVICT, ALWAYS_BLACKOUT, (3, "refused", "blackout")),
-        ("{monkey: pods, target: shop/web, expect: refused}", "", (1, "injected", "pod shop/web-")),
+        ("{monkey: pods, target: shop/web, expect: denied}", "", (1, "injected", "pod shop/web-")),
         (EVICT, "recovery_limit: 1s", (1, "bad", "fits on no node")),
     ],
     ids=["denied", "not denied", "group does not recover"],
@@ -218,7 +218,7 @@ def test_a_step_waits_for_the_approval_that_its_monkey_needs_and_keeps_its_own_h
     with approved_meanwhile(shop):
         code, report = game_days.run(
             "{monkey: pods, target: deployment shop/web, hold: 3s}",
-            "{monkey: pods, target: deployment shop/checkout, hold: 1s, expect: refused}",
+            "{monkey: pods, target: deployment shop/checkout, hold: 1s, expect: denied}",
         )
     assert (code, states(report)) == (0, ["done", "done"]), report["why"]
     (hit,) = report["steps"][0]["injected"]

@@ -97,7 +97,7 @@ def test_a_monkey_with_stages_widens_after_clean_runs_and_goes_back_after_a_fail
         assert coming.exposure.limit == 2
     report = json.loads(simian(shop, "status", "--json").stdout)
     assert report["stages"]["pods"]["stage"] == 2
-    assert report["lines"][0]["line"] == "shop/Deployment/web"
+    assert report["stopped"][0]["group"] == "shop/Deployment/web"
 
 
 @pytest.mark.slow

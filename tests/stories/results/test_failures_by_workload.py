@@ -84,7 +84,7 @@ def test_only_the_last_analysis_covers_the_run(shop: Shop, run: str) -> None:
     blocked = []
     for name in ("shop/one", "shop/one", "deployment/two"):
         analysed = simian(shop, "analyse", run, "--target", name, "--cause", name, "--json")
-        phases.append(json.loads(analysed.stdout)["phase"])
+        phases.append(json.loads(analysed.stdout)["event"])
         with open_context(read_config(shop.config)) as context:
             counts.correct(context.ledger.attempts(context.clock.now()))
         blocked.append(counts.stopped_groups())

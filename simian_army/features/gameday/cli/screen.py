@@ -147,7 +147,6 @@ class Screen(Struct):
             self._print(partial(self._offer_waiver, day, left))
         self.say(f"`{simian('report {}', day.id)}` has the details")
         if self.reports:
-            # JSON also has the fields of version 0.1.0
             save_reports(read_report(context, list(context.ledger.query(run=day.id))), self.reports, render, found)
         return day.verdict
 
