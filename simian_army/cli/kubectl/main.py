@@ -136,10 +136,29 @@ def _exec_refusal(cluster: Cluster, command: FleetCommand) -> Forbidden:
     grant = f"{cluster.plugin('rbac', '--operators', 'GROUP')} | {apply}"
     return Forbidden(
         f"`{command.name}` needs pods/exec in namespace {cluster.fleet_namespace}, which you do not have. If the chart "
-        "is in another namespace, name it with --fleet-namespace.\n"
+        f"is in another namespace, name it with --fleet-namespace.\n{_to_annotate(cluster, command)}"
         "An administrator can add your group to the chart value operators.groups or, unless operators.restricted is "
         f"set, give it all of the agent's permissions with `{grant}`"
     )
+
+
+def _to_annotate(cluster: Cluster, command: FleetCommand) -> str:
+    """Return the line that offers an owner the annotation in place of `analyse` or `inject --retest`, if it applies."""
+    values = command.values
+    is_analysis = command.name == "analyse" and not (values.get("done") or values.get("route"))
+    if not (is_analysis or (command.name == "inject" and values.get("retest"))):
+        return ""
+    from simian_army.results.owner_annotations import annotate_command  # its imports would slow down a halt
+
+    *place, name = str(values.get("workload" if values.get("retest") else "target") or "NAME").split("/")
+    namespace = place[0] if place else "NAMESPACE"
+    kind = place[1].capitalize() if len(place) > 1 else "Deployment"
+    run = values.get("retest") or values.get("run") or "RUN"
+    annotate = annotate_command(f"{namespace}/{kind}/{name}", str(run), str(values.get("cause") or "TEXT"))
+    if not annotate:
+        return ""
+    annotate = printed(cluster.program) + annotate.removeprefix("kubectl")
+    return f"As the workload's owner, you can record the cause and request the retest yourself: `{annotate}`\n"
 
 
 def _run_in_pod(cluster: Cluster, pod: str, command: FleetCommand, files: dict[str, bytes]) -> int:

@@ -166,3 +166,21 @@ def test_exit_codes(laptop: Laptop, words: str, exit_code: int) -> None:
     done = laptop.run(*words.split())
     assert (done.returncode, done.stdout) == (exit_code, "")
     assert done.stderr
+
+
+@pytest.mark.parametrize(
+    ("words", "place", "cause"),
+    [
+        ("analyse abc --target shop/web --cause quota", "shop annotate deployment web", "quota"),
+        ("analyse abc", "NAMESPACE annotate deployment NAME", "TEXT"),
+        ("inject --retest abc --target shop/StatefulSet/db", "shop annotate statefulset db", "TEXT"),
+    ],
+)
+def test_refusal_shows_the_owners_annotation(laptop: Laptop, words: str, place: str, cause: str) -> None:
+    command = f"kubectl --context prod -n {place} --overwrite simian-army/retest='abc: {cause}'"
+    assert command in laptop.run(*words.split()).stderr
+
+
+@pytest.mark.parametrize("words", ["inject pod-evict shop/web", "analyse abc --write-off /cart"])
+def test_refusal_offers_no_annotation_that_would_do_something_else(laptop: Laptop, words: str) -> None:
+    assert "annotate" not in laptop.run(*words.split()).stderr
