@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Self
 
@@ -110,8 +110,8 @@ class RetestQueue(Struct):
         self._last_runs[monkey.name] = at, monkey.retest is not None
         return monkey
 
-    def predict(self) -> None:
-        """Find the earliest time of each retest, or why it has none. The monkeys' random faults are left out.
+    def predict(self) -> Mapping[tuple[str, str], RetestStatus]:
+        """Return the ``statuses`` with each retest's earliest time, or why it has none. This ignores random faults.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -128,6 +128,7 @@ class RetestQueue(Struct):
                 self._update(key, stage=RetestStage.DENIED, guard="schedule")
         for name in {self.statuses[key].monkey for key in self._ready}:
             self._predict_runs(self._searched[name])
+        return self.statuses
 
     def _predict_runs(self, monkey: ConfiguredMonkey) -> None:
         name = monkey.name

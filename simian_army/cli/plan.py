@@ -15,6 +15,7 @@ from simian_army.actions.recovered_faults import with_health_check
 from simian_army.app.context import open_context, read_config_for_reading
 from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.app.outlook import Outlook, read_outlooks
+from simian_army.app.retests import failure_watcher
 from simian_army.app.schedule_warnings import schedule_fixes
 from simian_army.cli.common.names import with_short_names
 from simian_army.cli.plan_screen import print_summary
@@ -66,13 +67,15 @@ def plan(
         length = timedelta(days=days)
         survey = Simulation.of(fleet.engine_context, fleet.monkeys_by_name, start)
         outlooks = read_outlooks(fleet, survey, start, length)
+        failures = failure_watcher(fleet)
         note_other_configuration(context)
         if not (ical or as_json):
-            print_summary(fleet, outlooks, verbose=verbose)
+            print_summary(fleet, outlooks, failures.read_queue(start).predict(), verbose=verbose)
         if not (ical or as_json or verbose):
             return
         listed = {name: screening.found for name, screening in survey.screenings.items()}
         simulation = Simulation.of(fleet.engine_context, fleet.monkeys_by_name, start, listed)
+        simulation.monkey_for = failures.read_queue(start).monkey_for
         upcoming = _look_ahead(fleet, simulation, FireList(fleet.monkeys.upcoming, start, start + length), outlooks)
     if ical:
         output.document(to_calendar(upcoming))
@@ -174,6 +177,8 @@ def _print_runs(runs: Sequence[Forecast], schedule_fix: str) -> None:
         faults = ", ".join(f"{each.fault.kind} on {each.fault.target}" for each in run.faults)
         when = format_time(run.at, TimeForm.WEEKDAY_SECOND)
         output.say(f"  {when}  {faults}{'' if run.exact else '  (estimate)'}", hang=31)
+        if retest := run.run.retest:
+            output.say(with_short_names(f"    retest of run {retest.run}, for {retest.workload}"))
         for group, reason in run.due.groups.items():
             output.say(with_short_names(f"    due: {group}, {reason}"))
     if len(useful) > output.MAX_ROWS:
@@ -287,6 +292,7 @@ def _round_json(outlook: Outlook, runs: Sequence[Forecast]) -> dict[str, Any] | 
 
 
 def _run_json(run: Forecast) -> dict[str, Any]:
+    retest = run.run.retest
     return {
         "monkey": run.entry,
         "at": run.at.isoformat(),
@@ -307,6 +313,7 @@ def _run_json(run: Forecast) -> dict[str, Any]:
         "eligible": len(run.candidates.eligible),
         "refused": len(run.refused),
         "due": dict(run.due.groups),
+        "retest": retest and {"run": retest.run, "workload": retest.workload},
     }
 
 

@@ -21,14 +21,20 @@ from simian_army.forecast.frequency import WEEK
 from simian_army.forecast.reach import Reach
 from simian_army.forecast.turns import Turn
 from simian_army.results.phrases import name_list, short_names
+from simian_army.results.retest_status import RetestStatus
 from simian_army.terminal import output
 from simian_army.terminal.stops import halt_text
+
+RETESTS = 3
+"""How many of a monkey's requested retests are named."""
 
 WARNINGS = 3
 """How many different warnings are printed for a monkey. A warning may name its workload, so there can be hundreds."""
 
 
-def print_summary(fleet: Fleet, outlooks: Mapping[str, Outlook], *, verbose: bool) -> None:
+def print_summary(
+    fleet: Fleet, outlooks: Mapping[str, Outlook], retests: Mapping[tuple[str, str], RetestStatus], *, verbose: bool
+) -> None:
     """Print what stops the fleet, if anything does, and then a few lines for each monkey."""
     if halt := fleet.engine_context.halts.read_now().halt:
         output.say(f"no faults will be injected: {halt_text(halt)}", "red")
@@ -46,6 +52,7 @@ def print_summary(fleet: Fleet, outlooks: Mapping[str, Outlook], *, verbose: boo
         is_stopped = bool(halt) or name in paused
         output.say(f"{name}: {_describe_monkey(fleet, monkey)}", "bold")
         _print_row("runs", _describe_runs(fleet, name, outlook, is_stopped=is_stopped))
+        _print_retests([(workload, status) for (_, workload), status in retests.items() if status.monkey == name])
         if outlook.reach and outlook.turn:
             _print_turn(monkey, outlook.reach, outlook.turn, is_stopped=is_stopped)
             _print_denied(outlook.reach, is_folded=is_folded, verbose=verbose)
@@ -96,6 +103,17 @@ def _describe_times(runs: Sequence[datetime], zone: tzinfo) -> str:
     hours = sorted({f"{at:%H:%M}" for at in local})
     first_and_last = "-".join(dict.fromkeys((hours[0], hours[-1])))
     return f"{f'{names[0]}-{names[-1]}' if is_range else ', '.join(names)} {first_and_last} {local[0]:%Z}"
+
+
+def _print_retests(requests: Sequence[tuple[str, RetestStatus]]) -> None:
+    """Print the earliest time of each workload's requested retest, or else its stage."""
+    texts = dict[str, str]()
+    for workload, status in requests:
+        when = status.earliest and f"on {format_time(status.earliest, TimeForm.WEEKDAY_MINUTE)}"
+        stage = f"{status.stage.replace('-', ' ')}{status.guard and f' by {status.guard}'}"
+        texts.setdefault(workload, f"{short_names(workload)} {when or f'({stage})'}")
+    if texts:
+        _print_row("retests", join_first(list(texts.values()), RETESTS))
 
 
 def _print_turn(monkey: ConfiguredMonkey, reach: Reach, turn: Turn, *, is_stopped: bool) -> None:

@@ -8,9 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from simian_army.core.retest_requests import ANALYSED
 from tests.released.snapshot import released_source
-from tests.stories.failures import repair, run_that_fails_two, simian
-from tests.stories.shop import Shop, open_shop
+from tests.stories.failures import DELETE_WEB, repair, run_that_fails_two, simian
+from tests.stories.owners import leading
+from tests.stories.shop import Shop, finish, open_shop
 from tools.cluster.waiting import BUSY
 
 
@@ -36,3 +38,25 @@ def test_last_release_reads_failures_and_analyses(tmp_path: Path) -> None:
         simian(shop, "analyse", run, "--target", "shop/two", "--cause", "no room")
         assert released(release, shop, "audit", "verify") == 0
         assert released(release, shop, "ready", "shop/one", "shop/two") == 0
+
+
+@pytest.mark.slow
+def test_last_release_agrees_with_an_owners_annotations(tmp_path: Path) -> None:
+    release = released_source(tmp_path)
+    with open_shop(tmp_path) as shop:
+        shop.configure(DELETE_WEB)
+        with leading(shop) as leader:
+            leader.record_failure("own")
+            leader.record_failure("shared", "checkout", callers=("cart", "search", "front"))
+            leader.annotate("own: no room")
+            leader.annotate("shared: no timeout", "cart", ANALYSED)
+            leader.record_closure("shared", "front")
+            retest = leader.start_next()
+            finish(leader.app)
+            assert leader.retested_by(retest) == "own"
+            assert leader.blocked() == {"shop/Deployment/search"}
+
+        assert released(release, shop, "ready", "shop/web", "shop/cart", "shop/front", "--allow-new") == 0
+        assert released(release, shop, "ready", "shop/search", "--allow-new") == 3
+        assert released(release, shop, "report", retest) == 0
+        assert released(release, shop, "audit", "verify") == 0

@@ -13,11 +13,12 @@ from simian_army.app.build import App
 from simian_army.app.retests import read_retest_statuses
 from simian_army.core.events import Phase, Run
 from simian_army.core.fault_events import intent_data
-from simian_army.core.fault_evidence import FaultEvidence, WorkloadEvidence, WorkloadResult
+from simian_army.core.fault_evidence import FaultEvidence, ProbeEvidence, WorkloadEvidence, WorkloadResult
 from simian_army.core.model import Fault
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.results import AnalysisData, OutcomeData
 from simian_army.core.retest_requests import RETEST
+from simian_army.core.retests import Retest
 from simian_army.results.failures import read_analyses, read_failures
 from simian_army.results.retest_requests import read_requested_retest
 from simian_army.results.retest_status import RetestStatus
@@ -37,16 +38,17 @@ class Leader:
     def record_failure(self, run: str, name: str = "web", *, callers: tuple[str, ...] = (), **about: str) -> str:
         """Record that a deleted pod failed its Deployment, or else its ``callers``.
 
-        ``about`` may have the ``monkey``, the ``fault``, and the namespace ``only_in`` of a GameDay object.
+        ``about`` may have the ``monkey``, the ``route`` that failed, and the namespace ``only_in`` of a GameDay object.
         """
         target = find_targets(self.app, "pod", f"{name}-*")[0]
-        fault = Fault(about.get("fault", "pod-delete"), target)
+        fault = Fault("pod-delete", target)
         roles = {f"shop/Deployment/{caller}": "caller" for caller in callers} or {target.group: "target"}
+        probes = (ProbeEvidence(about["route"], target.group, "broken", requests=10),) if "route" in about else ()
         outcome = OutcomeData(
             outcome="bad",
             fault=fault.kind,
             group=target.group,
-            evidence=FaultEvidence(tuple(WorkloadEvidence(*each) for each in roles.items())),
+            evidence=FaultEvidence(tuple(WorkloadEvidence(*each) for each in roles.items()), probes=probes),
             results={
                 each: WorkloadResult("failed", role, failure=f"{run}/{target.id}") for each, role in roles.items()
             },
@@ -60,6 +62,16 @@ class Leader:
         create = self.app.context.event_factory.create
         self.app.context.ledger.append(*(create(phase, failed, target, data) for phase, data in steps.items()))
         return run
+
+    def record_closure(self, failed: str, caller: str) -> None:
+        """Record the outcome of the run ``later``, which closes a caller's failure."""
+        (judged,) = events(self.app, Phase.JUDGED, run=failed)
+        retest = Retest(f"{failed}/{judged.target}", failed, "closed")
+        results = {f"shop/Deployment/{caller}": WorkloadResult("passed", "caller", retests=(retest,))}
+        outcome = OutcomeData(outcome="clean", fault="pod-delete", group=WEB, results=results)
+        target = find_targets(self.app, "pod", "web-*")[0]
+        later = Run("later", "pods", self.shop.clock.now(), "")
+        self.app.context.ledger.append(self.app.context.event_factory.create(Phase.JUDGED, later, target, outcome))
 
     def annotate(self, value: str, name: str = "web", key: str = RETEST, kind: str = "Deployment") -> None:
         """Set an annotation, and let the leader read it."""

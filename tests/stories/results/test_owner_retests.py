@@ -2,14 +2,55 @@
 
 from __future__ import annotations
 
+import json
+from collections.abc import Iterator
+from datetime import timedelta
+
 import pytest
 
 from simian_army.agent import agent
-from simian_army.core.retest_requests import RETEST
-from tests.stories.failures import DELETE_WEB, run_that_fails
-from tests.stories.owners import Leader
-from tests.stories.shop import Shop, running_agent
+from simian_army.agent.announcements import announced_runs
+from simian_army.core.approvals import APPROVE
+from simian_army.core.events import BY_INJECT, Phase
+from simian_army.core.payloads.runs import SummaryData
+from simian_army.core.retest_requests import ANALYSED, RETEST
+from simian_army.platforms.kubernetes import health
+from simian_army.results.retest_status import RetestStage, retest_advice
+from tests.monitoring.notifications.receiver import Receiver, receiver
+from tests.stories.announcing import announcing
+from tests.stories.failures import DELETE_WEB, run_that_fails, simian
+from tests.stories.owners import WEB, Leader, leading
+from tests.stories.shop import OPT_IN, OPT_OUT, Shop, events, finish, monkey, result, running_agent, skip_time, workload
 from tools.cluster.waiting import BUSY, until
+
+pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
+
+API = "shop/Deployment/api"
+
+
+@pytest.fixture
+def chat() -> Iterator[Receiver]:
+    with receiver() as web_hook:
+        yield web_hook
+
+
+def configure(shop: Shop, budget: str = "cooldown: 0s", **settings: str) -> None:
+    """Let the monkey ``pods`` delete a pod of ``web``, or of a new Deployment ``api``."""
+    if not any(each["metadata"]["name"] == "api" for each in shop.server.objects("Deployment")):
+        shop.create(workload("Deployment", "api", {OPT_IN: "enabled"}, replicas=3))
+        assert shop.server.settle(BUSY)
+    settings = {"select": "{names: [web-*, api-*]}", **settings}
+    shop.configure(monkey("pods", "pod-delete", **settings), budget=f"{budget}, max_percent: 100")
+
+
+def request(leader: Leader, name: str = "web", **about: str) -> str:
+    """Let a workload fail, and its owner request the retest. The failed run is named after the workload."""
+    leader.annotate(f"{leader.record_failure(f'{name}-run', name, **about)}: fixed", name)
+    return f"{name}-run"
+
+
+def denying_guards(leader: Leader, run: str) -> set[str]:
+    return {guard for event in events(leader.app, Phase.DENIED, run=run) for guard in SummaryData.of(event).denied_by}
 
 
 @pytest.mark.slow
@@ -32,3 +73,271 @@ def test_annotation_leads_to_a_closed_failure(shop: Shop, monkeypatch: pytest.Mo
         running.fire("pods", leader.next_run())
         until("the failure to close", lambda: not leader.open_runs(), BUSY)
     assert shop.get("Deployment", "web")["metadata"]["annotations"][RETEST] == f"{run}: the node was full"
+
+
+@pytest.mark.slow
+def test_oldest_request_goes_first_and_retests_take_every_other_run(shop: Shop) -> None:
+    configure(shop)
+    with leading(shop) as leader:
+        leader.record_failure("api-run", "api")
+        request(leader, "web")
+        leader.annotate("api-run: fixed", "api")
+        assert leader.status("api").earliest == leader.next_run() + timedelta(hours=4)
+
+        assert leader.run_next() == "web-run"
+        shop.label("Deployment", "api", OPT_OUT, "true")  # or the random fault might close its failure
+        assert leader.run_next() == ""
+        shop.label("Deployment", "api", OPT_OUT, None)
+        assert leader.run_next() == "api-run"
+        assert leader.open_runs() == []
+
+
+@pytest.mark.slow
+def test_monkey_never_gives_two_runs_in_a_row_to_retests(shop: Shop) -> None:
+    configure(shop, dry_run="true")
+    with leading(shop) as leader:
+        request(leader, "web")
+        request(leader, "api")
+        assert [leader.run_next() for _ in range(5)] == ["web-run", "", "api-run", "", "web-run"]
+        assert shop.evictions() == 0
+        assert len(events(leader.app, Phase.INTENDED)) == 2  # the two failures
+        assert leader.status().stage is RetestStage.DRY_RUN
+
+
+@pytest.mark.slow
+def test_denied_request_waits_and_lets_the_next_one_go_first(shop: Shop) -> None:
+    configure(shop)
+    with leading(shop) as leader:
+        request(leader, "web")
+        request(leader, "api")
+        shop.label("Deployment", "web", OPT_OUT, "true")
+        assert leader.status().stage is RetestStage.DENIED
+        assert leader.status().guard == "opt-in"
+        assert [leader.run_next(), leader.run_next()] == ["api-run", ""]
+
+        shop.label("Deployment", "web", OPT_OUT, None)
+        assert leader.run_next() == "web-run"
+
+
+@pytest.mark.slow
+def test_retest_waits_for_the_cooldown_as_predicted(shop: Shop) -> None:
+    configure(shop, "cooldown: 5h", select="{names: [web-*]}")
+    with leading(shop) as leader:
+        cooldown_ends = shop.clock.now() + timedelta(hours=5)
+        request(leader)
+        earliest = leader.status().earliest
+        assert cooldown_ends - timedelta(minutes=1) <= earliest < cooldown_ends + timedelta(hours=2)
+        while leader.next_run() < earliest:
+            assert leader.run_next() == ""
+        assert leader.run_next() == "web-run"
+
+
+def test_monkeys_present_select_applies(shop: Shop) -> None:
+    configure(shop, select="{names: [api-*]}")
+    with leading(shop) as leader:
+        request(leader)
+        assert leader.status().stage is RetestStage.NEEDS_OPERATOR
+        assert leader.injected(leader.start_next()) == [API]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("settings", "callers", "retested"),
+    [
+        ({"each_group": "{mean: 9 days, min: 5 days}"}, (), "failed"),
+        ({"each_group": "{mean: 9 days, min: 5 days}"}, ("api",), ""),
+        ({"budget": "{cooldown: 2 working days}"}, (), ""),
+    ],
+)
+def test_each_group_min_applies_only_to_another_workload(shop: Shop, settings, callers, retested: str) -> None:
+    configure(shop)
+    shop.configure(monkey("pods", "pod-delete", **settings))
+    with leading(shop) as leader:
+        leader.record_failure("failed", "web", callers=callers)
+        leader.annotate("failed: fixed", *callers)
+        assert leader.retested_by(leader.start_next()) == retested
+
+
+@pytest.mark.slow
+def test_retest_needs_its_monkeys_approval(shop: Shop) -> None:
+    configure(shop, approval="{expires: 30m}", each_group="{mean: 9 days, min: 5 days}")
+    with leading(shop) as leader:
+        request(leader)
+        unapproved = leader.start_next()
+        assert leader.status().stage is RetestStage.RUNNING
+        assert leader.run_next() == ""
+        leader.app.approval_watcher().run_once()
+        assert leader.injected(unapproved) == []
+
+        approved = leader.start_next()  # the denial has not used the request up
+        shop.annotate("Namespace", "shop", APPROVE, approved)
+        leader.app.approval_watcher().run_once()
+        finish(leader.app)
+        assert leader.open_runs() == []
+
+
+@pytest.mark.slow
+def test_workload_is_spared_until_its_fix_has_rolled_out(shop: Shop) -> None:
+    others = monkey("others", "pod-evict", select="{names: [web-*]}")
+    shop.configure(DELETE_WEB, others, safety="quorum: {whole: false}")
+    with leading(shop) as leader:
+        shop.change("Node", "node-a", {"spec": {"unschedulable": True}})
+        leader.record_failure("web-run")
+        shop.change("Deployment", "web", {"spec": {"replicas": 5}})
+        leader.annotate("web-run: fixed")
+        assert leader.status().stage is RetestStage.WAITS_FOR_ROLLOUT
+        for name in ("pods", "others"):
+            run = leader.start_next(name)
+            assert leader.injected(run) == []
+            assert "retest-wait" in denying_guards(leader, run)
+
+        shop.change("Node", "node-a", {"spec": {"unschedulable": None}})
+        until("the rollout", lambda: leader.status().stage is RetestStage.SCHEDULED, BUSY)
+        assert leader.run_next() == "web-run"
+
+
+def test_retest_waits_for_a_rollout_even_if_all_pods_are_ready(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    shop.configure(DELETE_WEB)
+    with leading(shop) as leader:
+        request(leader)
+        monkeypatch.setattr(health, "motion", lambda *_: "a rollout is in progress")  # the embedded ones are instant
+        assert leader.status().stage is RetestStage.WAITS_FOR_ROLLOUT
+
+
+def test_request_waits_for_the_other_failed_workloads_analysis(shop: Shop) -> None:
+    configure(shop, select="{names: [web-*]}")
+    with leading(shop) as leader:
+        leader.record_failure("failed", "web", callers=("api", "cart"))
+        leader.annotate("failed: fixed", "api")
+        assert leader.status("api").stage is RetestStage.WAITS_FOR_OTHERS
+        assert leader.injected(leader.start_next()) == []
+
+        leader.annotate("failed: no timeout", "cart", ANALYSED)
+        run = leader.start_next()
+        assert leader.retested_by(run) == "failed"
+        assert leader.injected(run) == [WEB]
+
+
+@pytest.mark.slow
+def test_judged_retest_uses_the_request_up_and_a_changed_value_asks_again(shop: Shop) -> None:
+    configure(shop)
+    with leading(shop) as leader:
+        leader.record_failure("failed", "web", callers=("cart",))  # in fact, cart does not call web
+        leader.annotate("failed: fixed", "cart")
+        retest = leader.start_next()
+        assert leader.status("cart").stage is RetestStage.RUNNING
+        finish(leader.app)
+
+        status = leader.status("cart")
+        assert (status.stage, status.retest_run, status.left_open) == (RetestStage.LEFT_OPEN, retest, "not reached")
+        assert "failed: TEXT" in retest_advice("shop/Deployment/cart", status).command
+        assert [leader.run_next(), leader.run_next()] == ["", ""]
+
+        leader.annotate("failed: fixed again", "cart")
+        assert leader.run_next() == "failed"
+
+
+@pytest.mark.slow
+def test_retest_that_fails_blocks_the_workload_until_a_value_names_it(shop: Shop) -> None:
+    shop.configure(DELETE_WEB)
+    with leading(shop) as leader:
+        request(leader)
+        shop.change("Node", "node-a", {"spec": {"unschedulable": True}})
+        retest = leader.start_next()
+        leader.app.fault_holder.tick()
+        skip_time(shop, leader.app, 301)
+        result(leader.app, retest)
+        shop.change("Node", "node-a", {"spec": {"unschedulable": None}})
+        finish(leader.app)
+
+        leader.agent.failures.run_once()
+        assert leader.blocked() == {WEB}
+        assert (leader.status().stage, leader.status().run) == (RetestStage.NOT_REQUESTED, retest)
+
+        leader.annotate(f"{retest}: the node was full")
+        assert leader.injected(leader.start_next()) == [WEB]
+        finish(leader.app)
+        assert leader.open_runs() == []
+
+
+@pytest.mark.parametrize(
+    ("about", "stage"),
+    [
+        ({"monkey": "gameday", "only_in": "shop"}, RetestStage.NEEDS_GAME_DAY),
+        ({"monkey": BY_INJECT}, RetestStage.NEEDS_OPERATOR),
+        ({"monkey": "manual"}, RetestStage.NEEDS_OPERATOR),
+        ({"monkey": "removed"}, RetestStage.NEEDS_OPERATOR),
+    ],
+)
+def test_request_that_no_scheduled_run_can_serve_only_unblocks(shop: Shop, about, stage: RetestStage) -> None:
+    shop.configure(DELETE_WEB, monkey("manual", "pod-delete", schedule="{manual: true}"))
+    with leading(shop) as leader:
+        request(leader, **about)
+        assert leader.blocked() == set()
+        assert leader.status().stage is stage
+        assert leader.retested_by(leader.start_next()) == ""
+
+
+@pytest.mark.slow
+def test_run_after_a_rollout_retests_only_its_own_workload(shop: Shop) -> None:
+    configure(shop, schedule="{after: rollout}")
+    with leading(shop) as leader:
+
+        def run_after_rollout(group: str) -> str:
+            at = shop.clock.now()
+            leader.agent.fire("pods", at, group)
+            finish(leader.app)
+            return leader.retested_by(events(leader.app, Phase.FIRED)[-1].run)
+
+        request(leader, "web")
+        assert leader.status().stage is RetestStage.AFTER_ROLLOUT
+        assert run_after_rollout(API) == ""
+
+        leader.record_failure("api-run", "api")
+        shop.annotate("Deployment", "api", RETEST, "api-run: committed with the fix")
+        assert shop.server.settle(BUSY)
+        assert run_after_rollout(API) == "api-run"
+
+
+@pytest.mark.slow
+def test_announced_run_never_changes(shop: Shop, chat: Receiver) -> None:
+    pods = monkey("pods", "pod-delete", select="{names: [web-*]}", announce="15m")
+    with announcing(shop, chat, pods) as fleet:
+        leader = Leader(shop, fleet.app, fleet.agent)
+        fleet.announce()
+        request(leader, route="GET /")  # no fault here can measure that route, so the failure stays open
+        assert leader.run_next() == ""
+
+        fleet.announce()
+        assert leader.retested_by(leader.start_next()) == "web-run"
+
+
+@pytest.mark.slow
+def test_retest_is_announced_even_if_earlier_runs_already_are(shop: Shop, chat: Receiver) -> None:
+    pods = monkey("pods", "pod-delete", select="{names: [web-*]}", schedule="{every: 10m}", announce="15m")
+    with announcing(shop, chat, pods) as fleet:
+        leader = Leader(shop, fleet.app, fleet.agent)
+        first = fleet.announce()
+        request(leader)
+        for minutes in (5, -5):
+            fleet.wait_until(first - timedelta(minutes=minutes))
+            fleet.announcer.run_once()
+        announced = announced_runs(fleet.app.context.ledger, first - timedelta(minutes=1))
+        assert [bool(announcement.retest) for announcement in announced] == [False, True, False]
+
+
+@pytest.mark.slow
+def test_plan_predicts_the_retest(shop: Shop) -> None:
+    configure(shop)
+    with leading(shop) as leader:
+        request(leader)
+        first, *others = json.loads(simian(shop, "plan", "--days", "1", "--json").stdout)["fires"]
+        assert first["retest"] == {"run": "web-run", "workload": WEB}
+        assert [run["retest"] for run in others if run["retest"]] == []
+        assert "retests  shop/web on " in simian(shop, "plan").stdout
+        assert "retest of run web-run" in simian(shop, "plan", "--verbose").stdout
+
+        assert leader.start_next() == first["run"]
+        assert [event.target for event in events(leader.app, Phase.INTENDED, run=first["run"])] == [
+            fault["id"] for fault in first["faults"]
+        ]
