@@ -20,8 +20,15 @@ PAGE = "guides/test-a-service.md"
 
 
 def cluster_commands():
-    """The commands for the Deployment: its label, its first test, and the later ones."""
-    return [command for command in guides.commands(PAGE) if "label" in command or "shop/web" in command]
+    """The commands for the Deployment: its first test, and the later ones."""
+    return [command for command in guides.commands(PAGE) if "shop/web" in command]
+
+
+def opt_in(shop):
+    """Carry out the guide's `kubectl label` and `kubectl annotate`."""
+    label, annotate = (command for command in guides.commands(PAGE) if command[0] == "kubectl")
+    guides.label(shop, label)
+    shop.annotate("Deployment", "web", *annotate[-1].split("="))
 
 
 def without_figures(text):
@@ -29,12 +36,12 @@ def without_figures(text):
 
 
 def test_configuration_for_teams_works(tmp_path):
-    label, live, *_ = cluster_commands()
+    live, *_ = cluster_commands()
     with open_shop(tmp_path) as shop:
         guides.name_contexts(tmp_path, {"my-context": shop})
         guides.simian(["simian", "init"], tmp_path)
         guides.go_live(shop, yaml.safe_load(guides.blocks(PAGE, "yaml")[0]), tmp_path / "simian.yaml")
-        guides.label(shop, label)
+        opt_in(shop)
         assert "Would test shop/web" in guides.simian([*live, "--dry-run"], tmp_path).stdout
     assert (tmp_path / "simian.db").exists()
 
@@ -42,23 +49,23 @@ def test_configuration_for_teams_works(tmp_path):
 @pytest.mark.slow
 def test_later_commands_plan_a_test(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    label, _first, *commands = cluster_commands()
+    _first, *commands = cluster_commands()
     assert commands
     with open_shop(tmp_path) as shop:
         guides.name_contexts(tmp_path, {"my-context": shop})
-        guides.label(shop, label)
+        opt_in(shop)
         for command in commands:
             assert "Would test shop/web" in guides.simian([*command, "--dry-run"], tmp_path).stdout
 
 
 @pytest.mark.slow
 def test_namespace_user_finds_and_fixes_a_weakness(tmp_path, monkeypatch):
-    label, live, *_ = cluster_commands()
+    live, *_ = cluster_commands()
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     with open_shop(tmp_path) as shop, restricted_to(shop, DEVELOPER):
         shop.server.manager.kubelet = DemoKubelet(shop.server.cluster)
         guides.name_contexts(tmp_path, {"my-context": shop})
-        guides.label(shop, label)
+        opt_in(shop)
         failed = run_simian(*live[1:], "--report", "result.xml", cwd=tmp_path)
         assert failed.returncode == 1, failed.stdout + failed.stderr
         # The rows depend on the machine's timing, and the notes after the heading on the cluster.
