@@ -71,9 +71,8 @@ class JudgeMetric(Section):
         default=FATAL,
         examples=["5x"],
         description=(
-            "Factor at which this metric alone makes the comparison fail. With `5x`, the comparison fails if the "
-            "metric is more than five times worse than in the control group and the result is statistically "
-            "significant. Ignored for `info` metrics."
+            "For `role: scored`: the factor at which this metric alone makes the comparison fail. With `5x`, it fails "
+            "if the metric is clearly more than five times worse than in the control group."
         ),
     )
     limit: float | None = Field(
@@ -87,8 +86,8 @@ class JudgeMetric(Section):
         default=None,
         description=(
             "How the metric affects the verdict. A `guard` metric can fail the comparison on its own, a `scored` "
-            "metric counts towards the score, and an `info` metric is only reported. Defaults to `guard`, or to "
-            "`scored` for a query with several series."
+            "metric counts towards the score, and an `info` metric is only reported. Defaults to `guard`. If a query "
+            "has several series, they are scored by default, but one whose regression is certain fails the comparison."
         ),
     )
     group: str = Field(

@@ -47,8 +47,8 @@ class ComparisonSettings(Value):
     - ``control``: the names of the pods or instances to use as the control group. If this is empty, the rest of the
       target's group is used.
     - ``undecided``: the names of the metrics for which the user set no ``role``. If one of them has several time
-      series, each series gets the role ``scored``: it counts towards the score, but cannot fail the comparison on its
-      own.
+      series, each series gets the role ``scored``: it counts towards the score, and fails the comparison on its own
+      only if its regression is certain.
     - ``recovery_limit``: how many seconds the metrics may take to return to their baseline after the fault.
     """
 
@@ -64,8 +64,9 @@ class ComparisonSettings(Value):
     def metric(self, pair: Pair) -> Metric:
         """Return the `Metric` for one time series, based on the settings of the query that returned it."""
         metric = self.metrics[pair.query]
-        role = "scored" if pair.labels is not None and metric.name in self.undecided else metric.role
-        return replace(metric, name=pair.name_in(self.names), role=role)
+        if pair.labels is not None and metric.name in self.undecided:
+            metric = replace(metric, role="scored", fails_if_certain=True)
+        return replace(metric, name=pair.name_in(self.names))
 
     @property
     def names(self) -> tuple[str, ...]:

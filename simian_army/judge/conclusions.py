@@ -196,7 +196,7 @@ def _doubt(metric: Metric, pairs: Pairs, result: MetricResult) -> MetricConclusi
     return MetricConclusion(result, chance_of_mean(differences, limit), is_past_fatal)
 
 
-def correct_for_chance(conclusions: Sequence[MetricConclusion]) -> list[MetricResult]:
+def correct_for_chance(metrics: Sequence[Metric], conclusions: Sequence[MetricConclusion]) -> list[MetricResult]:
     """Correct the results for multiple comparisons: regressions that may be due to chance become inconclusive."""
     results = [conclusion.result for conclusion in conclusions]
     deciding = [i for i, result in enumerate(results) if result.is_deciding]
@@ -208,7 +208,8 @@ def correct_for_chance(conclusions: Sequence[MetricConclusion]) -> list[MetricRe
                 continue
             is_certain = len(among) == 1 or conclusions[i].chance * len(among) <= FALSE_FAILS
             if is_certain or i in stand_out:
-                results[i] = replace(results[i], is_fatal=is_certain and conclusions[i].is_past_fatal)
+                is_large_enough = conclusions[i].is_past_fatal or metrics[i].fails_if_certain
+                results[i] = replace(results[i], is_fatal=is_certain and is_large_enough)
             else:
                 reason = f"{results[i].reason}; this may be due to chance, because {len(among)} metrics were compared"
                 results[i] = replace(results[i], status="inconclusive", reason=reason)

@@ -152,7 +152,7 @@ class Judge:
 
     def conclude(self) -> Judgement:
         """Return the final judgement, based on all samples, once the comparison has finished or stopped early."""
-        results = correct_for_chance([track.conclude(self.rules) for track in self._tracks])
+        results = correct_for_chance(self.metrics, [track.conclude(self.rules) for track in self._tracks])
         answer = judgement(self.metrics, results, self.rules, self._samples, self._stop)
         kept = [track.with_series(result) for track, result in zip(self._tracks, results, strict=True)]
         return replace(answer, metrics=tuple(kept), threshold=self.threshold)

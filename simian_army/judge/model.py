@@ -43,6 +43,8 @@ class Metric(Value):
     - ``absolute``: a threshold in the metric's own unit, which replaces ``ratio``. Metrics that are often 0, such as an
       error rate, need one, because a percentage of 0 is undefined.
     - ``fatal``: if the metric is clearly this many times worse, the comparison fails regardless of the other metrics.
+    - ``fails_if_certain``: a ``scored`` metric also fails the comparison on its own if its regression is beyond
+      chance, whatever its size. This is set unless the user chose that role.
     - ``limit``: a ``guard`` metric stops the fault if the affected pods or instances exceed this value in two
       consecutive samples.
     - ``group``: the metrics in a group share the group's weight in the score, so that 50 CPU metrics do not outvote one
@@ -60,6 +62,7 @@ class Metric(Value):
     group: str = ""
     required: bool = True
     fatal: float = FATAL
+    fails_if_certain: bool = False
 
     @property
     def is_deciding(self) -> bool:

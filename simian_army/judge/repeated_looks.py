@@ -46,6 +46,12 @@ EFFECTS = (1.0, 4.0)
 MOST_ALIKE = 0.8
 """The cap on the estimated autocorrelation."""
 
+SETTLED = 30
+"""The samples that a metric with ``fails_if_certain`` needs to fail a release. Until then, it only prevents a pass.
+
+Fewer samples hide their autocorrelation: with 20 strongly correlated series, 7 % of harmless releases were aborted.
+"""
+
 LATEST = 3
 """The number of recent samples to check for a regression that has just started.
 
@@ -66,13 +72,25 @@ def judge_so_far(
     """
     rules = rules or Rules(planned=0)
     threshold = max(sum(metric.role != "info" for metric in metrics), 1) / FALSE_FAILS
-    results = [_decide(*each, rules, threshold) for each in zip(metrics, new, old, strict=True)]
-    return judgement(metrics, results, rules, max(map(len, new), default=0), None)
+    samples = max(map(len, new), default=0)
+    results = []
+    suspects = []
+    for metric, new_series, old_series in zip(metrics, new, old, strict=True):
+        conclusion = conclude_metric(metric, new_series, old_series, rules, 1)
+        result = _decide(metric, new_series, old_series, conclusion, threshold)
+        if metric.fails_if_certain and conclusion.chance * threshold <= 1:
+            suspects.append(result)
+            if result.status == "harmed" and samples >= SETTLED:
+                result = replace(result, is_fatal=True)
+        results.append(result)
+    found = judgement(metrics, results, rules, samples, None)
+    if found.verdict == "pass" and suspects:
+        return replace(found, verdict="inconclusive", reason=f"{suspects[0].name}: {suspects[0].reason}")
+    return found
 
 
-def _decide(metric: Metric, new: Series, old: Series, rules: Rules, threshold: float) -> MetricResult:
+def _decide(metric: Metric, new: Series, old: Series, conclusion: MetricConclusion, threshold: float) -> MetricResult:
     """Return a metric's result, using a test whose false-positive rate does not grow with repeated checks."""
-    conclusion = conclude_metric(metric, new, old, rules, 1)
     result = conclusion.result
     if metric.limit is not None and (past := _past_limit(metric, new)) is not None:
         reason = (

@@ -243,8 +243,8 @@ def test_nobody_waits_long_for_members_without_data_to_recover() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("slow", "result"), [(1, "held"), (10, "broken")])
-def test_a_query_with_several_series_is_judged_by_its_share_of_bad_ones(slow: int, result: str) -> None:
+@pytest.mark.parametrize(("slow", "result"), [(0, "held"), (1, "broken"), (10, "broken")])
+def test_one_slow_series_of_a_query_breaks_the_steady_state(slow: int, result: str) -> None:
     def respond(request: Request, began: float) -> HttpAnswer:
         (usual,) = range_answer(request, lambda _query, _time: 0.1).body["data"]["result"]
         worse = [[time, str(float(text) * (1 + (time > began)))] for time, text in usual["values"]]
@@ -257,7 +257,7 @@ def test_a_query_with_several_series_is_judged_by_its_share_of_bad_ones(slow: in
 
     ended = judge_fault(respond, query='max by (path) (latency_seconds{pod=~"$members"})')
     assert ended.conclusion.result == result, ended.conclusion
-    assert ended.judgement.metrics[0].name == 'latency{path="/0"}'
+    assert ('latency{path="/' in ended.conclusion.reason) == bool(slow)
 
 
 @pytest.mark.slow

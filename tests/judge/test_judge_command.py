@@ -52,9 +52,9 @@ def test_a_newcomer_reads_both_values_the_difference_and_the_result(
 
 @pytest.mark.parametrize(
     ("count", "one", "code"),
-    [(4, "worse", FAIL), (4, "unclear", UNCLEAR), (5, "worse", UNCLEAR), (5, "unclear", PASS)],
+    [(4, "worse", FAIL), (4, "unclear", UNCLEAR), (5, "worse", FAIL), (5, "unclear", PASS), (20, "worse", FAIL)],
 )
-def test_one_of_a_few_metrics_decides_alone_and_of_more_it_does_not(
+def test_certain_regression_fails_and_an_unclear_metric_blocks_only_among_a_few(
     tmp_path: Path, count: int, one: str, code: int
 ) -> None:
     times = {"worse": 2.0, "unclear": 1.1}[one]  # 10 % more is allowed: right at the limit, nobody can tell
@@ -182,7 +182,7 @@ def test_a_counter_is_refused_even_if_a_restart_made_it_look_good(tmp_path: Path
             "--allow little",
             "'little' is not a valid threshold: use a value such as 10% (allowed increase)",
         ),
-        ("time,latency\n1,2", "--fatal 0.5", "'0.5' is not a valid factor"),
+        ("time,latency\n1,2", "--query up_$members --prometheus http://127.0.0.1", "inside a quoted label value"),
         ("time,latency\n1,2", "--missing nothing", "'nothing' is not a number: use a value such as 0"),
         ("time,latency\n1,2", "--query {$members} --prometheus http://127.0.0.1 --header token", "NAME: VALUE"),
         ("time,latency\n1,2", "--query up", "the query up does not distinguish new.csv from old.csv"),
@@ -204,7 +204,7 @@ def test_each_mistake_is_one_message_with_a_suggestion(
 
 
 def compare_versions(url: str, folder: Path, *options: str) -> Done:
-    queries = ("--query", 'latency=max(latency{version="$members"})', "--query", "errors=max(errors{$members})")
+    queries = ("--query", 'latency=max(latency{version="$members"})', "--query", 'errors=max(errors{v="$members"})')
     return run_simian("judge", "v2", "v11", *queries, *options, cwd=folder, PROMETHEUS_URL=url, PROMETHEUS_TOKEN="t0p")
 
 
@@ -228,6 +228,22 @@ def test_a_release_is_not_compared_with_itself_or_nothing(tmp_path: Path, new: s
         query = ("--query", 'max(latency{version="$members"})', "--prometheus", server.url)
         done = run_simian("judge", new, old, *query, cwd=tmp_path)
     assert (done.returncode, message in done.stderr, server.requests) == (USAGE, True, [])
+
+
+@pytest.mark.parametrize(
+    ("matcher", "name", "sent"),
+    [
+        ('version=~"$members"', "1.2+b7", r'version=~"1\\.2\\+b7"'),
+        ('version="$members"', "1.2+b7", 'version="1.2+b7"'),
+        ('version="$members"', 'v2"} or {a="', r'version="v2\"} or {a=\""'),
+    ],
+)
+def test_release_name_stays_text_in_a_query(tmp_path: Path, matcher: str, name: str, sent: str) -> None:
+    queries = set()
+    with serving(lambda request: range_answer(request, lambda query, _time: queries.add(query) or 0.1)) as server:
+        options = ("--query", f"max(latency{{{matcher}}})", "--prometheus", server.url)
+        run_simian("judge", name, "v1", *options, cwd=tmp_path)
+    assert f"max(latency{{{sent}}})" in queries
 
 
 @pytest.mark.slow

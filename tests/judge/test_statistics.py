@@ -12,7 +12,7 @@ from simian_army.judge.evidence import evidence, samples_needed
 from simian_army.judge.intervals import chance_of_at_most, chance_of_mean, interval
 from simian_army.judge.judge import judge_series
 from simian_army.judge.kayenta import shift
-from simian_army.judge.model import MetricResult
+from simian_army.judge.model import Metric, MetricResult
 from tools.simulations.judge import CASES, HARMS, MANY, judge_many, simulate, two_releases
 
 
@@ -70,8 +70,10 @@ def test_one_of_many_metrics_that_looks_harmed_may_be_chance() -> None:
     harmed = MetricResult("m", "scored", "harmed", "")
     fine = MetricResult("m", "scored", "ok", "")
 
-    few = correct_for_chance([MetricConclusion(harmed, 0.008), MetricConclusion(fine), MetricConclusion(fine)])
-    many = correct_for_chance([MetricConclusion(harmed, 0.008), *[MetricConclusion(fine)] * 99])
+    few = correct_for_chance(
+        [Metric("m")] * 3, [MetricConclusion(harmed, 0.008), MetricConclusion(fine), MetricConclusion(fine)]
+    )
+    many = correct_for_chance([Metric("m")] * 100, [MetricConclusion(harmed, 0.008), *[MetricConclusion(fine)] * 99])
 
     assert (few[0].status, many[0].status) == ("harmed", "inconclusive")
 

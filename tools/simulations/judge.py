@@ -161,9 +161,9 @@ LATENCIES = 600
 RATES = 200
 QUEUES = 200
 MANY = (
-    *(Metric(f"latency {number}") for number in range(LATENCIES)),
-    *(Metric(f"errors {number}", absolute=0.005) for number in range(RATES)),
-    *(Metric(f"queue {number}") for number in range(QUEUES)),
+    *(Metric(f"latency {number}", fails_if_certain=True) for number in range(LATENCIES)),
+    *(Metric(f"errors {number}", absolute=0.005, fails_if_certain=True) for number in range(RATES)),
+    *(Metric(f"queue {number}", fails_if_certain=True) for number in range(QUEUES)),
 )
 HARMS: dict[str, tuple[int, float]] = {
     "no harm": (-1, 1),
@@ -226,7 +226,7 @@ def judge_many(harm: tuple[int, float], seed: int) -> Judgement:
             conclusions.append(conclude_metric(metric, a.tolist(), u.tolist(), RULES, None))
         else:
             conclusions.append(MetricConclusion(MetricResult(metric.name, metric.role, "ok", "not judged")))
-    return judgement(MANY, correct_for_chance(conclusions), RULES, SAMPLES, stop=None)
+    return judgement(MANY, correct_for_chance(MANY, conclusions), RULES, SAMPLES, stop=None)
 
 
 CHAINS = (

@@ -254,7 +254,8 @@ def _total(metric: Metric, result: MetricResult, chain: Chain, caution: float) -
     since = entries[0].old
     certain = found.typical - caution * (found.typical - found.low)
     status: MetricStatus = "harmed" if certain > allowed else "ok" if found.high < allowed else "inconclusive"
-    is_fatal = metric.absolute is None and certain > max(math.log(metric.fatal), allowed)
+    is_large = metric.absolute is None and certain > max(math.log(metric.fatal), allowed)
+    is_fatal = is_large or (metric.fails_if_certain and status == "harmed")
     if len(entries) == 1 and entries[0].changes[metric.name] == _change(metric, result):
         # Only one comparison, so keep the result that was computed from its samples.
         status = result.status

@@ -18,10 +18,11 @@ from simian_army.core.errors import PlatformError, UsageError
 from simian_army.core.text import decimal_text
 from simian_army.core.values import Value, replace
 from simian_army.judge.metrics.files import read_files
-from simian_army.judge.metrics.members import MEMBERS, refuse_overlap
+from simian_army.judge.metrics.members import refuse_overlap
 from simian_army.judge.metrics.prometheus import find_counter, read_prometheus
 from simian_army.judge.metrics.series import Buckets, ByLabels, pairs, without_gaps
 from simian_army.judge.model import Series
+from simian_army.platforms.promql import parse
 
 if TYPE_CHECKING:
     from simian_army.platforms.probe_server import ProbeServer
@@ -125,14 +126,23 @@ def from_prometheus(server: ProbeServer, queries: Mapping[str, str], releases: R
     Raises:
         UsageError: a query is invalid, or selects the same series for both releases.
     """
+    texts = {(name, release): _fill(name, query, release) for name, query in queries.items() for release in releases}
 
     def read(name: str, release: str) -> ByLabels:
-        return read_prometheus(server, queries[name].replace(MEMBERS, release), buckets)
+        return read_prometheus(server, texts[name, release], buckets)
 
-    for query in queries.values():
-        refuse_overlap(query.replace(MEMBERS, releases[0]), query.replace(MEMBERS, releases[1]), releases)
+    for name in queries:
+        refuse_overlap(texts[name, releases[0]], texts[name, releases[1]], releases)
     measured = read_releases(read, list(queries), releases, buckets, list(queries.values()))
     return replace(measured, find_counter=cache(lambda name: find_counter(server, queries[name])), in_promql=True)
+
+
+def _fill(name: str, query: str, release: str) -> str:
+    """Return the query with the release's name as literal text, or raise ``UsageError``."""
+    try:
+        return parse(query, ("members",)).fill({"members": release})
+    except ValueError as error:
+        raise UsageError(f"--query {name}: {error}") from error
 
 
 def read_releases(
