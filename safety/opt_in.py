@@ -492,7 +492,7 @@ def _consent_keys(use: str, fault: str, platform: str, also: tuple[ForeignLabel,
 def _consent_decision(level_consent: LevelConsent, place: tuple[str, str]) -> Decision:
     reason = f"{level_consent.label}={maybe_quoted(level_consent.value)} on {_where(*place)}{level_consent.why}"
     if level_consent.allowed:
-        return Decision(GUARD, allowed=True, reason=reason)
+        return Decision(GUARD, allowed=True, reason=reason, label=level_consent.label)
 
     if not level_consent.key:  # another tool's label denied the fault
         fix = Fix("other", f"ask the target's owner to opt in by changing the value of {level_consent.label}")
@@ -500,7 +500,7 @@ def _consent_decision(level_consent: LevelConsent, place: tuple[str, str]) -> De
         fix = _ask_owner(f"set {level_consent.key}=enabled on", *place)
     else:
         fix = Fix("label", key=level_consent.key, value="enabled", place=place)
-    return Decision(GUARD, allowed=False, reason=reason, fix=fix)
+    return Decision(GUARD, allowed=False, reason=reason, fix=fix, label=level_consent.label)
 
 
 @lru_cache(maxsize=4096)

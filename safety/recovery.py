@@ -50,7 +50,7 @@ class RecoveryGuard(Value):
 
         kind = scene.fault.kind
         groups = {name for target in harmed_targets(scene) for name in (target.group, target.id) if name}
-        blocking = [(attempt, stopped) for attempt, stopped in failures if _blocks(attempt, stopped, kind, groups)]
+        blocking = [(each, stopped) for each, stopped in failures if any(each.blocks(name, kind) for name in groups)]
         if not blocking:
             reason = (
                 f"not applicable: the failed runs awaiting analysis ({len(failures)} in total) targeted other workloads"
@@ -65,14 +65,6 @@ class RecoveryGuard(Value):
             next_step = "check that the workload is healthy, then record the cause of the failure"
         reason = f"{_describe_runs(blocking)}. To allow faults again, {next_step}"
         return Decision(self.name, allowed=False, reason=reason, fix=fix)
-
-
-def _blocks(attempt: Attempt, stopped: StoppedGroup, kind: str, groups: set[str]) -> bool:
-    """Return True if a failed run blocks a fault of this kind on any of these groups."""
-    blocked = {*stopped.groups, *stopped.callers, *stopped.to_analyse}
-    if not stopped.only_callers_failed or kind == attempt.kind:
-        blocked.add(attempt.group or attempt.target)
-    return not blocked.difference(stopped.analysed).isdisjoint(groups)
 
 
 def _analyse_command(attempt: Attempt, failures: Sequence[Attempt], groups: set[str]) -> str:

@@ -4,40 +4,49 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Container, Iterator, Sequence
-from datetime import timedelta, tzinfo
+from contextlib import suppress
+from datetime import datetime, tzinfo
+from functools import partial
 from itertools import groupby
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from simian_army.actions.recovered_faults import with_health_check
-from simian_army.actions.report import read_views
 from simian_army.agent.announcements import Announcement, announced_runs, group_or_id
 from simian_army.agent.config_in_force import other_configuration
+from simian_army.app.cluster import KUBERNETES
 from simian_army.app.context import open_context, read_config_for_reading
-from simian_army.app.coverage import cluster_uid
 from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.app.limits import paused_monkeys, read_pauses
 from simian_army.app.platforms import command_builder, describe_unsearched
 from simian_army.app.resilience.weaknesses import find_weaknesses
 from simian_army.app.schedule_warnings import schedule_fixes
 from simian_army.app.tested_workloads import find_tested
+from simian_army.app.workload_views import read_workload_view
 from simian_army.cli.common.denied import describe_denied, print_pauses
 from simian_army.cli.common.names import with_short_names
 from simian_army.cli.common.self_reports import SelfReports, find_by_self_report
 from simian_army.cli.why_by_hand import check_by_hand, find_by_hand, print_by_hand
 from simian_army.core.attempts import Pause
 from simian_army.core.denial_keys import explain
-from simian_army.core.errors import UsageError
-from simian_army.core.events import BY_INJECT, AuditEvent, Phase
+from simian_army.core.errors import PlatformError, UsageError
+from simian_army.core.events import BY_INJECT
 from simian_army.core.fault_events import finding_data
 from simian_army.core.model import Decision, Finding, Json, Target
+from simian_army.core.namespaced_names import NAMESPACE, confining_namespace
 from simian_army.core.older_names import with_older_fields
 from simian_army.core.patterns import is_any_of
-from simian_army.core.payloads.faults import IntentData
 from simian_army.core.printed_commands import simian
-from simian_army.core.targets import NamedScope, describe_selectors, find_by_name, group_label, is_called, owners_of
-from simian_army.core.times import TimeForm, format_time
+from simian_army.core.targets import (
+    SHORT_KINDS,
+    NamedScope,
+    describe_selectors,
+    find_by_name,
+    group_label,
+    is_called,
+    owners_of,
+)
 from simian_army.core.values import Value
 from simian_army.core.waivers import needed_waivers, waive_options
 from simian_army.engine.decisions.advice import Change, CommandBuilder, has_opted_out, never, nowhere, owned
@@ -45,14 +54,15 @@ from simian_army.engine.decisions.guards import denials
 from simian_army.engine.screen import OPT_IN
 from simian_army.forecast.reach import main_denial
 from simian_army.forecast.why import WhyReport, advice, why_report
-from simian_army.results.failures import WorkloadFailure, read_failures
+from simian_army.platforms.kubernetes.kinds import KINDS
 from simian_army.results.latest_results import read_fault_results
 from simian_army.results.phrases import short_names, workload_names
-from simian_army.results.view import RunView
+from simian_army.results.workload_view import WorkloadView
 from simian_army.safety.recovery import RecoveryGuard
 from simian_army.terminal import output
 from simian_army.terminal.events import print_finding
 from simian_army.terminal.options import DEFAULT_CONFIG, AsJson, ConfigFile, Namespace, in_namespace
+from simian_army.terminal.workloads import print_conditions, print_plans, print_results
 
 if TYPE_CHECKING:
     from simian_army.app.context import Context
@@ -85,7 +95,7 @@ def why(
     """Explain whether each monkey can inject a fault into a target, now and in its next runs.
 
     Starts with the result, the guards that deny the fault and the change that would allow it. The target's open
-    failures and its last fault follow. Nothing is changed.
+    failures and its latest results follow. Nothing is changed.
     """
     name = in_namespace(" ".join(target or ()), namespace)
     if not name:
@@ -98,13 +108,14 @@ def why(
         build_fleet(with_health_check(context)) as fleet,
     ):
         pauses = read_pauses(fleet.context)
-        report = why_report(fleet.engine_context, fleet.monkeys, schedule_fixes(fleet.context))
+        report = _search(fleet, name)
         weaknesses = find_weaknesses(fleet.engine_context, fleet.platforms)
         found = _resolve(report, name, fleet, weaknesses)
         reported = SelfReports.about(fleet, found)
         weaknesses = [each for each in weaknesses if _is_part_of(each.target, found)]
         after_rollouts = frozenset(fleet.monkeys.after_rollouts)
         ignored = _find_ignored_annotations(fleet, found)
+        view = _read_view(fleet, report, found) if isinstance(found, Target) else WorkloadView(found.scope)
         printer = _Printer(
             commands,
             fleet.monkeys.zone,
@@ -114,7 +125,7 @@ def why(
             ignored,
             pauses,
             paused_monkeys(loaded.settings, pauses),
-            _find_failures(fleet, found),
+            view,
             verbose=verbose,
             as_json=as_json,
         )
@@ -126,9 +137,8 @@ def why(
         else:
             answers = report.about(found, name)
             opt_out = never(found, commands)
-            last = _last_fault(context, found)
-            last_run = read_views(context).of(list(context.ledger.query(run=last.run))) if last else None
-            announced = announced_runs(context.ledger, context.clock.now())
+            now = context.clock.now()
+            announced = announced_runs(context.ledger, now)
         note_other_configuration(context)
     if isinstance(found, NamedScope):
         answers = [answer for part in parts for answer in part.answers]
@@ -139,7 +149,7 @@ def why(
         printer.print_answers([*answers, *by_hand], name, found, opt_out, receivers)
         printer.print_weaknesses(found, has_answers=bool(answers or by_hand))
         if not as_json:
-            _print_last_fault(last, last_run)
+            _print_other_faults(view, now)
             _print_announced(announced, found, fleet.monkeys.zone)
         if verbose and not as_json:
             _print_owner(found, receivers, commands if any(n.owners for n in loaded.settings.notices) else None)
@@ -154,6 +164,19 @@ def note_other_configuration(context: Context) -> None:
     """Warn if the running agent uses a different configuration than this command."""
     if other := other_configuration(context.fleet_access):
         output.note(f"This result is based on {context.loaded.file}, but {other}")
+
+
+def _search(fleet: Fleet, name: str) -> WhyReport:
+    """Search the namespace that a name such as ``shop/web`` starts with, or else all. It may also be a kind."""
+    search = partial(why_report, fleet.engine_context, fleet.monkeys, schedule_fixes(fleet.context))
+    prefix, slash, _ = name.rpartition(" ")[2].partition("/")
+    namespace = confining_namespace(name) or (prefix if slash and prefix not in (*KINDS, *SHORT_KINDS) else "")
+    with suppress(UsageError, PlatformError):
+        if KUBERNETES in fleet.platforms and NAMESPACE.fullmatch(namespace):
+            report = search(namespace)
+            report.resolve(name)
+            return report
+    return search()  # an unknown name gets its suggestions from all namespaces
 
 
 def _resolve(report: WhyReport, name: str, fleet: Fleet, weaknesses: Sequence[Finding]) -> Target | NamedScope:
@@ -190,13 +213,9 @@ def _find_ignored_annotations(fleet: Fleet, asked: Target | NamedScope) -> Seque
     return fleet.engine_context.find_annotation_problems([asked.group]).get(asked.group, ())
 
 
-def _find_failures(fleet: Fleet, asked: Target | NamedScope) -> list[WorkloadFailure]:
-    if isinstance(asked, NamedScope):
-        return []
-    context = fleet.context
-    embedded = context.event_factory.embedded
-    failures = read_failures(context.ledger, context.clock.now(), cluster_uid(fleet), embedded=embedded)
-    return [failure for failure in failures if failure.workload == group_label(asked)]
+def _read_view(fleet: Fleet, report: WhyReport, target: Target) -> WorkloadView:
+    monkeys = [monkey for monkey in report.monkeys.values() if monkey.platform.name == target.platform]
+    return read_workload_view(fleet, group_label(target), monkeys)
 
 
 def _is_part_of(workload: Target, asked: Target | NamedScope) -> bool:
@@ -208,36 +227,12 @@ def _platform(fleet: Fleet, parts: Sequence[PlaceAnswer]) -> str:
     return next((fleet.monkeys_by_name[part.entry].platform.name for part in parts if part.found), "")
 
 
-# --- the past
-
-
-def _last_fault(context: Context, target: Target) -> AuditEvent | None:
-    """Return the INTENDED event of the latest fault that affected this target or its group in the past week.
-
-    A group can be affected indirectly: a fault on a node, for example, affects the workloads whose pods run there.
-    """
-    week = context.clock.now() - timedelta(days=7)
-    for event in context.ledger.read({"phase": Phase.INTENDED}, since=week, newest_first=True):
-        intent = IntentData.of(event)
-        groups = {intent.group, *intent.reached} - {""}
-        refused = {"run": event.run, "target": event.target, "phase": Phase.DENIED}
-        if (
-            not intent.is_test
-            and (event.target == target.id or target.group in groups)
-            and not any(context.ledger.read(refused))
-        ):
-            return event
-    return None
-
-
-def _print_last_fault(last: AuditEvent | None, run: RunView | None) -> None:
-    if last and run:
-        intent = IntentData.of(last)
-        when = format_time(last.at, TimeForm.WEEKDAY_SECOND)
-        by = f"monkey {last.entry}" if run.record.fired.is_scheduled else run.started_by
-        reason = f" ({run.reason})" if run.reason else ""
-        output.say(f"Last fault: {intent.fault} on {intent.target.name}, {when}, injected by {by}{reason}.")
-        output.say(f"  Run {last.run}: {run.label}. To see what happened: {simian('report {}', last.run)}")
+def _print_other_faults(view: WorkloadView, now: datetime) -> None:
+    """Print the faults that may reach a workload as a caller, and the results of its past faults."""
+    print_plans([plan for plan in view.plans if plan.role == "caller"], now)
+    print_results(view)
+    if view.results:
+        output.say(f"  To see what happened: {simian('report {}', view.results[0].run)}")
 
 
 def _print_announced(announced: Sequence[Announcement], target: Target, zone: tzinfo) -> None:
@@ -293,7 +288,7 @@ class _Printer(Value):
     ignored_annotations: Sequence[str]
     pauses: Sequence[Pause]
     paused: Container[str]
-    failures: Sequence[WorkloadFailure]
+    view: WorkloadView
     verbose: bool
     as_json: bool
 
@@ -351,7 +346,7 @@ class _Printer(Value):
         """Print whether the target, which the user called ``name``, can receive a fault, and each monkey's reasons."""
         if self.as_json:
             owner = next(iter(owners_of(target)), None)
-            told = {"owner": owner, "owner_told_by": receivers, **self.weaknesses_json()}
+            told = {"owner": owner, "owner_told_by": receivers, **self.view.as_json(), **self.weaknesses_json()}
             told["ignored_annotations"] = self.ignored_annotations
             for answer in answers:
                 output.dump({**_answer_json(answer, self.commands), "never": opt_out, **told})
@@ -359,8 +354,11 @@ class _Printer(Value):
 
         faults = [answer for answer in answers if answer.fault and answer.entry != BY_INJECT]
         headline = f"{name} can be targeted now only by hand." if _is_only_by_hand(answers) else _headline(name, faults)
-        output.say(headline, "bold")
-        self._print_failures()
+        is_allowed = any(answer.allowed for answer in answers)
+        output.say(headline if is_allowed else f"{headline} {self.view.obstacle}".rstrip(), "bold")
+        print_conditions(self.view)
+        if self.view.failures:  # the budget's denial, which would mention a pause, may be left out
+            print_pauses(self.pauses)
         for problem in self.ignored_annotations:
             output.say(f"  warning  {with_short_names(problem)}", "yellow", hang=11)
         self._print_faults(faults)
@@ -379,26 +377,10 @@ class _Printer(Value):
             more = f" and {output.count(findings, 'conformity finding')}" if findings else ""
             output.say(f"Add --verbose to see every guard{more}.")
 
-    def _print_failures(self) -> None:
-        """Print the target's failures, each with the command that comes next. A single one is explained in full."""
-        for failure in self.failures:
-            state = "Failing" if failure.is_open else "Blocked"
-            since = format_time(failure.at, TimeForm.DATE_MINUTE)
-            cause = f" ({failure.cause})" if failure.cause else ""
-            output.say(f"{state} since {since}, because run {failure.run} failed{cause}.", "red")
-            if len(self.failures) == 1:
-                output.say(f"  {failure.explanation.with_cause}", hang=2)
-            if failure.is_analysed:
-                output.remedy(failure.retest_command, "To close the failure, retest it", 2)
-            else:
-                output.remedy(failure.analyse_command, "To allow faults again, repair it and record the cause", 2)
-        if self.failures:  # the budget's denial, which would mention a pause, may be left out
-            print_pauses(self.pauses)
-
     def _denials_to_show(self, answer: MonkeyAnswer) -> Sequence[Decision]:
         """Return a fault's denials, without those that mostly follow from a failure that has been printed."""
         denied = denials(answer.decisions)
-        is_blocked = bool(self.failures) and any(decision.guard == RecoveryGuard.name for decision in denied)
+        is_blocked = bool(self.view.failures) and any(decision.guard == RecoveryGuard.name for decision in denied)
         if self.verbose or not is_blocked:
             return denied
         return [decision for decision in denied if decision.guard not in AFTER_FAILURE]

@@ -161,6 +161,7 @@ def to_event_data(pending: PendingApproval) -> PendingData:
         restart_callers=run.measures.restart_callers,
         game_day_probe=run.measures.game_day_probe,
         restarts=pending.restarts,
+        reached=fault.groups,
         required_probes=[probe for target_id, probe in run.required_probes if target_id == target.id],
         required_limits=run.required_limits,
         is_attended=pending.is_attended,
@@ -188,7 +189,7 @@ def from_event(event: AuditEvent) -> PendingApproval:
     run = replace(run, waiver=EventData.of(event).waiver, required_limits=tuple(data.required_limits))
     run = replace(run, reason=data.run_reason)
     run = replace(run, required_probes=tuple((target.id, probe) for probe in data.required_probes))
-    fault = Fault(data.fault, target, data.params, hold=timedelta(seconds=data.hold))
+    fault = Fault(data.fault, target, data.params, hold=timedelta(seconds=data.hold), groups=tuple(data.reached))
     is_attended = data.is_attended or event.entry == BY_INJECT  # older releases did not store the flag
     return PendingApproval(
         run, fault, data.until, tuple(data.restarts), is_attended, data.needs_operator, data.requester

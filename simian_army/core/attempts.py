@@ -96,6 +96,17 @@ class Attempt(RenamedValue):
         """The workloads whose analysis would end this fault's block."""
         return (self.stopped and self.stopped.to_analyse) or self.blocked
 
+    def blocks(self, group: str, kind: str) -> bool:
+        """Return True if this fault's failure blocks a fault of this kind on a group, or on the target with this ID.
+
+        If only callers failed, the target's own group is spared only a repeat of the same fault.
+        """
+        stop = self.stopped
+        if stop is None or group in stop.analysed:
+            return False
+        is_target = group == (self.group or self.target) and (not stop.only_callers_failed or kind == self.kind)
+        return is_target or group in self.blocked
+
 
 class Pause(Value):
     """Unrecovered failures hold all ``concurrent`` slots of a monkey, or of the fleet if ``monkey`` is empty.

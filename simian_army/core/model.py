@@ -259,6 +259,7 @@ class Decision(PublicValue):
     - ``setting``: the guard's configuration key, which the engine copies from the guard's options.
 
     ``waived`` is set by the budget guard if a waiver lifted one of its limits, even if another limit denies the fault.
+    ``label`` is set by the opt-in guard to the label that allowed or denied the fault, if one did.
     """
 
     guard: str
@@ -272,6 +273,7 @@ class Decision(PublicValue):
     lifted_by: str = ""
     waived: str = ""
     setting: str = ""
+    label: str = ""
 
 
 class Halt(PublicValue):

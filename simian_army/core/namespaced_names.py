@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import re
+
+NAMESPACE = re.compile(r"[a-z0-9][a-z0-9-]{0,62}")
+
 
 class NamespacedName(str):
     """A name such as ``services/search``, which can refer only to targets in ``namespace``.

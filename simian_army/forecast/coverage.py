@@ -16,7 +16,7 @@ from simian_army.core.targets import WORKLOAD_KINDS, group_label, owners_of
 from simian_army.core.times import TimeForm, format_time
 from simian_army.core.values import Value, constructor, replace
 from simian_army.engine.conformity.findings import KUBERNETES
-from simian_army.engine.conformity.pod_monkeys import DEFAULT_USE, ReplicaBudget, matcher_of, pod_of
+from simian_army.engine.conformity.pod_monkeys import DEFAULT_USE, ReplicaBudget, labelled_faults, matcher_of, pod_of
 from simian_army.engine.context import CheckContext
 from simian_army.engine.decisions.guards import ask_guard
 from simian_army.engine.screen import OPT_IN
@@ -150,6 +150,7 @@ class CoverageTable(Value):
         is_testable = is_in_cluster and workload.kind in TESTABLE_KINDS
         uses = {(fault.monkey.use, fault.kind) for fault in faults}
         uses.update(((ANY_FAULT, ANY_TEST) if is_testable else (ANY_FAULT,)) if is_in_cluster else ())
+        uses.update((use, kind) for use, kind in labelled_faults(candidate.member) if kind in self.context.kinds)
         consents = {(use, kind): self._consent(use, kind, candidate) for use, kind in uses}
         opted_in = any(decision.allowed for decision in consents.values())
         is_protected = opted_in and is_in_cluster and not protection(self.protected, workload.scope).allowed

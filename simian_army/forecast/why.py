@@ -19,11 +19,12 @@ from simian_army.core.protocols import ConfiguredMonkey, Guard, Platform, Scene
 from simian_army.core.targets import NamedScope, find_by_name, group_label, is_called, is_whole_group, resolve
 from simian_army.core.values import Value, replace
 from simian_army.engine.check import check_scene, guards_for, history_start, scene_of
+from simian_army.engine.conformity.findings import KUBERNETES
 from simian_army.engine.conformity.history import add_history
 from simian_army.engine.context import EngineContext
 from simian_army.engine.decisions.advice import Change, CommandBuilder, changes, with_schedule_fix
 from simian_army.engine.decisions.guards import Guards, ask_guard, denials
-from simian_army.engine.find import find_and_warn
+from simian_army.engine.find import begin_search, find_and_warn
 from simian_army.engine.model import DRY_RUN, Candidates, Neighbours, denial
 from simian_army.engine.partial_drains import choose_evictions
 from simian_army.engine.prepare import scene_warnings
@@ -137,14 +138,17 @@ class WhyReport:
     """Explains whether targets are eligible for a fault. All targets are listed once, when the report is created.
 
     ``found`` contains each monkey's targets. ``all_targets`` also includes the targets that no monkey selects.
+    If a ``namespace`` is given, the monkeys' searches have begun there, and others are read only if a check needs them.
     """
 
     context: EngineContext
     monkeys: Mapping[str, ConfiguredMonkey]
     ahead: UpcomingFires | None = None
+    namespace: str = ""
     found: Mapping[str, Sequence[Target]] = field(init=False)
     all_targets: Sequence[Target] = field(init=False)
-    _eligible: dict[str, Sequence[Target]] = field(default_factory=dict, init=False)
+    _everywhere: dict[str, Sequence[Target]] = field(default_factory=dict, init=False)
+    _eligible: dict[tuple[str, int], Sequence[Target]] = field(default_factory=dict, init=False)
     _planned: dict[str, Sequence[SimulatedFault]] = field(default_factory=dict, init=False)
 
     def __post_init__(self) -> None:
@@ -160,8 +164,8 @@ class WhyReport:
             platforms |= {(monkey.platform.name, kind): monkey.platform for kind in kinds}
 
         all_targets = list[Target]()
-        for (_, kind), platform in platforms.items():
-            all_targets += platform.find(Selector(kind))
+        for (name, kind), platform in platforms.items():
+            all_targets += platform.find(Selector(kind, ((name == KUBERNETES and self.namespace) or "*",)))
         for targets in self.found.values():
             all_targets += targets
         self.all_targets = all_targets
@@ -341,10 +345,20 @@ class WhyReport:
             return ()
         if self.ahead and monkey.name in self.ahead.after_rollouts:
             return ()
-        if monkey.name not in self._eligible:
-            self._eligible[monkey.name] = screen_targets(self.context, monkey, self.found[monkey.name]).eligible
-        others = [other for other in self._eligible[monkey.name] if other.id != target.id]
-        return mode_checks(monkey, [target, *others], target, now)
+
+        def check(found: Sequence[Target]) -> Sequence[Guard]:
+            if (monkey.name, len(found)) not in self._eligible:
+                self._eligible[monkey.name, len(found)] = screen_targets(self.context, monkey, found).eligible
+            others = [other for other in self._eligible[monkey.name, len(found)] if other.id != target.id]
+            return mode_checks(monkey, [target, *others], target, now)
+
+        # A percentage that selects nothing in one namespace may still select something among all.
+        return check(self.found[monkey.name]) and check(self._found_everywhere(monkey))
+
+    def _found_everywhere(self, monkey: ConfiguredMonkey) -> Sequence[Target]:
+        if self.namespace and monkey.name not in self._everywhere:
+            self._everywhere[monkey.name] = find_and_warn(replace(monkey, begun=None))
+        return self._everywhere.get(monkey.name, self.found[monkey.name])
 
     def _later(self, current: CurrentAnswer, simulated_ledger: SimulatedLedger) -> Iterator[LaterAnswer]:
         """Yield the guards' decisions on the same fault for each of the monkey's next runs.
@@ -391,7 +405,8 @@ class WhyReport:
             return ()
 
         # Simulate all monkeys up to the last overlap. Copy each fault, because the simulation changes it later.
-        simulation = Simulation.of(self.context, injecting, now, self.found)
+        found = {name: self._found_everywhere(other) for name, other in injecting.items()}
+        simulation = Simulation.of(self.context, injecting, now, found)
         forecasts = simulation.fires(FireList(self.ahead.upcoming, now, max(overlapping_runs)))
         faults = list[SimulatedFault]()
         for forecast in islice(forecasts, SIMULATED_RUNS):
@@ -423,13 +438,19 @@ def advice(result: MonkeyAnswer, commands: CommandBuilder) -> Advice:
     return Advice(None, changes(result.target, denied, commands))
 
 
-def why_report(context: EngineContext, monkeys: Monkeys, schedule_fixes: Mapping[str, str]) -> WhyReport:
+def why_report(
+    context: EngineContext, monkeys: Monkeys, schedule_fixes: Mapping[str, str], namespace: str = ""
+) -> WhyReport:
     """Return a report that explains whether individual targets are eligible for a fault, now and in the next runs.
+
+    With a ``namespace``, the report knows only the Kubernetes targets in that one.
 
     Raises:
         PlatformError: the targets could not be listed.
     """
-    return WhyReport(context, monkeys.by_name, UpcomingFires(monkeys.upcoming, monkeys.after_rollouts, schedule_fixes))
+    searching = {name: begin_search(context, monkey, namespace) for name, monkey in monkeys.by_name.items()}
+    ahead = UpcomingFires(monkeys.upcoming, monkeys.after_rollouts, schedule_fixes)
+    return WhyReport(context, searching, ahead, namespace)
 
 
 def _prepare(context: EngineContext, fault: Fault) -> tuple[list[Decision], Sequence[str]]:

@@ -63,11 +63,15 @@ _KINDS_WITH_LOGS = ("deployment", "statefulset", "daemonset")
 """kubectl cannot find a custom resource's pods."""
 
 
-def advice_for(cause: FailureCause) -> list[Advice]:
-    """Return what the owner of the failed workload should do, most useful first."""
+def advice_for(cause: FailureCause, *, for_owner: bool = False) -> list[Advice]:
+    """Return what to do about a failure, most useful first. ``for_owner`` omits the commands that need an operator."""
     workload = group_as_target(cause.workload)
     if cause.code in _REQUEST_ADVICE and (cause.is_caller or cause.code is not CauseCode.UNKNOWN):
-        return [*_request_steps(cause), *_annotation_steps(cause, workload), *_log_steps(cause, workload)]
+        return [
+            *_request_steps(cause, with_tests=not for_owner),
+            *_annotation_steps(cause, workload),
+            *_log_steps(cause, workload),
+        ]
     if not workload.name or "/" in workload.name or not is_kind(workload.kind):  # AWS group names have more parts
         return cloud_advice(cause)
 
@@ -83,7 +87,9 @@ def advice_for(cause: FailureCause) -> list[Advice]:
         return [Advice(f"Check whether the {workload.kind} {namespace}/{workload.name} is healthy now", describe)]
 
     steps = [_events_step(cause, namespace)] if cause.was_restarted else _pod_steps(cause, namespace)
-    return [*steps, _liveness_step(cause.workload)] if cause.code is CauseCode.LIVENESS_PROBE else steps
+    return (
+        [*steps, _liveness_step(cause.workload)] if cause.code is CauseCode.LIVENESS_PROBE and not for_owner else steps
+    )
 
 
 def to_end_outage(names: Sequence[str]) -> Advice:
@@ -137,11 +143,12 @@ def _liveness_step(workload: str) -> Advice:
     return Advice("Check the probe against the `liveness-probe` rule", simian("conform {}", short_names(workload)))
 
 
-def _request_steps(cause: FailureCause) -> list[Advice]:
+def _request_steps(cause: FailureCause, *, with_tests: bool) -> list[Advice]:
     text, test = _REQUEST_ADVICE[cause.code]
+    test, retry_test = (test, "dependency") if with_tests else ("", "")
     if not cause.is_caller or cause.code not in _DEPENDENCY_FLAWS:
         return [_step(text, cause.workload, test)]
-    retry = _step("Make {} retry, or fall back, while its dependency fails", cause.workload, "dependency")
+    retry = _step("Make {} retry, or fall back, while its dependency fails", cause.workload, retry_test)
     has_fix = cause.dependency and cause.code is not CauseCode.FAILOVER
     return [_step(text, cause.dependency, test), retry] if has_fix else [retry]
 

@@ -11,6 +11,7 @@ from msgspec import Struct, field
 from simian_army.core.analyses import WORKLOAD_ANALYSED, is_analysed
 from simian_army.core.attempts import Attempt
 from simian_army.core.backends import Ledger
+from simian_army.core.causes import FailureCause
 from simian_army.core.errors import UsageError
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.fault_evidence import WorkloadResult
@@ -19,7 +20,7 @@ from simian_army.core.kubernetes.pods import ContainerExit, PodReport, exits_of
 from simian_army.core.pass_criteria import Sign
 from simian_army.core.payloads.findings import WriteOffData
 from simian_army.core.payloads.game_days import DayStartData
-from simian_army.core.payloads.results import OutcomeData, SteadyStateData
+from simian_army.core.payloads.results import AnalysisData, OutcomeData, SteadyStateData
 from simian_army.core.printed_commands import simian
 from simian_army.core.probe_limits import RequiredLimits
 from simian_army.core.reasons import Code
@@ -31,8 +32,9 @@ from simian_army.core.values import Value, replace
 from simian_army.ledger.latest_outcomes import find_latest_outcomes
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.advice import RECORD_CAUSE, to_record_cause
-from simian_army.results.explanation import Explanation
+from simian_army.results.explanation import Advice, Explanation
 from simian_army.results.measurements import conclusion_of
+from simian_army.results.model import sentence
 from simian_army.results.outcome_explanations import explain_block, explain_for_owner, explain_outcome
 from simian_army.results.outcomes import fault_id, outcome_kind, workload_results
 from simian_army.results.phrases import short_names, workload_names
@@ -41,6 +43,9 @@ from simian_army.results.retests import owner_limits
 
 WRITTEN_OFF = "route-written-off"
 """The ``rule`` and key prefix of the FOUND event with which `simian analyse --write-off` writes off a route."""
+
+FAILURE_PHASES = (Phase.JUDGED, Phase.TESTED, Phase.ANALYSED, Phase.FOUND)
+"""The events that open, unblock or close a failure. Write-offs and analyses of one workload are FOUND events."""
 
 MOST_CHOICES = 10
 """The most workloads that an error about ``--target`` lists."""
@@ -54,6 +59,7 @@ class WorkloadFailure(Value):
     - ``target``: the value for ``--target``; empty if the run has no other failure.
     - ``is_open``: no retest or write-off has closed it, so the workload is *failing*. If False, the workload merely
       awaits an analysis, as after a failed rollout or a failure that two runs shared.
+    - ``diagnosis``: the cause that the run recognised. ``analyses``: the causes that people have recorded since.
     """
 
     workload: str
@@ -65,6 +71,8 @@ class WorkloadFailure(Value):
     target: str = ""
     is_analysed: bool = False
     is_open: bool = False
+    diagnosis: FailureCause | None = None
+    analyses: Sequence[AnalysisData] = ()
 
     @property
     def name(self) -> str:
@@ -80,6 +88,15 @@ class WorkloadFailure(Value):
     def retest_command(self) -> str:
         """The command that can close the failure; empty unless it is open."""
         return retest_command(self.run, self.target) if self.is_open else ""
+
+    @property
+    def progress(self) -> Explanation:
+        """The explanation, with the analyses so far and the steps that are still to be done."""
+        notes = (sentence(f"analysed by {each.author}: {each.detail}") for each in self.analyses if each.detail)
+        steps = self.explanation.next
+        if self.is_open and self.analyse_command:
+            steps = (*steps, Advice("Once the cause is fixed, retest the workload", self.retest_command))
+        return replace(self.explanation.with_notes(*notes), next=steps)
 
 
 class OpenFailure(Value):
@@ -323,7 +340,10 @@ def _explain(workload: str, judged: AuditEvent, analyses: Sequence[AuditEvent], 
     is_done = is_analysed(workload, judged, analyses)
     steps = [step for step in explanation.next if step.text != RECORD_CAUSE]
     explanation = replace(explanation, next=tuple(steps if is_done else [*steps, analysis]))
-    return WorkloadFailure(workload, judged.run, judged.at, data.fault, explanation, analysis.command, target, is_done)
+    failure = WorkloadFailure(workload, judged.run, judged.at, data.fault, explanation, analysis.command, target)
+    recorded = (AnalysisData.of(each) for each in analyses if each.run == judged.run and each.seq >= judged.seq)
+    own = [each for each in recorded if each.workload in ("", workload)]
+    return replace(failure, is_analysed=is_done, diagnosis=data.cause_of(workload), analyses=own)
 
 
 def _failed_workloads(judged: AuditEvent) -> list[str]:

@@ -12,7 +12,7 @@ from simian_army.core.model import Halt
 from simian_army.core.printed_commands import simian
 from simian_army.core.text import counted, join_first
 from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value, replace
+from simian_army.core.values import Value
 from simian_army.results.explanation import Advice, Explanation
 from simian_army.results.failures import WorkloadFailure
 from simian_army.results.phrases import describe_halt, name_list
@@ -71,11 +71,7 @@ class FailureRow(Value):
     @property
     def explanation(self) -> Explanation:
         """The failure's explanation, with the steps that are still to be done."""
-        failure = self.failure
-        steps = failure.explanation.next
-        if failure.is_open and failure.analyse_command and not self.is_deleted:
-            steps = (*steps, Advice("Once the cause is fixed, retest the workload", failure.retest_command))
-        return replace(failure.explanation, next=steps)
+        return self.failure.explanation if self.is_deleted else self.failure.progress
 
     @property
     def cause(self) -> str:

@@ -13,10 +13,12 @@ from typing import Annotated, Any, Literal, TypeAlias, TypeVar
 import msgspec
 from msgspec import NODEFAULT, Meta, field, structs
 
+from simian_army.core.causes import CauseCode
 from simian_army.core.conversion import decode
 from simian_army.core.fault_evidence import PARTLY_MEASURED, Qualifier
 from simian_army.core.log import warn
 from simian_army.core.values import Value, replace
+from simian_army.results.retest_status import RetestStatus
 
 MAX_SIZE = 256 * 1024
 """The maximum size in bytes: a quarter of a ConfigMap's limit, and enough for 100 workloads with ten faults each."""
@@ -36,6 +38,7 @@ _Word = Annotated[str, Meta(pattern=r"\A[a-z0-9][a-z0-9._-]{0,62}\Z")]
 _OptionalWord = Annotated[str, Meta(pattern=r"\A([a-z0-9][a-z0-9._-]{0,62})?\Z")]
 _Kind = Annotated[str, Meta(pattern=r"\A[A-Za-z][A-Za-z0-9]{0,62}\Z")]
 _Name = Annotated[str, Meta(pattern=r"\A[a-z0-9][a-z0-9.-]{0,252}\Z")]
+_OptionalName = Annotated[str, Meta(pattern=r"\A([a-z0-9][a-z0-9.-]{0,252})?\Z")]
 _Target = Annotated[str, Meta(pattern=r"\A([a-z-]{1,40} [A-Za-z0-9][A-Za-z0-9./:_-]{0,320})?\Z")]
 _Hop = Annotated[str, Meta(pattern=r"\A([A-Za-z][A-Za-z0-9]{0,62}/[a-z0-9][a-z0-9.-]{0,252})?\Z")]
 _OptInLabel = Annotated[str, Meta(pattern=r"\A(simian-army/[a-z0-9][a-z0-9._-]{0,62})?\Z")]
@@ -49,12 +52,75 @@ FaultResult: TypeAlias = Literal["passed", "failed", "inconclusive", "not tested
 
 
 class Screening(Value, omit_defaults=True):
-    """One monkey's verdict on a workload. ``label`` is the label that would opt it in, if one would."""
+    """The part of a ``Plan`` that every version of the plug-in reads."""
 
     monkey: _Word
     code: _Word
     label: _OptInLabel = ""
     dry_run: bool = False
+
+
+class Consent(Value, omit_defaults=True):
+    """Whether a workload has opted in to any fault. ``label`` is the label that decides this, or that is missing."""
+
+    code: _Word
+    label: _OptInLabel = ""
+
+
+class Plan(Value, omit_defaults=True):
+    """The ``faults`` with which a monkey may reach a workload. ``code`` is ``eligible``, or says what denies them.
+
+    - ``label``: the label that would opt the workload in, if one would.
+    - ``target``: the faults' target, such as ``service shop/web``, unless that is the workload itself.
+    - ``restarts``: True if the monkey also evicts the pods of this caller, before and after the fault.
+    - ``next_run``: None if the faults are denied, or if the monkey has no schedule.
+    """
+
+    monkey: _OptionalWord
+    code: _Word
+    label: _OptInLabel = ""
+    dry_run: bool = False
+    faults: tuple[_Word, ...] = ()
+    role: Role = "target"
+    target: _Target = ""
+    restarts: bool = False
+    needs_approval: bool = False
+    after_rollouts: bool = False
+    next_run: _Time | None = None
+
+    def __post_init__(self) -> None:
+        check_time(self.next_run)
+
+
+class PendingFault(Value):
+    """A fault that awaits approval ``until`` a deadline."""
+
+    run: _Word
+    fault: _Word
+    target: _Target
+    role: Role
+    until: _Time
+
+    def __post_init__(self) -> None:
+        check_time(self.until)
+
+
+class Failure(Value, omit_defaults=True):
+    """A failure that is open or blocks its workload. ``cause`` and the fields after it are those of its cause."""
+
+    at: _Time
+    run: _Word
+    fault: _OptionalWord
+    is_open: bool = False
+    is_analysed: bool = False
+    cause: CauseCode = CauseCode.UNKNOWN
+    is_inferred: bool = False
+    is_caller: bool = False
+    pod: _OptionalName = ""
+    container: _OptionalName = ""
+
+    def __post_init__(self) -> None:
+        check_time(self.at)
 
 
 class Denial(Value):
@@ -75,6 +141,7 @@ class PastFault(Value, omit_defaults=True):
     - ``restarted_pods``: how many of a caller's pods the run evicted to restart it.
     - ``via``: an indirect caller's path, such as ``Deployment/web``. A workload in another namespace has an empty name.
     - ``cause``: the ``CauseCode`` of the workload's own failure, if one was recorded.
+    - ``until``: the deadline of a fault that has not been reverted yet.
     """
 
     at: _Time
@@ -90,9 +157,11 @@ class PastFault(Value, omit_defaults=True):
     qualifier: Qualifier = ""
     cause: _OptionalWord = ""
     is_partly_measured: bool = False
+    until: _Time | None = None
 
     def __post_init__(self) -> None:
         check_time(self.at)
+        check_time(self.until)
 
     @property
     def shown_qualifier(self) -> str:
@@ -101,7 +170,7 @@ class PastFault(Value, omit_defaults=True):
 
 
 class WorkloadSummary(Value, omit_defaults=True):
-    """The entry of one workload. ``faults`` are oldest first, and ``omitted_faults`` earlier ones did not fit.
+    """The codes of one workload's view. ``faults`` are oldest first, and ``omitted_faults`` earlier ones did not fit.
 
     Only ``indirect_faults`` has the role ``indirect-caller``, for which earlier versions would reject ``faults``.
     """
@@ -113,12 +182,19 @@ class WorkloadSummary(Value, omit_defaults=True):
     faults: Annotated[tuple[PastFault, ...], Meta(max_length=MAX_FAULTS)] = ()
     omitted_faults: _Count = 0
     indirect_faults: Annotated[tuple[PastFault, ...], Meta(max_length=MAX_INDIRECT_FAULTS)] = ()
+    consent: Consent | None = None
+    plans: tuple[Plan, ...] = ()
+    is_halted: bool = False
+    blocked_by: tuple[_Word, ...] = ()
+    pending: tuple[PendingFault, ...] = ()
+    failures: tuple[Failure, ...] = ()
+    retest: RetestStatus | None = None
 
 
 class NamespaceSummary(Value):
     """The content of one fleet's ConfigMap in one namespace.
 
-    - ``is_complete``: False if a monkey's latest search may have missed workloads in this namespace.
+    - ``is_complete``: False if the halts could not be read, or a monkey's latest search may have missed workloads here.
     - ``texts``: the text of each code, for users who read the ConfigMap directly. Our commands never print these.
     """
 
@@ -131,7 +207,7 @@ class NamespaceSummary(Value):
     texts: Mapping[str, str] = field(default_factory=dict)
 
 
-_Entry = TypeVar("_Entry", Screening, Denial, PastFault)
+_Entry = TypeVar("_Entry", Screening, Consent, Plan, PendingFault, Failure, Denial, PastFault)
 
 
 def encode_summary(summary: NamespaceSummary, code_texts: Mapping[str, str]) -> str:
@@ -166,14 +242,17 @@ def decode_summary(text: str) -> NamespaceSummary:
     if len(text) > MAX_SIZE:
         raise ValueError(f"it exceeds the limit of {MAX_SIZE // 1024} KiB")
     try:
-        return decode(text, NamespaceSummary)
+        summary = decode(text, NamespaceSummary)
     except (msgspec.DecodeError, UnicodeError, RecursionError):
-        raise ValueError("it was edited, or was written by a newer version of Simian Army") from None
+        summary = None
+    if summary is None or not all(_is_valid_retest(each.retest) for each in summary.workloads if each.retest):
+        raise ValueError("it was edited, or was written by a newer version of Simian Army")
+    return summary
 
 
-def check_time(moment: datetime) -> None:
+def check_time(moment: datetime | None) -> None:
     """Raise ``ValueError`` if no agent can have written this time."""
-    if moment.tzinfo is None or moment.year not in _YEARS:
+    if moment and (moment.tzinfo is None or moment.year not in _YEARS):
         raise ValueError("invalid time")
 
 
@@ -193,6 +272,12 @@ def _valid_workload(workload: WorkloadSummary) -> WorkloadSummary | None:
         denial=_valid_entry(workload.denial, name) if workload.denial else None,
         faults=valid_entries(workload.faults),
         indirect_faults=valid_entries(workload.indirect_faults),
+        consent=_valid_entry(workload.consent, name) if workload.consent else None,
+        plans=valid_entries(workload.plans),
+        blocked_by=tuple(run for run in workload.blocked_by if _is_valid(run, _Word)),
+        pending=valid_entries(workload.pending),
+        failures=valid_entries(workload.failures),
+        retest=workload.retest if workload.retest and _is_valid_retest(workload.retest) else None,
     )
 
 
@@ -210,6 +295,13 @@ def _valid_entry(entry: _Entry, workload: str) -> _Entry | None:
         warn("blanked a field in the summary", workload=workload, why=f"its {spec.name} is invalid")
         entry = replace(entry, **{spec.name: blank})
     return entry
+
+
+def _is_valid_retest(status: RetestStatus) -> bool:
+    """Apply a summary's limits to a status, whose own type accepts any text and any time."""
+    words = [value for value in structs.astuple(status) if isinstance(value, str) and value is not status.left_open]
+    times = [value for value in structs.astuple(status) if isinstance(value, datetime)]
+    return _is_valid(words, list[_OptionalWord]) and all(each.tzinfo and each.year in _YEARS for each in times)
 
 
 def _is_valid(value: object, kind: Any) -> bool:

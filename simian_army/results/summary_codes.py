@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 ELIGIBLE = "eligible"
 READ_ONLY = "read-only"
+OPTED_IN = "opted-in"
 NOT_OPTED_IN = "not-opted-in"
 OPTED_OUT = "opted-out"
 LABELS_UNREADABLE = "labels-unreadable"
@@ -13,11 +14,19 @@ TOO_FEW_REPLICAS = "too-few-replicas"
 TOO_FEW_SELECTED = "too-few-selected"
 UNSUITABLE = "unsuitable"
 OTHER_GUARD = "other-guard"
+PAUSED = "paused"
+
+# These are also the names of the guards that would deny the fault.
+OPT_IN = "opt-in"
+BLOCKED = "recovery"
+HALTED = "halt"
+STUCK = "stuck"
 
 STEP_TEXTS: Mapping[str, str] = {
     "measurement": "the run could not measure any caller; each needs the latency label and a route",
     "approval": "the fault was not approved",
     "namespace": "the fault of a GameDay object would have affected another namespace",
+    "retest-wait": "a workload that awaits its retest was still rolling out, or had pods that were not ready",
     "applies": "the monkey's faults do not apply to the workload",
     "present": "the target was deleted before the fault began",
     "platform": "a request to the API server failed",
@@ -54,6 +63,7 @@ CODE_TEXTS: Mapping[str, str] = {
     "may have a fault (budget.max_percent); ask the platform team to select more, or to set safety.budget.at_least_one",
     UNSUITABLE: "the fault's own checks, or the API server, refused it",
     OTHER_GUARD: "a guard from a plug-in denied the fault",
+    PAUSED: "failed workloads that have not recovered hold all slots of the budget (safety.budget.concurrent)",
     RECOVERED: "the workload recovered in time",
     NOT_RECOVERED: "the workload did not recover in time",
     OTHER_NOT_RECOVERED: "another affected workload did not recover in time",

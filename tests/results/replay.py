@@ -20,7 +20,6 @@ from types import SimpleNamespace
 from simian_army.actions.report import read_views
 from simian_army.app.context import Context, open_context, read_config
 from simian_army.cli.common.summary_output import print_last_run
-from simian_army.cli.why import _print_last_fault
 from simian_army.console import pages
 from simian_army.console.attribution import who_is_behind
 from simian_army.console.game_day.shown_day import read_day
@@ -30,12 +29,12 @@ from simian_army.core.errors import PlatformError
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.values import replace
 from simian_army.features.gameday.report import read_report
-from simian_army.features.summaries.fault_results import reached_workloads
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.report import markdown, web_page
 from simian_army.report.periods import read_period
 from simian_army.results.model import qualified
 from simian_army.results.view import RunView
+from simian_army.results.workload_faults import reached_workloads
 from simian_army.terminal import output
 from simian_army.terminal.result import LastRun
 from simian_army.testing.fakes import FakeClock
@@ -136,8 +135,6 @@ def labels(context: Context, run: str) -> dict[str, str]:
         "run page": re.search(r'class="label">.*?</span>(.*?)<', web_page.write_report(report))[1],
         "history": re.search(r"</span>(.*?)</strong>", history_row(context, run))[1],
     }
-    if intent := next((event for event in view.events if event.phase is Phase.INTENDED), None):
-        found["why"] = re.search(f"Run {run}: (.*?)[.] To see", printed_by(_print_last_fault, intent, view))[1]
     step = view.related.step
     if step and step.progress.run == step.day.step(step.progress.number).run:
         rows = time_line_of(read_day(context, step.day.id, is_led=context.is_led())).rows

@@ -14,7 +14,6 @@ from simian_army.core.reasons import Code, Reason
 from simian_army.core.retests import RetestEvidence
 from simian_army.core.values import replace
 from simian_army.faults.pass_criteria import POD_LOSS, latency
-from simian_army.features.summaries.fault_results import reached_workloads
 from simian_army.monitoring.notifications.channel import Subscription
 from simian_army.results.failures import FailureLog
 from simian_army.results.model import qualified
@@ -24,6 +23,7 @@ from simian_army.results.real_work import with_readiness
 from simian_army.results.runs import run_result
 from simian_army.results.verdict import decide
 from simian_army.results.view import RelatedEvents, RunStage, RunView
+from simian_army.results.workload_faults import reached_workloads
 from tests.results.evidence import CART, WEB, counted, evidence, route, worker, workload
 from tests.results.outcomes import judged, run_of
 
@@ -305,6 +305,6 @@ def test_summary_has_only_codes(facts, name, expected):
 
     view = RunView([intent], RelatedEvents(), intent.at, is_led=False, record=run, stage=RunStage.FINISHED, wait=None)
 
-    entries = {each.workload.name: each.fault for each in reached_workloads(view)}
+    entries = {each.workload.rpartition("/")[2]: each.fault for each in reached_workloads(view)}
 
     assert (entries[name].code, entries[name].qualifier, entries[name].shown_qualifier) == expected

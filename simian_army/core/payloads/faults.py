@@ -75,7 +75,7 @@ class PendingData(FaultData):
     ``restarts`` names the callers that the approver is asked to let the fault restart. ``is_attended`` is set if
     the fault may be injected only while the command that requested it is running.
     ``needs_operator`` is True if only `simian approve` can approve it. ``requester`` and ``run_reason`` are those of
-    the run's view, for a notification, which has only this event.
+    the run's view, for a notification, which has only this event. ``reached`` is as in ``IntentData``.
     """
 
     at: datetime = time("at")
@@ -86,6 +86,7 @@ class PendingData(FaultData):
     restart_callers: bool = flag("restart_callers", optional=True)
     game_day_probe: bool = flag("game_day_probe", optional=True)
     restarts: Sequence[str] = texts("restarts", optional=True)
+    reached: Sequence[str] = texts("reached", optional=True)
     required_probes: Sequence[str] = texts("required_probes", optional=True)
     required_limits: Sequence[RequiredLimits] = values("required_limits", tuple[RequiredLimits, ...], ())
     until: datetime = time("until")

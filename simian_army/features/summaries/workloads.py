@@ -13,13 +13,12 @@ class Workload(NamedTuple):
     kind: str
 
 
-def workload_of(group: str, target_name: str = "") -> Workload | None:
-    """Return the workload for a group such as ``shop/Deployment/web``, or else for a target such as ``pod shop/debug``.
+def workload_of(name: str) -> Workload | None:
+    """Return the workload for a name such as ``shop/Deployment/web`` or ``pod shop/debug``.
 
     Return None for anything outside a namespace, such as a node or an AWS resource.
     """
-    if not group and target_name.startswith("pod "):
-        group = target_name.removeprefix("pod ").replace("/", "/Pod/", 1)
+    group = name.removeprefix("pod ").replace("/", "/Pod/", 1) if name.startswith("pod ") else name
     match group.split("/"):
         case [namespace, kind, name] if namespace:
             return Workload(namespace, name, kind)

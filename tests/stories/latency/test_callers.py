@@ -266,7 +266,7 @@ def test_summary_names_no_caller_or_monkey_of_another_namespace(shop):
     publish(shop)
 
     (fault,) = entry(shop, "audit", "default").faults
-    assert (fault.target, fault.monkey, fault.role, fault.result) == ("service shop/web", "", "caller", "not tested")
+    assert (fault.target, fault.monkey, fault.role, fault.result) == ("", "", "caller", "not tested")
     assert "front" not in str(shop.server.objects("ConfigMap", "default"))
     assert "audit" not in str(shop.server.objects("ConfigMap", "shop"))
 

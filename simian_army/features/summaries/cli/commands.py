@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
 from simian_army.core.clock import Clock
 from simian_army.core.errors import PlatformError, UsageError
+from simian_army.core.namespaced_names import NAMESPACE
 from simian_army.core.targets import NAMESPACE_PREFIXES, SHORT_KINDS, group_as_target, is_called
 from simian_army.core.text import quoted, suggest, whole_number
 from simian_army.core.values import Value
@@ -20,8 +20,6 @@ from simian_army.terminal import output
 from simian_army.terminal.kubectl.cluster import Cluster
 from simian_army.terminal.kubectl.invocation import FleetCommand
 from simian_army.terminal.options import in_namespace, moment_of
-
-_NAMESPACE = re.compile(r"[a-z0-9][a-z0-9-]{0,62}")
 
 
 class Query(Value):
@@ -120,7 +118,7 @@ def _parse_query(values: Mapping[str, Any]) -> Query:
         name = name.removeprefix(prefix)
     namespace = values.get("namespace") or name.rpartition(" ")[2].partition("/")[0]
     lacks_namespace = (namespace in KINDS or namespace in SHORT_KINDS) or (" " in name and "/" not in name)
-    if not _NAMESPACE.fullmatch(namespace) or (lacks_namespace and not values.get("namespace")):
+    if not NAMESPACE.fullmatch(namespace) or (lacks_namespace and not values.get("namespace")):
         raise UsageError("specify a workload and its namespace, such as `shop/web` or `deployment/web -n shop`")
     return Query(namespace, "" if name == namespace else name)
 

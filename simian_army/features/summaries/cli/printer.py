@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
 
+from simian_army.core.printed_commands import Destination, thread_destination
 from simian_army.core.text import age, counted
 from simian_army.core.times import TimeForm, format_time, zone_name
 from simian_army.core.values import Value
 from simian_army.features.summaries.cli.reading import PublishedSummary
+from simian_army.features.summaries.entries import to_view
 from simian_army.features.summaries.texts import code_text
 from simian_army.results.model import qualified
 from simian_army.results.namespace_summary import (
@@ -17,22 +19,18 @@ from simian_army.results.namespace_summary import (
     MAX_INDIRECT_FAULTS,
     Denial,
     PastFault,
-    Role,
     Screening,
     WorkloadSummary,
 )
 from simian_army.results.phrases import workload_names
 from simian_army.results.resilience.published import CLOCK_SKEW
-from simian_army.results.summary_codes import ELIGIBLE, NOT_OPTED_IN, READ_ONLY
+from simian_army.results.summary_codes import ELIGIBLE, OPTED_IN
+from simian_army.results.workload_view import WorkloadView, describe_fault
 from simian_army.terminal import output
 from simian_army.terminal.kubectl.cluster import Cluster, printed
+from simian_army.terminal.workloads import print_conditions, print_plans, print_results
 
-_ROLES: Mapping[Role, str] = {
-    "target": "",
-    "affected": ", which affected it",
-    "caller": ", which it calls",
-    "indirect-caller": ", on which it depends",
-}
+LABEL_DELAY = "A new label can take five minutes to show here."
 
 
 class WorkloadFault(NamedTuple):
@@ -62,10 +60,10 @@ class SummaryPrinter(Value):
         if summary.omitted_workloads:
             output.note(f"The summary omits {counted(summary.omitted_workloads, 'workload')} that did not fit.")
         if not summary.is_complete:
-            output.note("A monkey's latest search failed, so verdicts may be missing or outdated.")
+            output.note("The agent could not read everything, so the summary may be incomplete or outdated.")
 
     def print_decisions(self, workloads: Sequence[WorkloadSummary]) -> None:
-        """Print each workload's screening decisions, latest denial and last fault."""
+        """Print each workload's view."""
         for workload in workloads:
             if self.as_json:
                 output.dump(self._workload_json(workload))
@@ -102,51 +100,47 @@ class SummaryPrinter(Value):
         namesakes = [other for other in self.published.summary.workloads if other.name == workload.name]
         return workload_names(map(self._name, namesakes))[self._name(workload)]
 
-    def _opt_in_command(self, workload: WorkloadSummary, screening: Screening) -> str:
-        if screening.code != NOT_OPTED_IN or not screening.label:
-            return ""
-        words = ("label", workload.kind.lower(), workload.name, f"{screening.label}=enabled", "--overwrite")
+    def _view(self, workload: WorkloadSummary) -> WorkloadView:
+        return to_view(self._name(workload), workload, is_complete=self.published.summary.is_complete)
+
+    def _opt_in_command(self, workload: WorkloadSummary, label: str) -> str:
+        words = ("label", workload.kind.lower(), workload.name, f"{label}=enabled", "--overwrite")
         return printed(self.cluster.kubectl(*words, namespace=self.published.namespace))
 
     # Text
 
     def _print_workload(self, workload: WorkloadSummary) -> None:
-        output.say(_headline(self._short_name(workload), workload.screenings), "bold")
-        for screening in workload.screenings:
-            self._print_screening(workload, screening)
+        # The commands in the advice must name the reader's own context.
+        with thread_destination(Destination(context=self.cluster.context)):
+            view = self._view(workload)
+            output.say(view.headline(self._short_name(workload)), "bold")
+            if view.consent and view.consent.code == OPTED_IN and view.consent.label:
+                output.say(f"It has opted in with the label {view.consent.label}.")
+            print_conditions(view)
+        print_plans(view.plans, self.now)
+        labels = [plan.label for plan in view.plans if plan.label]
+        for label in dict.fromkeys(labels):
+            output.remedy(self._opt_in_command(workload, label), "To opt in", 0)
+        if labels:
+            output.say(LABEL_DELAY)
         if workload.denial:
             self._print_denial(workload.denial)
+        print_results(view)
         if workload.faults:
-            fault = workload.faults[-1]
-            output.say(f"  Last fault: {_fault_text(fault)}, {self._when(fault.at)}")
-            output.say(f"    {qualified(fault.result, fault.shown_qualifier)}: {_result_text(fault)}")
-            command = self.cluster.plugin("audit", "--target", self._name(workload))
-            output.remedy(command, "To see its recent faults", 2)
-
-    def _print_screening(self, workload: WorkloadSummary, screening: Screening) -> None:
-        text = code_text(screening.code)
-        if screening.code == READ_ONLY:
-            output.say(f"  {screening.monkey}: {text}")
-        elif screening.code == ELIGIBLE:
-            dry_run = ", but the monkey is in dry-run mode" if screening.dry_run else ""
-            output.say(f"  {screening.monkey}: eligible{dry_run}: {text}", "green")
-        else:
-            output.say(f"  {screening.monkey}: skipped ({screening.code}): {text}", "red")
-        if command := self._opt_in_command(workload, screening):
-            output.remedy(command, "To opt in", 4)
+            output.remedy(self.cluster.plugin("audit", "--target", view.workload), "To see its recent faults", 0)
 
     def _print_denial(self, denial: Denial) -> None:
         monkey = f" of monkey {denial.monkey}" if denial.monkey else ""
-        output.say(f"  Latest denial: run {denial.run}{monkey}, {self._when(denial.at)}")
+        output.say(f"Latest denial: run {denial.run}{monkey}, {self._when(denial.at)}")
         for code in denial.codes:
-            output.say(f"    {code}: {code_text(code)}")
+            output.say(f"  {code}: {code_text(code)}")
 
     def _when(self, moment: datetime) -> str:
         return f"{format_time(moment, TimeForm.WEEKDAY_SECOND)} ({age(self.now - moment)} ago)"
 
     def _fault_row(self, entry: WorkloadFault) -> tuple[str, ...]:
         workload, fault = entry
-        what = f"{self._short_name(workload)}: {_fault_text(fault)}; {_result_text(fault)}"
+        what = f"{self._short_name(workload)}: {describe_fault(fault)}; {_result_text(fault)}"
         return (
             format_time(fault.at, in_table=True),
             fault.run,
@@ -170,6 +164,7 @@ class SummaryPrinter(Value):
     def _workload_json(self, workload: WorkloadSummary) -> dict[str, Any]:
         return {
             "workload": self._name(workload),
+            **self._view(workload).as_json(),
             "monkeys": [self._screening_json(workload, screening) for screening in workload.screenings],
             "denial": workload.denial and _denial_json(workload.denial),
             "faults": [_fault_json(fault) for fault in workload.faults],
@@ -183,29 +178,8 @@ class SummaryPrinter(Value):
             "eligible": screening.code == ELIGIBLE,
             "dry_run": screening.dry_run,
             **_code_json(screening.code),
-            "opt_in": self._opt_in_command(workload, screening) or None,
+            "opt_in": self._opt_in_command(workload, screening.label) if screening.label else None,
         }
-
-
-def _headline(name: str, screenings: Sequence[Screening]) -> str:
-    """Return whether a workload is eligible, in one sentence. Budgets and quorum may still deny a fault."""
-    injecting = [screening for screening in screenings if screening.code != READ_ONLY]
-    eligible = sum(screening.code == ELIGIBLE for screening in injecting)
-    if not injecting:
-        return f"No monkey selects {name} for faults."
-    if not eligible:
-        return f"{name} is not eligible for faults."
-    share = f" from {eligible} of {len(injecting)} monkeys" if eligible < len(injecting) else ""
-    return f"{name} is eligible for faults{share}."
-
-
-def _fault_text(fault: PastFault) -> str:
-    text = f"{fault.fault} on {fault.target}{_ROLES[fault.role]}"
-    if fault.via:
-        text += " through " + ", then ".join(hop or "a workload in another namespace" for hop in fault.via)
-    if fault.restarted_pods:
-        text += f" (the run evicted {fault.restarted_pods} of its pods to restart it)"
-    return text
 
 
 def _result_text(fault: PastFault) -> str:

@@ -2,22 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from simian_army.core.causes import CauseCode
-from simian_army.core.events import BY_INJECT, AuditEvent, Phase
+from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.fault_evidence import WorkloadResult
 from simian_army.core.grouping import group_by
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.reasons import Code
 from simian_army.core.values import replace
-from simian_army.features.summaries.workloads import Workload, workload_of
 from simian_army.results import summary_codes as codes
 from simian_army.results.affected_callers import affected_callers, call_path, indirect_callers
-from simian_army.results.model import STUCK, Result
+from simian_army.results.explanation import Explanation
+from simian_army.results.model import STUCK, Result, qualified
 from simian_army.results.namespace_summary import FaultResult, PastFault, Role
+from simian_army.results.outcome_explanations import explain_for_owner
+from simian_army.results.outcomes import workload_results
+from simian_army.results.phrases import monkey_text
 from simian_army.results.record import FaultRecord
 from simian_army.results.view import RunStage, RunView
 
@@ -28,29 +31,52 @@ _CODES_BY_STATE: Mapping[str, str] = {
 }
 
 
+class WorkloadFault(PastFault):
+    """A fault's result for one workload, with the texts that a summary omits.
+
+    ``explanation`` is None while there is no result. It has no other workload's cause or commands.
+    """
+
+    explanation: Explanation | None = None
+    started_by: str = ""
+
+    @property
+    def is_active(self) -> bool:
+        """True until the fault has been reverted and has a result."""
+        return self.result == "running" or self.until is not None
+
+    @property
+    def label(self) -> str:
+        """The result as it is shown, such as ``passed (unmeasured)``."""
+        return qualified(self.result, self.shown_qualifier)
+
+
 class ReachedWorkload(NamedTuple):
     """A workload's entry for one fault. ``was_injected`` is False if the fault was recorded, but then withdrawn."""
 
-    workload: Workload
-    fault: PastFault
+    workload: str
+    fault: WorkloadFault
     was_injected: bool
 
 
-def reached_workloads(view: RunView) -> Iterator[ReachedWorkload]:
-    """Yield an entry for each workload that each fault reached.
+def reached_workloads(view: RunView, explained: Callable[[str], bool] = lambda _: False) -> Iterator[ReachedWorkload]:
+    """Yield an entry for each workload that each fault reached. Only the ``explained`` workloads get the texts.
 
     Resilience tests are not faults, and a caller's restarts are counted in the entry of the latency fault.
     """
     events_by_target = group_by(view.events, lambda event: event.target)
     for event in view.events:
         fault = view.record.faults.get(event.target)
-        if event.phase is Phase.INTENDED and fault and not (fault.is_test or fault.is_restart):
-            yield from _entries(view, fault, IntentData.of(event), events_by_target[fault.target])
+        if event.phase is not Phase.INTENDED or fault is None or fault.is_test or fault.is_restart:
+            continue
+        for workload, entry in _entries(view, fault, IntentData.of(event), events_by_target[fault.target]):
+            shown = _with_texts(entry, view, fault, workload) if explained(workload) else entry
+            yield ReachedWorkload(workload, shown, was_injected=fault.end_phase != Phase.DENIED)
 
 
 def _entries(
     view: RunView, fault: FaultRecord, intent: IntentData, events: Sequence[AuditEvent]
-) -> Iterator[ReachedWorkload]:
+) -> Iterator[tuple[str, WorkloadFault]]:
     run = view.record
     next_hops = indirect_callers(events)
     restarted_pods: Mapping[str, int] = run.restarted_pods if fault.has_restarts else {}
@@ -58,22 +84,20 @@ def _entries(
     roles: dict[str, Role] = dict.fromkeys(next_hops, "indirect-caller")
     roles.update(dict.fromkeys(affected_callers(events), "caller"))
     roles.update(dict.fromkeys((*intent.reached, *intent.undisturbed), "affected"))
-    roles[fault.group] = "target"
+    roles[fault.group or fault.name] = "target"
     alone = view.only(fault)  # another target's failure does not count here
     overall = alone.own_verdict
     is_running = alone.stage is RunStage.RUNNING
     stored = {} if alone.is_abandoned and overall.kind != "failed" else fault.judgement.results
     causes = {cause.workload: cause.code for cause in reversed(fault.judgement.causes)}  # the first one counts
+    until = fault.deadline if fault.is_held and fault.end is None else None
     for group, role in roles.items():
-        workload = workload_of(group, fault.name)
-        if workload is None:
-            continue
         result: FaultResult
         via: tuple[str, ...] = ()
         if role == "indirect-caller":
             result = "running" if is_running else "not tested"
             code = codes.POSSIBLE_CAUSE
-            via = tuple(_name_in(workload.namespace, hop) for hop in call_path(group, next_hops)[1:])
+            via = tuple(call_path(group, next_hops)[1:])
         elif is_running and not _has_failed(fault, group, overall):
             result = "running"
             code = codes.IN_PROGRESS
@@ -90,16 +114,27 @@ def _entries(
         else:
             result = overall.kind
             code = _result_code(fault, group, overall)
-        # A monkey may be named after the tenant whose namespace it selects.
-        may_name_monkey = intent.scope in ("", workload.namespace)
-        monkey = run.entry if may_name_monkey and run.entry != BY_INJECT else ""
         is_final = group in stored and result != "running"
         qualifier = stored[group].qualifier if is_final else ""
-        entry = PastFault(fault.injected, run.run, monkey, fault.kind, fault.name, role, result, code)
+        entry = WorkloadFault(fault.injected, run.run, run.entry, fault.kind, fault.name, role, result, code)
         is_partly_measured = is_final and stored[group].is_partly_measured
-        entry = replace(entry, cause=causes.get(group, ""), is_partly_measured=is_partly_measured)
-        entry = replace(entry, restarted_pods=restarted_pods.get(group, 0), via=via, qualifier=qualifier)
-        yield ReachedWorkload(workload, entry, was_injected=fault.end_phase != Phase.DENIED)
+        entry = replace(entry, cause=causes.get(group, ""), is_partly_measured=is_partly_measured, until=until)
+        yield group, replace(entry, restarted_pods=restarted_pods.get(group, 0), via=via, qualifier=qualifier)
+
+
+def _with_texts(entry: WorkloadFault, view: RunView, fault: FaultRecord, workload: str) -> WorkloadFault:
+    starter = monkey_text(entry.monkey) if view.record.fired.is_scheduled else view.started_by
+    entry = replace(entry, started_by=f"{starter} ({view.reason})" if view.reason else starter)
+    if entry.result == "running":
+        return entry
+
+    judged = fault.harm or fault.judged
+    others = [each.result for name, each in workload_results(judged).items() if name != workload] if judged else []
+    shown = view.only(fault).own_verdict
+    is_own = entry.role == "target" and shown.kind == entry.result and "failed" not in others
+    if judged and not is_own and shown.state != STUCK:
+        return replace(entry, explanation=explain_for_owner(judged, [workload]))
+    return replace(entry, explanation=shown.explanation)
 
 
 def _has_failed(fault: FaultRecord, group: str, overall: Result) -> bool:
@@ -107,12 +142,6 @@ def _has_failed(fault: FaultRecord, group: str, overall: Result) -> bool:
     if own := fault.judgement.results.get(group):
         return own.result == "failed"
     return group == fault.group and overall.kind == "failed"
-
-
-def _name_in(namespace: str, group: str) -> str:
-    """Return a workload's kind and name; empty if it is in another namespace, whose tenant may be a different one."""
-    scope, _, name = group.partition("/")
-    return name if scope == namespace else ""
 
 
 def _stored_code(fault: FaultRecord, group: str, own: WorkloadResult, overall: Result) -> str:

@@ -1,0 +1,288 @@
+"""Decide a workload's state. `simian why`, the namespace's summary and the console all render this one view."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from enum import StrEnum
+from typing import Any
+
+from simian_army.core.approvals import PendingApproval
+from simian_army.core.attempts import Attempt
+from simian_army.core.events import Phase
+from simian_army.core.model import Halt
+from simian_army.core.resilience.names import TEST_POD
+from simian_army.core.values import Value, replace
+from simian_army.results import summary_codes as codes
+from simian_army.results.explanation import Advice
+from simian_army.results.failures import WorkloadFailure
+from simian_army.results.namespace_summary import Consent, Denial, PastFault, PendingFault, Plan, Role
+from simian_army.results.phrases import describe_halt, short_names
+from simian_army.results.retest_status import RetestStatus, retest_advice
+from simian_army.results.workload_faults import WorkloadFault
+
+_ROLES: Mapping[Role, str] = {
+    "target": "",
+    "affected": ", which affects it",
+    "caller": ", which it calls",
+    "indirect-caller": ", on which it depends",
+}
+"""The clause that follows a fault's target."""
+
+
+class WorkloadState(StrEnum):
+    """Whether monkeys may inject faults into a workload. If several states apply, the first one counts."""
+
+    OPTED_OUT = "opted out"
+    NOT_OPTED_IN = "not opted in"
+    BLOCKED = "blocked"
+    HALTED = "halted"
+    ELIGIBLE = "eligible"
+    DRY_RUN = "dry run"
+    PAUSED = "paused"
+    DENIED = "denied"
+    UNKNOWN = "unknown"
+    NOT_SELECTED = "not selected"
+
+
+_OBSTACLES = {
+    WorkloadState.OPTED_OUT: "It has opted out.",
+    WorkloadState.NOT_OPTED_IN: "It has not opted in.",
+    WorkloadState.BLOCKED: "It is blocked until run {runs} is analysed.",
+    WorkloadState.HALTED: "Fault injection is halted.",
+    WorkloadState.DRY_RUN: "Its monkeys are in dry-run mode.",
+    WorkloadState.PAUSED: "Fault injection is paused.",
+}
+
+
+class WorkloadConsent(Consent):
+    """A workload's consent. ``reason`` names the label and its place, and ``remedy`` is the change that opts in."""
+
+    reason: str = ""
+    remedy: str = ""
+
+
+class MonkeyPlan(Plan):
+    """A monkey's plan for a workload. If its faults are denied, ``reason`` says why, and ``remedy`` may help."""
+
+    reason: str = ""
+    remedy: str = ""
+
+    @property
+    def text(self) -> str:
+        """A sentence about the plan, without the time of its next run."""
+        monkey = f"Monkey {self.monkey}" if self.monkey else "A monkey"
+        if self.code == codes.READ_ONLY:
+            return f"{monkey} inspects it, and injects no faults."
+        if self.code != codes.ELIGIBLE:
+            return f"{monkey} skips it: {self.reason}."
+        target = "" if self.role == "target" else describe_target(self.target, self.role)
+        clauses = (
+            f"{monkey} may inject {' or '.join(self.faults) or 'faults'}{target}",
+            "and evict all its pods before and after the fault" if self.restarts else "",
+            "whenever it is rolled out" if self.after_rollouts else "",
+            "subject to approval" if self.needs_approval else "",
+            "but is in dry-run mode" if self.dry_run else "",
+        )
+        return f"{', '.join(filter(None, clauses))}."
+
+
+class ScreenedWorkload(Value):
+    """The decisions that follow from a workload's labels and size alone. ``unread`` names what could not be read."""
+
+    consent: WorkloadConsent | None = None
+    plans: Sequence[MonkeyPlan] = ()
+    unread: Sequence[str] = ()
+
+
+class FleetRecords(Value):
+    """The ledger's facts about all workloads, with the halts and the schedule. Mappings of workloads use full names.
+
+    - ``faults``: each workload's recent faults, oldest first.
+    - ``attempts``: the faults that are open, or whose failure still blocks a workload.
+    - ``pauses``: why each paused monkey is paused. ``next_runs``: when each scheduled monkey runs next.
+    """
+
+    faults: Mapping[str, Sequence[WorkloadFault]] = {}
+    denials: Mapping[str, Denial] = {}
+    failures: Sequence[WorkloadFailure] = ()
+    retests: Mapping[str, RetestStatus] = {}
+    attempts: Sequence[Attempt] = ()
+    pending: Sequence[PendingApproval] = ()
+    pauses: Mapping[str, str] = {}
+    next_runs: Mapping[str, datetime] = {}
+    halts: Sequence[Halt] = ()
+    unread: Sequence[str] = ()
+
+
+class WorkloadView(Value):
+    """The state of a ``workload``, such as ``shop/Deployment/web``. Build it with ``view_workload``.
+
+    - ``consent``: None if its labels were not read.
+    - ``plans``: which monkeys may reach it, with which faults and when, or what lastingly denies them.
+    - ``halts``: a sentence for each halt that covers it. ``blocked_by``: the failed runs that block all its faults.
+    - ``faults``: its recent faults, oldest first. ``denial``: its latest, unless that monkey has since had a fault.
+    - ``failures``: those that are open or await an analysis, oldest first. ``retest``: its owner's next step.
+    """
+
+    workload: str
+    consent: WorkloadConsent | None = None
+    plans: Sequence[MonkeyPlan] = ()
+    halts: Sequence[str] = ()
+    blocked_by: Sequence[str] = ()
+    pending: Sequence[PendingFault] = ()
+    faults: Sequence[WorkloadFault] = ()
+    denial: Denial | None = None
+    failures: Sequence[WorkloadFailure] = ()
+    retest: RetestStatus | None = None
+    unread: Sequence[str] = ()
+
+    @property
+    def state(self) -> WorkloadState:
+        """Whether monkeys may inject faults into the workload. Budgets and quorum may still deny a single fault."""
+        consent = self.consent.code if self.consent else ""
+        plans = [plan for plan in self.plans if plan.code != codes.READ_ONLY and plan.role != "caller"]
+        eligible = [plan for plan in plans if plan.code == codes.ELIGIBLE]
+        applies = {
+            WorkloadState.OPTED_OUT: consent == codes.OPTED_OUT,
+            WorkloadState.NOT_OPTED_IN: consent in (codes.NOT_OPTED_IN, codes.OPT_IN),
+            WorkloadState.BLOCKED: self.blocked_by,
+            WorkloadState.HALTED: self.halts,
+            WorkloadState.ELIGIBLE: any(not plan.dry_run for plan in eligible),
+            WorkloadState.DRY_RUN: eligible,
+            WorkloadState.PAUSED: any(plan.code == codes.PAUSED for plan in plans),
+            WorkloadState.DENIED: plans,
+            WorkloadState.UNKNOWN: self.unread,
+        }
+        return next((state for state, is_true in applies.items() if is_true), WorkloadState.NOT_SELECTED)
+
+    @property
+    def obstacle(self) -> str:
+        """A sentence that says what keeps all monkeys away from the workload; empty if there is no single reason."""
+        return _OBSTACLES.get(self.state, "").format(runs=" and ".join(self.blocked_by))
+
+    @property
+    def active(self) -> list[WorkloadFault]:
+        """The faults that have not been reverted or have no result yet, whoever started them."""
+        return [fault for fault in self.faults if fault.is_active]
+
+    @property
+    def results(self) -> list[WorkloadFault]:
+        """The latest result of each kind of fault, newest first."""
+        judged = (fault for fault in self.faults if fault.result != "running" and fault.role != "indirect-caller")
+        # One run may pass on one of the workload's pods, and fail on another.
+        ranked = sorted(judged, key=lambda fault: (self._started(fault.run), fault.result == "failed", fault.at))
+        return sorted({fault.fault: fault for fault in ranked}.values(), key=lambda fault: fault.at, reverse=True)
+
+    @property
+    def next_step(self) -> Advice | None:
+        """What its owner can do about its failures with the ``edit`` role, or what their retest is waiting for."""
+        return retest_advice(self.workload, self.retest) if self.retest else None
+
+    def headline(self, name: str = "") -> str:
+        """Return the state in one or two sentences. ``name`` is what the reader calls the workload."""
+        name = name or short_names(self.workload)
+        if self.state is WorkloadState.UNKNOWN:
+            return f"It is unknown whether {name} is eligible for faults."
+        if self.state is WorkloadState.NOT_SELECTED:
+            return f"No monkey selects {name} for faults."
+        is_eligible = self.state in (WorkloadState.ELIGIBLE, WorkloadState.DRY_RUN)
+        return f"{name} is {'' if is_eligible else 'not '}eligible for faults. {self.obstacle}".rstrip()
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the state, and the runs that cause it, for ``--json``."""
+        failures = [
+            {"run": each.run, "fault": each.fault, "open": each.is_open, "analysed": each.is_analysed}
+            for each in self.failures
+        ]
+        return {
+            "state": self.state,
+            "halted": bool(self.halts),
+            "blocked_by": list(self.blocked_by),
+            "active": [fault.run for fault in self.active],
+            "pending": [fault.run for fault in self.pending],
+            "failures": failures,
+            "retest": self.retest and self.retest.stage,
+        }
+
+    def _started(self, run: str) -> datetime:
+        return next(fault.at for fault in self.faults if fault.run == run)
+
+
+def view_workload(workload: str, screened: ScreenedWorkload, records: FleetRecords) -> WorkloadView:
+    """Return a workload's view. A target without a workload, such as a node, is named as in ``node worker-1``."""
+    namespace = workload.removeprefix("pod ").partition("/")[0]
+    halts = [f"Halted {describe_halt(halt)}" for halt in records.halts if halt.scope in ("", namespace)]
+    faults = records.faults.get(workload, ())
+    denial = records.denials.get(workload)
+    if denial and any(denial.monkey in ("", fault.monkey) and fault.at > denial.at for fault in faults):
+        denial = None
+    return WorkloadView(
+        workload,
+        screened.consent,
+        plans=[_with_records(plan, workload, records, is_halted=bool(halts)) for plan in screened.plans],
+        halts=halts,
+        blocked_by=list(dict.fromkeys(attempt.run for attempt in records.attempts if workload in attempt.blocked)),
+        pending=[found for pending in records.pending if (found := _pending_fault(pending, workload))],
+        faults=faults,
+        denial=denial,
+        failures=[failure for failure in records.failures if failure.workload == workload],
+        retest=records.retests.get(workload),
+        unread=[*screened.unread, *records.unread],
+    )
+
+
+def describe_fault(fault: PastFault) -> str:
+    """Name a fault, its target, how it reached the workload, and who started it if that is known."""
+    text = f"{fault.fault}{describe_target(fault.target, fault.role)}"
+    if fault.via:
+        text += " through " + ", then ".join(hop or "a workload in another namespace" for hop in fault.via)
+    if fault.restarted_pods:
+        text += f" (the run evicted {fault.restarted_pods} of its pods to restart it)"
+    return f"{text}, started by {fault.started_by}" if isinstance(fault, WorkloadFault) and fault.started_by else text
+
+
+def describe_target(target: str, role: Role) -> str:
+    """Return the words that follow a fault's name, such as `` on service shop/api, which it calls``."""
+    return f" on {target or 'a target in another namespace'}{_ROLES[role]}"
+
+
+def _with_records(plan: MonkeyPlan, workload: str, records: FleetRecords, *, is_halted: bool) -> MonkeyPlan:
+    """Add the denials that come from the ledger and the halts to an eligible plan, or else its next run."""
+    if plan.code != codes.ELIGIBLE:
+        return plan
+    # A test pod harms no existing pod, and a caller's block stops only its restarts.
+    blocks = {kind: _find_block(records.attempts, workload, kind) for kind in plan.faults if kind != TEST_POD}
+    if plan.role == "caller":
+        plan = replace(plan, restarts=plan.restarts and not any(blocks.values()))
+    elif free := [kind for kind in plan.faults if not blocks.get(kind)]:
+        plan = replace(plan, faults=tuple(free))
+    elif block := next(iter(blocks.values()), None):
+        if block.stopped:
+            return replace(plan, code=codes.BLOCKED, reason=f"run {block.run} failed, and has not been analysed")
+        return replace(plan, code=codes.STUCK, reason=f"a fault of run {block.run} could not be reverted")
+
+    if is_halted:
+        return replace(plan, code=codes.HALTED, reason="fault injection is halted")
+    if pause := records.pauses.get(plan.monkey):
+        return replace(plan, code=codes.PAUSED, reason=f"fault injection is paused, because {pause}")
+    return replace(plan, next_run=records.next_runs.get(plan.monkey))
+
+
+def _find_block(attempts: Sequence[Attempt], workload: str, kind: str) -> Attempt | None:
+    """Return a failed or stuck fault because of which the guards deny this kind of fault on the workload."""
+    for attempt in attempts:
+        is_stuck = attempt.open and attempt.phase is Phase.STUCK
+        if attempt.blocks(workload, kind) or (is_stuck and (attempt.kind in ("", kind) or attempt.group == workload)):
+            return attempt
+    return None
+
+
+def _pending_fault(pending: PendingApproval, workload: str) -> PendingFault | None:
+    target = pending.fault.target
+    roles: dict[str, Role] = dict.fromkeys(pending.restarts, "caller")
+    roles.update(dict.fromkeys(pending.fault.groups, "affected"))
+    roles[target.group or str(target)] = "target"
+    if workload not in roles:
+        return None
+    return PendingFault(pending.run.id, pending.fault.kind, str(target), roles[workload], pending.until)
