@@ -22,6 +22,7 @@ from simian_army.engine.prepare import prepare_fault
 from simian_army.engine.screen import target_screener
 from simian_army.engine.select import Selection, new_run, select_targets
 from simian_army.forecast.one_run import FrozenClock
+from simian_army.forecast.selection_checks import never_selected
 from simian_army.forecast.simulation import Simulation
 from simian_army.forecast.why import faults_of_every_kind
 from simian_army.results.latest_results import Denial
@@ -70,6 +71,7 @@ def find_reach(
     eligible = SortedTargets(target for target in candidates.found if not ineligible.get(target.id))
     run = new_run(context, monkey, runs[0])
     reach = Reach(select_targets(context, monkey, run, replace(candidates, eligible=eligible)))
+    ineligible |= never_selected(monkey, eligible)
 
     for group, members in group_by(candidates.found, group_label).items():
         target = next((member for member in members if not ineligible.get(member.id)), members[0])

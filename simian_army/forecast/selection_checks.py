@@ -12,6 +12,7 @@ from random import Random
 from typing import ClassVar
 
 from simian_army.core.events import Run
+from simian_army.core.grouping import group_by
 from simian_army.core.model import Decision, Fix, Pace, Target
 from simian_army.core.protocols import ConfiguredMonkey, Guard, Scene
 from simian_army.core.targets import selection_group_of
@@ -48,7 +49,7 @@ class PaceCheck(Value):
         """
         pace = pace_of(self.monkey, self.members)
         if not isinstance(pace, Pace):  # it is then the reason why the group is never targeted, or None
-            return Decision(GUARD, allowed=False, reason=pace or "no fault frequency is set", fix=CORRECT_LABELS)
+            return _without_pace(pace or "no fault frequency is set")
         turn = self.pacing.turn(replace(self.run, at=scene.now))
         if reason := self.pacing.reason_to_skip(turn, selection_group_of(scene.fault.target), pace):
             return Decision(GUARD, allowed=False, reason=reason)
@@ -82,10 +83,10 @@ class EmptyModeCheck(Value):
         The fault is denied for future scheduled runs. It is allowed for a manual run that starts now, because the user
         can choose a target with ``--target``.
         """
-        is_manual = scene.now <= self.now
-        suffix = "; you can still run the monkey with --target" if is_manual else " (percentages are rounded down)"
-        reason = f"the monkey's `mode` setting selects 0 of {self.eligible} eligible targets{suffix}"
-        return Decision(self.name, is_manual, reason)
+        if scene.now > self.now:
+            return _empty_mode(self.eligible)
+        reason = f"the monkey's `mode` setting selects 0 of {self.eligible} eligible targets"
+        return Decision(self.name, allowed=True, reason=f"{reason}; you can still run the monkey with --target")
 
 
 class DryRunCheck(Value):
@@ -134,10 +135,37 @@ def mode_checks(monkey: ConfiguredMonkey, eligible: Sequence[Target], target: Ta
     select a target, return an empty tuple.
     """
     members = [other for other in eligible if selection_group_of(other) == selection_group_of(target)]
-    considered = eligible if pace_of(monkey, members) is None else members
-    if any(monkey.plugin.want(considered, _ConstantRandom(number)) for number in (0.0, HIGHEST)):
+    pace = pace_of(monkey, members)
+    considered = eligible if pace is None else members
+    if isinstance(pace, str) or _can_select(monkey, considered):  # ``PaceCheck`` explains invalid labels
         return ()
     return (EmptyModeCheck(now, len(considered)),)
+
+
+def never_selected(monkey: ConfiguredMonkey, eligible: Sequence[Target]) -> dict[str, Decision]:
+    """Return a denial for each eligible target that its group's labels or the monkey's ``mode`` rule out, by ID."""
+    is_paced = pace_of(monkey, ()) is not None
+    denied: dict[str, Decision] = {}
+    for members in group_by(eligible, selection_group_of).values() if is_paced else [eligible]:
+        pace = pace_of(monkey, members)
+        if isinstance(pace, str):
+            denied |= dict.fromkeys((member.id for member in members), _without_pace(pace))
+        elif not _can_select(monkey, members):
+            denied |= dict.fromkeys((member.id for member in members), _empty_mode(len(members)))
+    return denied
+
+
+def _can_select(monkey: ConfiguredMonkey, targets: Sequence[Target]) -> bool:
+    return any(monkey.plugin.want(targets, _ConstantRandom(number)) for number in (0.0, HIGHEST))
+
+
+def _without_pace(reason: str) -> Decision:
+    return Decision(GUARD, allowed=False, reason=reason, fix=CORRECT_LABELS)
+
+
+def _empty_mode(eligible: int) -> Decision:
+    reason = f"the monkey's `mode` setting selects 0 of {eligible} eligible targets (percentages are rounded down)"
+    return Decision(EmptyModeCheck.name, allowed=False, reason=reason)
 
 
 HIGHEST = 1 - 2**-20

@@ -10,11 +10,16 @@ from simian_army.core.denial_keys import explain, key_of
 from simian_army.core.model import Decision
 from simian_army.core.printed_commands import simian
 from simian_army.engine.screen import OPT_IN
+from simian_army.forecast.selection_checks import PaceCheck
 from simian_army.results.phrases import short_names, workload_names
 from simian_army.safety.recovery import RecoveryGuard
 from simian_army.terminal import output
 
-LABELS = {OPT_IN: "not opted in", RecoveryGuard.name: "blocked by a failure"}
+LABELS = {
+    OPT_IN: "not opted in",
+    RecoveryGuard.name: "blocked by a failure",
+    PaceCheck.name: "with missing or invalid kube-monkey labels",
+}
 NEVER_FOLDED = ("halt", "stuck", "platform")
 
 
