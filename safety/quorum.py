@@ -19,7 +19,7 @@ from simian_army.core.model import Decision, Fault, Fix, Floor, Health, Target
 from simian_army.core.printed_commands import simian
 from simian_army.core.protocols import Scene
 from simian_army.core.reasons import Code
-from simian_army.core.targets import STAYS_UP, is_harmed, is_whole_group
+from simian_army.core.targets import STAYS_UP, is_harmed, is_job, is_whole_group
 from simian_army.core.text import counted, join_first
 from simian_army.core.values import Value, replace
 
@@ -354,6 +354,9 @@ class QuorumGuard(Value):
     def _unknown_size(self, group: _Group, count: MemberCount) -> Refusal:
         """Explain what a group of unknown desired size needs before it may lose a pod."""
         health = count.health
+        if is_job(group.name):
+            reason = f"{group.name} would lose a pod, and a Job's pods are never evicted or stopped"
+            return Refusal(reason, Fix("other", "choose a target without the pods of a Job"))
         if not health.pod_count:
             hint = f"`{simian('rbac --owner GROUP/RESOURCE')}` prints the RBAC rule"
             advice = f"grant the agent permission to read the desired replica count of the pod's owner ({hint})"

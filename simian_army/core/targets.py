@@ -129,6 +129,11 @@ def is_daemon(pod: Any) -> bool:
     return f"/{DAEMONS}/" in pod.group or any(level.kind == DAEMONS for level in pod.levels)
 
 
+def is_job(group: str) -> bool:
+    """Return True if a Kubernetes workload, such as ``shop/Job/migrate``, is a Job or a CronJob."""
+    return "/Job/" in group or "/CronJob/" in group
+
+
 def is_harmed(other: Any) -> bool:
     """Return whether a fault actually disrupts an object in its blast radius.
 

@@ -165,7 +165,9 @@ def test_a_job_is_suspended_once_no_pod_is_active() -> None:
     port = FakePort("job", spec={"selector": {"matchLabels": LABELS}}, status={"active": 2})
     kind, fault, _ = port.inject("job-suspend")
     assert FaultOptions.of(kind).stopped_by(fault) == "nobody"
-    assert kind.blast_radius(fault) == Selector("pod", ("shop",), "app=web", facts=("preempts",))
+    assert kind.blast_radius(fault) == Selector(
+        "pod", ("shop",), "app=web", (("ownedBy", fault.target.group),), facts=("preempts",)
+    )
     result = kind.observe(fault)
     assert (result.holds, result.under_way, result.detail) == (False, True, "the Job is suspended (active pods: 2)")
     port.obj["status"] = {"active": 0, "conditions": [{"type": "Suspended", "status": "True"}]}

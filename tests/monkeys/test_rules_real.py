@@ -192,6 +192,22 @@ def test_deployment_installed_as_a_hook(namespace: Namespace) -> None:
     fix(namespace, {("web", "disruption-budget")})
 
 
+def test_denial_says_how_to_resume_a_paused_deployment(namespace: Namespace) -> None:
+    web = workload("web", 4)
+    web["metadata"]["labels"] = {"simian-army/chaos": "enabled"}
+    namespace.deploy([web])
+    change = {"paused": True, "template": {"metadata": {"annotations": {"changed": "yes"}}}}
+    namespace.cluster.admin.patch(f"{namespace.path(web)}/web", {"spec": change})
+
+    def denial() -> str:
+        return run_simian("inject", "pod-evict", f"{namespace.name}/web", "--dry-run", cwd=namespace.folder).stdout
+
+    (command,) = [line.strip() for line in denial().splitlines() if "rollout resume" in line]
+    namespace.run(command)
+    namespace.settle()
+    assert "paused" not in denial()
+
+
 def test_old_pods_do_not_push_the_new_ones_together(namespace: Namespace) -> None:
     names = [f"web-{number}" for number in range(6)]
     namespace.deploy([workload(name) for name in names], on=[1])

@@ -21,6 +21,9 @@ KILLED = 137
 CLOCK_SKEW = timedelta(seconds=5)
 """How far a node's clock may be off. The ``skew`` guard allows the API server's clock as much."""
 
+OWNED_BY = "ownedBy"
+"""The name in ``Selector.fields`` that selects the pods of one workload, such as ``shop/Deployment/web``."""
+
 MOUNTED_KEYS = "mounted_keys"
 """The fact with the keys that a consumer of a ConfigMap or Secret has in files which the kubelet keeps up to date."""
 

@@ -22,7 +22,7 @@ from simian_army.faults.kubernetes.common.field_change import (
     owners_to_undo,
     restore_field,
 )
-from simian_army.faults.kubernetes.common.objects import is_terminating, read_unmarked, value_at
+from simian_army.faults.kubernetes.common.objects import is_terminating, items_at, read_unmarked, value_at
 from simian_army.faults.kubernetes.common.pods import pods_of_workload
 from simian_army.faults.pass_criteria import pod_loss
 
@@ -157,7 +157,8 @@ class ScaleDown(FieldFault):
         if fault.target.kind != "statefulset":
             return 0
         pods = self.port.list_namespace("pod", fault.target.scope, pods_of_workload(fault.target).labels)
-        return sum(is_terminating(pod) for pod in pods)
+        owners_of_leaving = [items_at(pod, ("metadata", "ownerReferences")) for pod in pods if is_terminating(pod)]
+        return sum(all(owner.get("uid") == fault.target.id for owner in owners) for owners in owners_of_leaving)
 
     def _expect_no_autoscaler(self, fault: Fault, new_replicas: int) -> None:
         """Refuse if an autoscaler would immediately scale the workload back up.

@@ -9,7 +9,7 @@ from typing import Any
 from simian_army.core.amounts import Amount
 from simian_army.core.errors import Forbidden, PlatformError
 from simian_army.core.kubernetes.capacity import ANY_NODE, DEMAND
-from simian_army.core.kubernetes.pods import MOUNTED_KEYS
+from simian_army.core.kubernetes.pods import MOUNTED_KEYS, OWNED_BY
 from simian_army.core.kubernetes.workload_facts import (
     ALL_PODS,
     BUDGET_STATUS,
@@ -200,6 +200,8 @@ class Finder(Value):
         entries = [entry for found in self.lists.collect_each(calls, known, decoder) for entry in found]
         matching = _matching(kind, entries, selector, scopes)
         owners.learn(entry.metadata for entry in matching)
+        if group := dict(selector.fields).get(OWNED_BY):
+            matching = [entry for entry in matching if _may_belong_to(group, owners.family(entry.metadata))]
         facts = self._facts(selector, matching, wide=namespaces == [""])
         if OWN_NAMESPACE in selector.facts:
             about = read_namespaces(self.lists, {entry.metadata.namespace for entry in matching})
@@ -258,6 +260,11 @@ def _family(owners: Owners, entry: ReadObject) -> Family:
     return with_template(owners.family(entry.metadata), entry.metadata.name, entry.template)
 
 
+def _may_belong_to(group: str, family: Family) -> bool:
+    """Return whether a pod belongs to a workload, or has an owner that cannot be read and so might."""
+    return family.group == group or any(level.labels is None for level in family.levels)
+
+
 def _split_by_named_node(selector: Selector) -> list[Selector]:
     """Split a selector that names several nodes into one selector per node.
 
@@ -277,7 +284,7 @@ def _namespaces_to_list(scopes: Scopes, owners: Owners, *, whole: bool) -> list[
 
 
 def _call(kind: Kind, scope: str, selector: Selector, *, whole: bool) -> Call:
-    fields = [field for field in selector.fields if field[0] != USES]
+    fields = [field for field in selector.fields if field[0] not in (USES, OWNED_BY)]
     if kind.name == "Pod" and not any(name in (ON_NODE, USES, "status.phase") for name, _ in selector.fields):
         fields.append(("status.phase", "Running"))
     names = Scopes((selector.names,)).exact()

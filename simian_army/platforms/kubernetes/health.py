@@ -8,7 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from simian_army.core.errors import PlatformError
 from simian_army.core.kubernetes.label_selectors import Labels, compile_selector, selector_to_query
-from simian_army.core.model import NOTHING, Health, Json, Target
+from simian_army.core.model import NOTHING, Fix, Health, Json, Target
+from simian_army.core.printed_commands import kubectl
 from simian_army.core.targets import workloads_in
 from simian_army.core.values import Value, replace
 from simian_army.platforms.kubernetes.disruption_budgets import Limit, LimitedWorkload, floors, list_limits
@@ -235,7 +236,7 @@ def count_ready(group: Group, workload: Json, find_ready: Callable[[str, str], f
         return _uncounted(f"the selector of {group} cannot be read: {error}")
     ready_pods = find_ready(uid, query)
     detail = f"{len(ready_pods)} of {wanted} pods of {group} are ready"
-    return Health(
+    health = Health(
         len(ready_pods) >= wanted,
         len(ready_pods),
         wanted,
@@ -245,6 +246,14 @@ def count_ready(group: Group, workload: Json, find_ready: Callable[[str, str], f
         first=_number(workload, "spec.ordinals.start"),
         **subject_facts(group.kind.lower(), workload),
     )
+    return _paused(group, health) if health.moving and at(workload, "spec.paused") is True else health
+
+
+def _paused(group: Group, health: Health) -> Health:
+    """Describe a Deployment that is paused in the middle of a change, which waiting does not end."""
+    resume = kubectl("rollout resume deployment {} --namespace {}", group.name, group.scope)
+    fix = Fix("command", "if the pause is no longer needed, resume the rollout", value=resume)
+    return replace(health, moving="the Deployment is paused, and a change has not been rolled out", moving_fix=fix)
 
 
 def job_health(group: Group, job: Json) -> Health:

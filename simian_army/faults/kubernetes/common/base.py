@@ -19,6 +19,7 @@ from simian_army.core.model import Evidence, Fault, Json, Mark
 from simian_army.core.params import Params
 from simian_army.core.ports.kubernetes import KubernetesPort
 from simian_army.core.protocols import BlastRadius
+from simian_army.core.targets import is_job
 
 
 def allow(verbs: str, resource: str) -> tuple[Permission, ...]:
@@ -72,6 +73,13 @@ class KubernetesFault:
         """Return the other objects that the fault affects; by default, none."""
         del fault
         return None
+
+    def always_denied_because(self, fault: Fault) -> str:
+        """Return why no limit could be changed to let the fault stop its target, if that is a Job's pod."""
+        target = fault.target
+        if self.unavailable == TARGET and target.kind == "pod" and is_job(target.group):
+            return f"the pod belongs to {target.group}, and a Job's pods are never evicted or stopped"
+        return ""
 
 
 class MomentaryFault(KubernetesFault):

@@ -9,6 +9,7 @@ from contextlib import suppress
 from simian_army.core.errors import Forbidden, PlatformError
 from simian_army.core.kubernetes.capacity import PREEMPTS
 from simian_army.core.kubernetes.label_selectors import Labels, compile_selector
+from simian_army.core.kubernetes.pods import OWNED_BY
 from simian_army.core.model import Json, Selector, Target
 from simian_army.core.ports.kubernetes import KubernetesCreatePort
 from simian_army.faults.kubernetes.common.objects import items_at, value_at
@@ -20,7 +21,7 @@ def pods_on_nodes(nodes: Sequence[str]) -> Selector:
 
 
 def pods_of_workload(workload: Target) -> Selector:
-    """Select every pod that matches a workload's selector, including other workloads' pods if selectors overlap.
+    """Select the pods that a workload owns. Its selector may match other workloads' pods too.
 
     Raises:
         PlatformError: the selector cannot be read.
@@ -28,7 +29,8 @@ def pods_of_workload(workload: Target) -> Selector:
     query = workload.facts.get("selects")
     if not isinstance(query, str) or not query:
         raise PlatformError(f"{workload}: cannot find the workload's pods, because spec.selector cannot be read")
-    return Selector(kind="pod", scopes=(workload.scope,), labels=query, facts=(PREEMPTS,))
+    owned = ((OWNED_BY, workload.group),)
+    return Selector(kind="pod", scopes=(workload.scope,), labels=query, fields=owned, facts=(PREEMPTS,))
 
 
 def pods_using(setting: Target) -> Selector:
