@@ -79,7 +79,7 @@ compares with the program's own). Each is a key "scope|group|resource|name|verb"
 {{- end -}}
 {{- $isClusterWide := or $crossesNamespaces (not $namespaces.known) (dig "platforms" "kubernetes" "read_all_namespaces" false $config) -}}
 {{- $probesNodePressure := false -}}
-{{- range concat (dig "safety" "probes" list $config) (dig "safety" "look" list $config) -}}{{- if .node_pressure -}}{{- $probesNodePressure = true -}}{{- end -}}{{- end -}}
+{{- range dig "safety" "probes" list $config -}}{{- if .node_pressure -}}{{- $probesNodePressure = true -}}{{- end -}}{{- end -}}
 {{- $conditions := dict "" true "wide" $isClusterWide "pressure" $probesNodePressure "rollback" (dig "immune" "rollback" false $config) "reports" (dig "observe" "policy_reports" false $config) "policies" (gt (len (dig "safety" "policies" list $config)) 0) -}}
 {{- range keys $table.rules -}}{{- $_ := set $conditions . (get $configured .) -}}{{- end -}}
 {{- $_ := set $conditions "rollouts" (not (empty (dig "immune" "after_rollout" "" $config))) -}}

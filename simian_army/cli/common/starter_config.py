@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import shlex
-from hashlib import sha256
 from string import Template
 
 from simian_army.core.values import Value
@@ -12,23 +11,6 @@ from simian_army.platforms.kubernetes.settings import IN_CLUSTER
 
 COMMENT_COLUMN = 26
 """The width of a platform's settings in the templates, which aligns their comments with the others."""
-
-EARLIER_PLACEHOLDERS = frozenset(
-    {
-        "59b1c59bc828ffb3880a013d1c152edd43722f3998e20c0e9b0db2b8a807cffb",
-        "db8a44479f1abe54823f7f963e20c436c39b6e19d31a9c530ef18cab43d5d081",
-        "320ff231c1b11ac68a602876f97253242275c60d5588ff463129e86cc3467f45",
-        "8c62c100ddde2e541435482442f9eab41bc48d8fa9191bae91f9f5eb3bef4d64",
-        "1df488ba6fb5ad4570a6614002cd40fce97263d814d5b523c98f9c256fed4443",
-        "ac953e10aeb508f0804c085a8537e226c0d134cbe095c7926d26b0cb07ace42c",
-        "d0bd9f484a221797fcdb36c651d8fe338c66489e881e9fb3293dfd94518f2211",
-        "8f3cef38cd3f32d1be9adc447d8297ae5b028f65510a0e463d6b048e5bfef009",
-    }
-)
-"""The SHA-256 digests of the files that plain `simian init` wrote in earlier releases.
-
-When you change a template, add the digest of the last release's file.
-"""
 
 FLEET = Template("""\
 # Simian Army configuration. In a dry run, faults are planned, checked and logged, but change nothing.
@@ -205,9 +187,8 @@ def starter_config(cluster: Cluster | None, account: Account | None, *, live: bo
 
 
 def is_placeholder(content: bytes) -> bool:
-    """Return True if plain `simian init` wrote this file, in any release, and it has not been edited since."""
-    current = starter_config(Cluster(), None, live=False).encode()
-    return content == current or sha256(content).hexdigest() in EARLIER_PLACEHOLDERS
+    """Return True if plain `simian init` wrote this file, and it has not been edited since."""
+    return content == starter_config(Cluster(), None, live=False).encode()
 
 
 def _setting(key: str, value: object) -> str:

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-import shutil
 from itertools import islice, product
-from pathlib import Path
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -77,11 +75,8 @@ def test_plain_init_needs_no_kubeconfig(folder, kubeconfig):
     assert (done.returncode, "KUBECONFIG" in done.stdout) == (0, True)
 
 
-@pytest.mark.parametrize("release", ["current", "earlier"])
-def test_placeholder_is_replaced_but_not_its_key(folder, release):
+def test_placeholder_is_replaced_but_not_its_key(folder):
     run_simian("init", cwd=folder)
-    if release == "earlier":
-        shutil.copy(Path(__file__).parents[2] / "released/placeholder.yaml", folder / "simian.yaml")
     key = (folder / "simian.key").read_text()
     assert run_simian("init", "--context", "staging", cwd=folder).returncode == 0
     assert read_config(folder / "simian.yaml").settings.platforms.kubernetes.context == "staging"
