@@ -62,6 +62,7 @@ class Step(Value):
         step["use"] = self.use
         step["target"] = self.target  # its kind, as in `cache sessions`, decides what the agent searches for
         step["is_measured"] = self.is_measured
+        step["expect"] = self.expect
         return step | {name: True for name, is_set in structs.asdict(self.measures).items() if is_set}
 
 
@@ -76,7 +77,7 @@ def step_of(data: Mapping[str, Any]) -> Step:
     measures = MeasureOptions(**{name: bool(data.get(name)) for name in MeasureOptions.__struct_fields__})
     target = str(data.get("target", ""))
     step = Step("", monkey, fault, target, use=use, params=dict(data["params"]), hold=hold, measures=measures)
-    return replace(step, is_measured=bool(data.get("is_measured")))
+    return replace(step, is_measured=bool(data.get("is_measured")), expect=str(data.get("expect", INJECTED)))
 
 
 class GameDayPlan(Value):

@@ -16,6 +16,7 @@ from simian_army.core.model import Json, Selector
 from simian_army.core.plugins import pick, runs_tests
 from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.core.values import replace
+from simian_army.results.model import REFUSED
 from simian_army.scheduler.monkeys import Monkeys
 
 if TYPE_CHECKING:
@@ -32,11 +33,12 @@ def monkey_for_step(monkeys: Monkeys, step: Step) -> ConfiguredMonkey:
     monkey = monkeys.by_name.get(step.monkey)
     if monkeys.kinds.is_test(step.fault) or (monkey and runs_tests(monkey.use)):
         raise UsageError(f"a game day cannot run resilience tests ({step.fault or step.monkey}); use `simian test`")
+    only_checks = step.expect == REFUSED  # if no guard denies the fault, the step fails without it
     if step.fault:
-        return _monkey_for_fault(monkeys, step)
+        return replace(_monkey_for_fault(monkeys, step), only_checks=only_checks)
     if monkey is None:
         raise UsageError(f"the configuration has no monkey named {step.monkey!r}")
-    monkey = replace(monkey, measures=monkey.measures | step.measures)
+    monkey = replace(monkey, measures=monkey.measures | step.measures, only_checks=only_checks)
     if step.hold is None:
         return monkey
     if step.hold > monkey.hold:

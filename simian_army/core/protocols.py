@@ -319,6 +319,7 @@ class ConfiguredMonkey(Value, dict=True):
     - ``skips_screening``: check even an ineligible target with all guards, so that every denial gets its remedy.
     - ``by_hand``: the monkey is a temporary one for a person's fault, so ``safety.by_hand`` applies.
     - ``is_attended``: the run belongs to a command such as `simian inject`, and must not outlive it.
+    - ``only_checks``: a real run applies the guards, but records an allowed fault instead of injecting it.
     - ``needs_operator``: only `simian approve` can approve a fault, and the annotation does not count.
     - ``retest``: the failure that this scheduled run repeats at its owner's request, if any.
     - ``unsettled``: the workloads that this scheduled run spares, because their fixes are still rolling out.
@@ -350,6 +351,7 @@ class ConfiguredMonkey(Value, dict=True):
     by_hand: bool = False
     is_attended: bool = False
     needs_operator: bool = False
+    only_checks: bool = False
     retest: RequestedRetest | None = None
     unsettled: frozenset[str] = frozenset()
 

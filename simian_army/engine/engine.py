@@ -205,7 +205,7 @@ class Engine(Value):
             return checked
         if run.request and self.context.ledger.is_withdrawn(run.id):  # spares the baseline, or the approvers
             return replace(checked, decisions=[WITHDRAWN], taken=False)
-        if run.dry_run:
+        if run.dry_run or monkey.only_checks:
             record_dry_run(self.context, run, checked)
             return checked
         if monkey.approval:

@@ -88,7 +88,7 @@ def step_result(run: RunRecord, expect: str) -> Result:
         return found
     if expect == REFUSED and went_ahead:
         names = join_first([*(fault.name for fault in run.injected), *run.would_be_injected], NAMED) or "a target"
-        was = "would be" if run.dry_run else "was"
+        was = "was" if run.injected else "would be"
         headline = f"The fault was expected to be denied, but {was} injected into {names}."
         targets = [*(fault.group or fault.name for fault in run.injected), *run.would_be_injected, "TARGET"]
         review = Advice("Review the guards' settings", simian("why {}", targets[0]))

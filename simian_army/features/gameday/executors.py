@@ -61,8 +61,8 @@ class LocalExecutor(Struct):
         self.log.start_step(day, number, run.id)
         fired = engine.fire_among(found, monkey, run)
         if day.dry_run:
-            # A monkey with its own `dry_run` injects nothing in the real game day either.
-            self._rehearsal.count(step, () if monkey.dry_run else fired.taken, run, engine.context.clock.now())
+            injects_nothing = monkey.dry_run or monkey.only_checks  # not even in the real game day
+            self._rehearsal.count(step, () if injects_nothing else fired.taken, run, engine.context.clock.now())
         self.log.record_all_injected(day, number)
 
     def withdraw(self) -> None:

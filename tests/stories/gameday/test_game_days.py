@@ -41,6 +41,7 @@ from tests.stories.shop import (
     ALWAYS_BLACKOUT,
     EVICT_PODS,
     Shop,
+    agent_if,
     approved_meanwhile,
     events,
     monkey,
@@ -101,6 +102,17 @@ def test_a_step_that_goes_wrong_ends_the_day(
     ended, report = game_days.run(step, REFUSED)
     assert (ended, report["result"], states(report)) == (code, state, [state, "not begun"])
     assert why in report["why"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("agent", [False, True])
+@pytest.mark.parametrize("what", ["monkey: pods", "fault: pod-evict"])
+def test_step_that_expects_a_denial_never_injects(shop: Shop, game_days: GameDays, what: str, agent: bool) -> None:
+    shop.configure(EVICT_PODS)
+    with agent_if(shop, agent):
+        code, report = game_days.run(f"{{{what}, target: shop/web, expect: denied}}")
+    assert (code, states(report)) == (1, ["injected"])
+    assert shop.evictions() == 0
 
 
 @pytest.mark.slow
