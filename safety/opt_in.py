@@ -34,6 +34,7 @@ from typing import ClassVar
 from msgspec import field
 
 from simian_army.core.by_hand import BY_STEP
+from simian_army.core.kubernetes.data_loss import would_erase_data
 from simian_army.core.kubernetes.do_not_disrupt import find_do_not_disrupt
 from simian_army.core.model import Decision, Fix, Level, Target
 from simian_army.core.patterns import matches_patterns
@@ -135,6 +136,7 @@ class FleetFaults(Value):
     - ``scheduled``: the configured monkeys' faults, by platform.
     - ``platforms``: each fault kind's platform.
     - ``configured_uses``: the kinds of all configured monkeys, including those that inject nothing.
+    - ``removes_pods``: for each fault kind, whether it can evict or delete pods.
     """
 
     uses: Mapping[str, str] = field(default_factory=dict)
@@ -142,6 +144,7 @@ class FleetFaults(Value):
     scheduled: Mapping[str, Sequence[ScheduledFault]] = field(default_factory=dict)
     platforms: Mapping[str, str] = field(default_factory=dict)
     configured_uses: tuple[str, ...] = ()
+    removes_pods: Mapping[str, bool] = field(default_factory=dict)
 
 
 def consent_to(
@@ -154,13 +157,13 @@ def consent_to(
     if scene.use == RESILIENCE and not scene.fault.is_test:
         return _wrong_use(f"`use: {RESILIENCE}` allows only tests on an extra pod, and {kind} is not one")
 
-    use = _deciding_use(scene, target, also, faults.uses.get(kind, scene.use))
+    use = deciding_use(scene, target, also, faults.uses.get(kind, scene.use))
     # A database needs a label for its failover, but its callers in Kubernetes are only watched and measured.
     is_own_platform = faults.platforms.get(kind, target.platform) == target.platform
     decision = consent(use, kind, target, also, own=own.get(kind, False) and is_own_platform)
     if decision.fix is None or decision.fix.key != f"simian-army/{use}.{kind}":
         return decision
-    return replace(decision, fix=_keep_scheduled_faults(decision.fix, use, target, also, own, faults))
+    return replace(decision, fix=keep_scheduled_faults(decision.fix, use, target, also, own, faults))
 
 
 def consent(
@@ -204,7 +207,7 @@ def _wrong_use(reason: str) -> Decision:
     return Decision(GUARD, allowed=False, reason=reason, fix=Fix("other", "set `use` to the fault's kind of monkey"))
 
 
-def _deciding_use(scene: Scene, target: Target, also: tuple[ForeignLabel, ...], usual: str) -> str:
+def deciding_use(scene: Scene, target: Target, also: tuple[ForeignLabel, ...], usual: str) -> str:
     """Return the kind of monkey whose label decides: the scene's own, or the ``usual`` one that `inject` requires."""
     if scene.use == usual:
         return usual
@@ -223,7 +226,7 @@ def _deciding_use(scene: Scene, target: Target, also: tuple[ForeignLabel, ...], 
     return scene.use
 
 
-def _keep_scheduled_faults(  # noqa: PLR0913, PLR0917 - the arguments of `consent_to`, and the fix
+def keep_scheduled_faults(  # noqa: PLR0913, PLR0917 - the arguments of `consent_to`, and the fix
     fix: Fix, use: str, target: Target, also: tuple[ForeignLabel, ...], own: Mapping[str, bool], faults: FleetFaults
 ) -> Fix:
     """Extend the suggestion of an object's first per-fault label, which turns off every fault without such a label."""
@@ -234,6 +237,8 @@ def _keep_scheduled_faults(  # noqa: PLR0913, PLR0917 - the arguments of `consen
 
     kept = list[str]()
     for fault in faults.scheduled.get(target.platform, ()):
+        if would_erase_data(target) and faults.removes_pods.get(fault.kind):
+            continue  # this fault is not enabled yet, and its label would accept the loss of the data
         is_in_reach = fault.use == use and matches_patterns(target.scope, fault.scopes)
         if is_in_reach and consent(use, fault.kind, target, also, own=own.get(fault.kind, False)).allowed:
             kept.append(prefix + fault.kind)

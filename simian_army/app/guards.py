@@ -29,6 +29,7 @@ from simian_army.safety.by_hand import ByHandGuard
 from simian_army.safety.callers import CallersGuard
 from simian_army.safety.conformity import ConformityGuard, RuleChecker
 from simian_army.safety.controlled import ControlledGuard
+from simian_army.safety.data_loss import DataLossGuard
 from simian_army.safety.halt import HaltGuard
 from simian_army.safety.identity import IdentityGuard
 from simian_army.safety.irreversible import IrreversibleGuard, Reversibility
@@ -112,6 +113,7 @@ BUILT_IN: Mapping[type[Guard], Callable[[GuardInputs], Guard | None]] = {
     BlackoutGuard: lambda given: None if given.only_proxies and not given.blackouts.windows else given.blackouts,
     BudgetGuard: lambda given: budget_guard(given.settings),
     BlastRadiusGuard: lambda given: _blast_radius_guard(given),  # noqa: PLW0108 - the function is defined below
+    DataLossGuard: lambda given: _data_loss_guard(given) if given.has_cluster else None,
     PreemptionGuard: lambda given: _preemption_guard(given) if given.has_cluster else None,
     CallersGuard: lambda given: _callers_guard(given.settings) if given.has_cluster else None,
     IdentityGuard: lambda given: _identity_guard(given.settings),
@@ -180,7 +182,8 @@ def _fleet_faults(given: GuardInputs) -> FleetFaults:
     uses = LazyMapping(kinds, lambda name: kinds.options[name].use)
     platforms = LazyMapping(kinds, lambda name: kinds.options[name].platform)
     configured_uses = tuple(monkey.use for monkey in given.settings.monkeys)
-    return FleetFaults(uses, LazyMapping(kinds, delays), dict(scheduled), platforms, configured_uses)
+    removes_pods = LazyMapping(kinds, lambda name: kinds.options[name].removed_pods is not None)
+    return FleetFaults(uses, LazyMapping(kinds, delays), dict(scheduled), platforms, configured_uses, removes_pods)
 
 
 def _opted_in_by_name(settings: Settings) -> dict[str, tuple[str, ...]]:
@@ -196,6 +199,11 @@ def _protected_guard(settings: Settings) -> ProtectedGuard:
 def _blast_radius_guard(given: GuardInputs) -> BlastRadiusGuard:
     safety = given.safety
     return BlastRadiusGuard(safety.protected, _consent_labels(safety), given.own_opt_in, _fleet_faults(given))
+
+
+def _data_loss_guard(given: GuardInputs) -> DataLossGuard:
+    removed_pods = LazyMapping(given.kinds, lambda name: given.kinds.options[name].removed_pods)
+    return DataLossGuard(removed_pods, _blast_radius_guard(given))
 
 
 def _preemption_guard(given: GuardInputs) -> PreemptionGuard:

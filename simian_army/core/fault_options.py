@@ -80,6 +80,8 @@ class FaultOptions(Value):
       an empty string. It is called first with a target from a listing, and again once ``Fault.others`` is set.
     - ``only_removes_pods``: True if the fault makes pods unavailable only by evicting or deleting them, so the run
       fails if a remaining pod crashes. By default, the pods that the fault makes unavailable are expected to restart.
+    - ``removed_pods``: a method that returns the pods that the fault evicts or deletes, or the workload that loses
+      them, so that the ``data-loss`` guard can check their volumes. It can read the blast radius from ``Fault.others``.
     - ``killed_container``: a method that returns the container that a prepared fault kills once. Any other restart in
       the pod is then a crash.
     - ``replaces_pods``: True if the fault makes a controller replace its target pod, or its target workload's pods, so
@@ -231,6 +233,7 @@ class FaultOptions(Value):
     replaces_pods: bool = False
     killed_container: Callable[[Fault], str] | None = None
     shifts_zone: bool = False
+    removed_pods: Callable[[Fault], Sequence[Target]] | None = None
 
     @classmethod
     def of(cls, kind: object, *, is_built_in: bool = False) -> FaultOptions:

@@ -8,8 +8,6 @@ from datetime import timedelta
 
 from simian_army.core.callers import Caller
 from simian_army.core.denial_keys import explain
-from simian_army.core.errors import PlatformError
-from simian_army.core.kubernetes.data_loss import data_loss_warnings
 from simian_army.core.model import Decision, Fault, Target
 from simian_army.core.protocols import ConfiguredMonkey, Scene
 from simian_army.core.proxy_faults import RESTART_FAULT, RESTART_USE
@@ -46,7 +44,6 @@ class RestartPlan(Value):
     - ``limit``: the time allowed for the restarts before the delay, and again for those after it.
     - ``measured``: the callers that get test requests.
     - ``denials``: why the fault must not start, if it can neither restart nor measure anything.
-    - ``data_loss``: a warning for each caller whose restart erases data.
     """
 
     monkey: ConfiguredMonkey
@@ -55,7 +52,6 @@ class RestartPlan(Value):
     limit: timedelta
     measured: frozenset[str] = frozenset()
     denials: Sequence[Decision] = ()
-    data_loss: Sequence[str] = ()
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -68,7 +64,7 @@ class RestartPlan(Value):
             when = f"before and after the delay, within {span(self.limit)} each time"
             restarted = f"these callers are restarted {when}: {join_first(callers, NAMED)}"
         left_alone = [f"the caller {group} is not restarted: {why}" for group, why in self.left_alone.items()]
-        warnings = [restarted, *self.data_loss, *left_alone[:NAMED]]
+        warnings = [restarted, *left_alone[:NAMED]]
         if unmeasured := [group for group in self.pod_counts if group not in self.measured]:
             warnings.append(f"only the http probes watch these unmeasured callers: {join_first(unmeasured, NAMED)}")
         return tuple(warnings)
@@ -92,7 +88,6 @@ def plan_restarts(
 
     pod_counts: dict[str, int] = {}
     left_alone: dict[str, str] = {}
-    data_loss: list[str] = []
     for caller, pods in callers.items():
         group = caller.group
         if not_opted_in := opt_in_denial(context, monkey, fault, pods):
@@ -104,13 +99,12 @@ def plan_restarts(
             left_alone[group] = objection
         else:
             pod_counts[group] = len(pods)
-            data_loss += _data_loss(monkey, pods[0])
 
     measured = frozenset(groups).difference(unmeasured)
     # Every restarted caller is measured or watched by a probe, so a run that measures nothing also restarts nothing.
     denied = () if measured or monkey.measures.has_http_probe else _nothing_to_measure(fault.target, unmeasured)
     limit = min(BASE_LIMIT + LIMIT_PER_POD * sum(pod_counts.values()), LONGEST_LIMIT)
-    return RestartPlan(monkey, pod_counts, left_alone, limit, measured, denied, data_loss)
+    return RestartPlan(monkey, pod_counts, left_alone, limit, measured, denied)
 
 
 def with_restarts(
@@ -178,14 +172,6 @@ def _objection(context: CheckContext, monkey: ConfiguredMonkey, caller: Caller, 
     if monkey.approved_restarts is not None and caller.group not in monkey.approved_restarts:
         return f"approval: namespace {caller.workload.namespace} has not approved a request that names this caller"
     return ""
-
-
-def _data_loss(monkey: ConfiguredMonkey, pod: Target) -> list[str]:
-    """Warn if restarting this pod's workload erases data. A listed pod lacks its volumes, so it is read again."""
-    try:
-        return data_loss_warnings([monkey.platform.read(pod) or pod])
-    except PlatformError as error:
-        return [f"cannot check whether restarting {pod.group} erases data: {describe_error(monkey, error)}"]
 
 
 def _with_remedy(denied: Decision) -> str:

@@ -9,7 +9,6 @@ from typing import Any
 from simian_army.core import marks
 from simian_army.core.errors import Refused
 from simian_army.core.fault_options import BLAST_RADIUS, NOBODY
-from simian_army.core.kubernetes.data_loss import data_loss_warnings
 from simian_army.core.kubernetes.rules import FOREVER, tolerated_seconds, tolerates
 from simian_army.core.model import Evidence, Fault, Json, Mark, Selector, Target
 from simian_army.core.params import Param, read_params
@@ -112,9 +111,9 @@ class NodeTaint(KubernetesFault):
             raise Refused(f"{fault.target}: NoExecute would evict {lost}, which has no controller to recreate it")
         return {"taint": taint, "annotations": annotations_to_add(node)}
 
-    def warnings(self, fault: Fault) -> list[str]:
-        """Warn about the workloads whose data the evictions would erase."""
-        return data_loss_warnings(pod for pod in fault.others if self._evicts(fault, pod) and not is_inactive(pod))
+    def removed_pods(self, fault: Fault) -> list[Target]:
+        """Return the pods that the taint evicts."""
+        return [pod for pod in fault.others if self._evicts(fault, pod) and not is_inactive(pod)]
 
     def inject(self, fault: Fault, mark: Mark) -> None:
         taint = mark.undo["taint"]

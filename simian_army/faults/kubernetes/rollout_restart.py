@@ -6,7 +6,6 @@ from typing import Any
 
 from simian_army.core.errors import Conflict, PlatformError, Refused
 from simian_army.core.fault_options import BLAST_RADIUS
-from simian_army.core.kubernetes.data_loss import data_loss_warnings
 from simian_army.core.model import Evidence, Fault, Json, Mark, Selector, Target
 from simian_army.core.params import read_params
 from simian_army.faults.kubernetes.common.base import MomentaryFault, allow
@@ -67,9 +66,9 @@ class RolloutRestart(MomentaryFault):
         self._read_restartable(fault)
         return None
 
-    def warnings(self, fault: Fault) -> list[str]:
-        """Warn if replacing the pods would erase their data."""
-        return data_loss_warnings([fault.target])
+    def removed_pods(self, fault: Fault) -> list[Target]:
+        """Return the workload, which stands for its pods."""
+        return [fault.target]
 
     def inject(self, fault: Fault, mark: Mark) -> None:
         workload = self._read_restartable(fault)

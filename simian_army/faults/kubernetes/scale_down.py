@@ -6,8 +6,7 @@ from simian_army import copies
 from simian_army.core.amounts import Amount
 from simian_army.core.errors import PlatformError, Refused, Unknown
 from simian_army.core.fault_options import BLAST_RADIUS
-from simian_army.core.kubernetes.data_loss import data_loss_warnings
-from simian_army.core.model import Evidence, Fault, Json, Mark, Selector
+from simian_army.core.model import Evidence, Fault, Json, Mark, Selector, Target
 from simian_army.core.params import Param, read_params
 from simian_army.core.ports.kubernetes import KubernetesNearPort
 from simian_army.core.reasons import Code
@@ -105,9 +104,9 @@ class ScaleDown(FieldFault):
         undo = {"replicas": replicas, "to": new_replicas, "owners": owners_to_undo(workload, _REPLICAS)}
         return self.try_change(fault, workload, undo)
 
-    def warnings(self, fault: Fault) -> list[str]:
-        """Return the base class's warnings, and warn if removing the pods would erase their data."""
-        return [*super().warnings(fault), *data_loss_warnings([fault.target])]
+    def removed_pods(self, fault: Fault) -> list[Target]:
+        """Return the workload, which stands for its pods."""
+        return [fault.target]
 
     def inject(self, fault: Fault, mark: Mark) -> None:
         try:

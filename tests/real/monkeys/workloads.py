@@ -84,6 +84,9 @@ def replicated_redis(testbed: Testbed) -> Iterator[None]:
     redis = replace(SERVERS["redis"], replicas=len(files), files=files, container=container)
     manifest = deployment("redis", redis, resolver(testbed.namespace))
     manifest["spec"]["podManagementPolicy"] = "Parallel"
+    # An eviction erases the data, so it needs its own label. The pods' label keeps the other faults enabled.
+    manifest["metadata"]["labels"]["simian-army/chaos.pod-evict"] = "enabled"
+    manifest["spec"]["template"]["metadata"]["labels"] = {"app": "redis", "simian-army/chaos": "enabled"}
     service = {"selector": {"statefulset.kubernetes.io/pod-name": "redis-0"}, "ports": [{"port": redis.port}]}
 
     admin = testbed.node.admin

@@ -1,14 +1,14 @@
-"""Faults warn before they remove a StatefulSet's pod that has an emptyDir and no volume claim."""
+"""A StatefulSet with an emptyDir and no volume claim loses a pod only if it has that fault's own label."""
 
 from __future__ import annotations
 
-import json
+import shlex
 
 import pytest
 
 from simian_army.core.kubernetes.data_loss import ERASED_VOLUMES
 from simian_army.platforms.kubernetes.facts import facts_of
-from tests.stories.shop import DONE, OPT_IN, Json, Shop, monkey, run_monkey, workload
+from tests.stories.shop import DONE, OPT_IN, REFUSED, Json, Shop, denials, monkey, run_monkey, workload
 from tools.command import run_simian
 
 EMPTY_DIR = {"name": "dump", "emptyDir": {}}
@@ -17,21 +17,55 @@ CONFIG = {"name": "config", "configMap": {"name": "redis"}}
 
 
 def redis() -> Json:
-    stateful_set = workload("StatefulSet", "redis", {OPT_IN: "enabled"}, replicas=3)
+    stateful_set = workload("StatefulSet", "redis", {}, replicas=3)
     stateful_set["spec"]["template"]["spec"] |= {"volumes": [EMPTY_DIR], "nodeName": "node-a"}
     return stateful_set
 
 
-def test_eviction_warns_first(shop: Shop) -> None:
+def test_namespace_cannot_accept_the_loss(shop: Shop) -> None:
     shop.create(redis())
+    shop.label("Namespace", "shop", f"{OPT_IN}.pod-evict", "enabled")
     done = run_simian("once", "pods", "--target", "shop/redis", cwd=shop.folder)
-    assert done.returncode == DONE
-    assert done.stdout.index("emptyDir") < done.stdout.index("injected")
+    assert (done.returncode, shop.evictions()) == (REFUSED, 0)
+    assert "emptyDir" in done.stdout
+
+
+@pytest.mark.slow
+def test_printed_command_allows_this_fault_and_keeps_the_harmless_ones(shop: Shop) -> None:
+    shop.create(redis())
+    shop.label("Namespace", "shop", OPT_IN, "enabled")
+    shop.configure(*(monkey(fault, fault) for fault in ("pod-evict", "pod-delete", "pod-failure")))
+
+    def exit_codes() -> list[int]:
+        faults = ("pod-evict", "pod-delete", "pod-failure")
+        return [dry_run(fault).returncode for fault in faults]
+
+    def dry_run(name: str):
+        return run_simian("once", name, "--target", "shop/redis", "--dry-run", cwd=shop.folder)
+
+    assert exit_codes() == [REFUSED, REFUSED, DONE]
+    printed = dry_run("pod-evict").stdout
+    words = shlex.split(printed[printed.index("label statefulset redis") :].splitlines()[0])
+    for label in (word for word in words if "=" in word):
+        shop.label("StatefulSet", "redis", *label.split("="))
+    assert exit_codes() == [DONE, REFUSED, DONE]
+
+
+def test_partial_drain_leaves_the_pods_running(shop: Shop) -> None:
+    shop.create(redis())
+    shop.label("Namespace", "shop", OPT_IN, "enabled")
+    drain = monkey("chaos", "node-drain, params: {partial: true}", select="{names: [node-a]}")
+    shop.configure(drain, safety="quorum: {keep: 0}")
+    with shop.app(dry_run=True) as app:
+        (allowed,) = run_monkey(app, "chaos").taken
+    evicted = {pod.group for pod in allowed.fault.others}
+    assert "shop/Deployment/web" in evicted
+    assert "shop/StatefulSet/redis" not in evicted
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("fault", "target", "warns"),
+    ("fault", "target", "is_denied"),
     [
         ("pod-evict", "redis-0", True),
         ("pod-delete", "redis-0", True),
@@ -45,17 +79,16 @@ def test_eviction_warns_first(shop: Shop) -> None:
         ("pod-failure", "redis-0", False),
     ],
 )
-def test_only_faults_that_remove_the_pod_warn(shop: Shop, fault: str, target: str, warns: bool) -> None:
+def test_only_faults_that_remove_the_pod_are_denied(shop: Shop, fault: str, target: str, is_denied: bool) -> None:
     shop.create(redis())
     shop.label("Namespace", "shop", OPT_IN, "enabled")
     shop.label("Node", "node-a", "topology.kubernetes.io/zone", "own")
     shop.configure(monkey("chaos", fault, select=f"{{names: [{target}]}}"), safety="quorum: {keep: 0}")
 
-    warnings = json.loads(run_simian("why", target, "--json", cwd=shop.folder).stdout)["warnings"]
-    assert sum("shop/StatefulSet/redis" in warning and "dump" in warning for warning in warnings) == warns
     with shop.app(dry_run=True) as app:
-        (allowed,) = run_monkey(app, "chaos").taken
-    assert list(allowed.warnings) == warnings
+        assert list(denials(run_monkey(app, "chaos"))) == (["data-loss"] if is_denied else [])
+        shop.label("StatefulSet", "redis", f"{OPT_IN}.{fault.partition(',')[0]}", "enabled")
+        assert len(run_monkey(app, "chaos", hour=2).taken) == 1
 
 
 @pytest.mark.parametrize(

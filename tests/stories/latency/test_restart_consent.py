@@ -128,7 +128,7 @@ def test_approval_covers_the_named_callers_in_approving_namespaces(shop, approvi
 
 
 @pytest.mark.slow
-def test_restart_that_erases_data_has_a_warning(shop):
+def test_caller_that_would_lose_data_is_not_restarted(shop):
     cache, service = caller_objects(
         "cache", "shop", "/healthy", shop.get("Service", "front")["spec"]["ports"][0]["port"]
     )
@@ -136,4 +136,4 @@ def test_restart_that_erases_data_has_a_warning(shop):
     shop.create(cache | {"kind": "StatefulSet"}, service)
     with shop.app(dry_run=True) as app:
         (checked,) = run_monkey(app, "slow").taken
-    assert any("snapshots" in warning for warning in checked.warnings)
+    assert "snapshots" in checked.plan.left_alone["shop/StatefulSet/cache"]

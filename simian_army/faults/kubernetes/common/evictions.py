@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from simian_army.core.errors import EvictionRefused, Refused
-from simian_army.core.kubernetes.data_loss import data_loss_warnings
 from simian_army.core.model import Evidence, Fault, Json, Target
 from simian_army.core.params import Param, read_params
 from simian_army.core.ports.kubernetes import KubernetesEvictPort
@@ -50,9 +49,9 @@ class PodRemoval(MomentaryFault):
             raise Refused(f"{fault.target}: the pod is already being deleted")
         return None
 
-    def warnings(self, fault: Fault) -> list[str]:
-        """Warn if removing the pod would erase its data."""
-        return data_loss_warnings([fault.target])
+    def removed_pods(self, fault: Fault) -> list[Target]:
+        """Return the target pod."""
+        return [fault.target]
 
     def observe(self, fault: Fault) -> Evidence:
         pod = self.port.get(fault.target)

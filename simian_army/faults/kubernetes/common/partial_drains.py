@@ -6,7 +6,6 @@ from collections.abc import Callable, Collection, Sequence
 
 from simian_army.core.fault_options import BLAST_RADIUS
 from simian_army.core.kubernetes.capacity import is_placeholder
-from simian_army.core.kubernetes.data_loss import data_loss_warnings
 from simian_army.core.kubernetes.rules import parse_quantity, tolerates
 from simian_army.core.model import Fault, Json, Selector, Target
 from simian_army.core.params import Param
@@ -63,10 +62,13 @@ class DrainFault(KubernetesFault):
         del fault
         return {"partial": True}
 
+    def removed_pods(self, fault: Fault) -> list[Target]:
+        """Return the pods that the drain evicts."""
+        return evictable_pods(fault.others)
+
     def warnings(self, fault: Fault) -> list[str]:
-        """Warn about the workloads whose data the evictions would erase, and about a partial drain's cordon."""
-        warnings = data_loss_warnings(evictable_pods(fault.others))
-        return [*warnings, CORDON_WARNING] if is_partial(fault) else warnings
+        """Warn about a partial drain's cordon."""
+        return [CORDON_WARNING] if is_partial(fault) else []
 
     def ends_because(self, fault: Fault) -> str:
         """Return why a partial drain must end now, or an empty string."""

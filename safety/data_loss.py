@@ -1,0 +1,72 @@
+"""The ``data-loss`` guard: a fault must not erase a StatefulSet's only copy of its data."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import ClassVar
+
+from msgspec import field
+
+from simian_army.core.kubernetes.data_loss import ERASED_VOLUMES, would_erase_data
+from simian_army.core.model import Decision, Fault, Fix, Level, Target
+from simian_army.core.printed_commands import kubectl
+from simian_army.core.protocols import Scene
+from simian_army.core.text import join_first
+from simian_army.core.values import Value, replace
+from simian_army.safety.blast_radius import LISTED, BlastRadiusGuard
+from simian_army.safety.opt_in import deciding_use, keep_scheduled_faults
+
+
+class DataLossGuard(Value):
+    """Deny faults that remove a StatefulSet's pod with an emptyDir and no volume claim, unless it has their own label.
+
+    A Deployment's emptyDir is usually scratch space, so it is not protected. ``removed_pods`` has each fault kind's
+    option of that name, and ``blast_radius`` has the fleet's opt-in rules.
+    """
+
+    name: ClassVar[str] = "data-loss"
+    tenant_text: ClassVar[str] = "the fault would have erased a StatefulSet's emptyDir data"
+    tenants_see_reason: ClassVar[bool] = True
+    faults_only: ClassVar[bool] = True
+    same_later: ClassVar[bool] = True
+    removed_pods: Mapping[str, Callable[[Fault], Sequence[Target]] | None] = field(default_factory=dict)
+    blast_radius: BlastRadiusGuard = BlastRadiusGuard()
+
+    def __call__(self, scene: Scene) -> Decision:
+        """Check that each workload which would lose data has accepted that, with the label for this fault."""
+        find_removed = self.removed_pods.get(scene.fault.kind)
+        removed = find_removed(replace(scene.fault, others=scene.blast_radius or ())) if find_removed else ()
+        at_risk = {pod.group: pod for pod in removed if would_erase_data(pod) and not self._accepts_loss(scene, pod)}
+        if not at_risk:
+            return Decision(self.name, allowed=True, reason="no StatefulSet would lose data without its consent")
+
+        losses = [f"{group} ({', '.join(pod.facts[ERASED_VOLUMES])})" for group, pod in at_risk.items()]
+        reason = f"removing a pod would erase emptyDir data that is on no volume claim: {join_first(losses, LISTED)}"
+        first, *others = at_risk.values()
+        if others:
+            return Decision(self.name, allowed=False, reason=reason, fix=Fix("other", "choose another target"))
+        return Decision(self.name, allowed=False, reason=reason, fix=self._fix(scene, first))
+
+    def _use(self, scene: Scene, pod: Target) -> str:
+        rules = self.blast_radius
+        return deciding_use(scene, pod, rules.also, rules.faults.uses.get(scene.fault.kind, scene.use))
+
+    def _accepts_loss(self, scene: Scene, pod: Target) -> bool:
+        """Return whether the workload or its pods have the fault's own label. A namespace cannot speak for them."""
+        key = f"simian-army/{self._use(scene, pod)}.{scene.fault.kind}"
+        levels = [Level(pod.kind, "", pod.labels), *(level for level in pod.levels if level.kind != "Namespace")]
+        return any((level.labels or {}).get(key) == "enabled" for level in levels)
+
+    def _fix(self, scene: Scene, pod: Target) -> Fix:
+        """Return the command that labels the StatefulSet. It may be in another namespace than the fault's target."""
+        rules = self.blast_radius
+        use = self._use(scene, pod)
+        owner = next((level for level in pod.levels if level.kind == "StatefulSet"), None)
+        place = (owner.kind, owner.name) if owner else (pod.kind, "")
+        own_label = Fix("label", key=f"simian-army/{use}.{scene.fault.kind}", value="enabled", place=place)
+        fix = keep_scheduled_faults(own_label, use, pod, rules.also, rules.own, rules.faults)
+
+        labels = [f"{key}=enabled" for key in (*fix.kept, fix.key)]
+        command = kubectl("label statefulset {} --namespace {} {} --overwrite", place[1] or pod.name, pod.scope, labels)
+        text = fix.text or "add this fault's own label"
+        return Fix("command", f"if the data may be lost, {text}", value=command)
