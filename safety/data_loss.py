@@ -18,7 +18,7 @@ from simian_army.safety.opt_in import deciding_use, keep_scheduled_faults
 
 
 class DataLossGuard(Value):
-    """Deny faults that remove a StatefulSet's pod with an emptyDir and no volume claim, unless it has their own label.
+    """Deny faults that would erase the emptyDir data of a StatefulSet without a volume claim.
 
     A Deployment's emptyDir is usually scratch space, so it is not protected. ``removed_pods`` has each fault kind's
     option of that name, and ``blast_radius`` has the fleet's opt-in rules.
