@@ -49,7 +49,7 @@ class DataLossGuard(Value):
 
     def _use(self, scene: Scene, pod: Target) -> str:
         rules = self.blast_radius
-        return deciding_use(scene, pod, rules.also, rules.faults.uses.get(scene.fault.kind, scene.use))
+        return deciding_use(scene, pod, rules.faults.uses.get(scene.fault.kind, scene.use))
 
     def _accepts_loss(self, scene: Scene, pod: Target) -> bool:
         """Return whether the workload or its pods have the fault's own label. A namespace cannot speak for them."""

@@ -157,7 +157,7 @@ def consent_to(
     if scene.use == RESILIENCE and not scene.fault.is_test:
         return _wrong_use(f"`use: {RESILIENCE}` allows only tests on an extra pod, and {kind} is not one")
 
-    use = deciding_use(scene, target, also, faults.uses.get(kind, scene.use))
+    use = deciding_use(scene, target, faults.uses.get(kind, scene.use))
     # A database needs a label for its failover, but its callers in Kubernetes are only watched and measured.
     is_own_platform = faults.platforms.get(kind, target.platform) == target.platform
     decision = consent(use, kind, target, also, own=own.get(kind, False) and is_own_platform)
@@ -207,19 +207,14 @@ def _wrong_use(reason: str) -> Decision:
     return Decision(GUARD, allowed=False, reason=reason, fix=Fix("other", "set `use` to the fault's kind of monkey"))
 
 
-def deciding_use(scene: Scene, target: Target, also: tuple[ForeignLabel, ...], usual: str) -> str:
+def deciding_use(scene: Scene, target: Target, usual: str) -> str:
     """Return the kind of monkey whose label decides: the scene's own, or the ``usual`` one that `inject` requires."""
-    if scene.use == usual:
+    is_step_without_use = scene.by_hand and scene.entry == BY_STEP
+    if scene.use == usual or is_step_without_use:
         return usual
-    kind = scene.fault.kind
-    keys = _consent_keys(usual, kind, target.platform, (), own=False)
+
+    keys = _consent_keys(usual, scene.fault.kind, target.platform, (), own=False)
     label_sets = [target.labels, *(level.labels or {} for level in target.levels)]
-
-    if scene.by_hand and scene.entry == BY_STEP:
-        # For compatibility, a step accepts the chaos label if the target has no latency label.
-        has_label = any(_decide(labels, keys, {}) for labels in label_sets) or _find_objection(usual, kind, target)
-        return scene.use if not has_label and consent(scene.use, kind, target, also).allowed else usual
-
     for labels in label_sets:
         if values := [labels[key] for key in (keys.use, keys.fault) if key in labels]:
             return usual if "disabled" in values else scene.use

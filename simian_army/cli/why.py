@@ -35,7 +35,6 @@ from simian_army.core.events import BY_INJECT
 from simian_army.core.fault_events import finding_data
 from simian_army.core.model import Decision, Finding, Json, Target
 from simian_army.core.namespaced_names import NAMESPACE, confining_namespace
-from simian_army.core.older_names import with_older_fields
 from simian_army.core.patterns import is_any_of
 from simian_army.core.printed_commands import simian
 from simian_army.core.targets import (
@@ -627,7 +626,7 @@ def _answer_json(answer: MonkeyAnswer, commands: CommandBuilder) -> dict[str, An
 
 def _next_runs_json(answer: MonkeyAnswer, commands: CommandBuilder) -> dict[str, Any]:
     found = advice(answer, commands)
-    fields = {
+    return {
         "later": [
             {"at": run.at.isoformat(), "allowed": run.allowed, "changed": _decisions_json(run.changed)}
             for run in answer.later
@@ -637,7 +636,6 @@ def _next_runs_json(answer: MonkeyAnswer, commands: CommandBuilder) -> dict[str,
             "changes": [{"guard": c.guard, "reason": c.reason, "change": c.change} for c in found.changes],
         },
     }
-    return with_older_fields(fields)
 
 
 def _decisions_json(decisions: Sequence[Decision]) -> list[dict[str, Any]]:

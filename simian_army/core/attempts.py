@@ -10,7 +10,7 @@ from simian_army.core.events import Phase
 from simian_army.core.reasons import Code
 from simian_army.core.targets import Places
 from simian_army.core.text import counted
-from simian_army.core.values import RenamedValue, Value
+from simian_army.core.values import PublicValue, Value
 
 
 class StoppedGroup(Value):
@@ -41,7 +41,7 @@ class StoppedGroup(Value):
         return f"{verbs.get(self.code, 'failed')}: {self.outcome}"
 
 
-class Attempt(RenamedValue):
+class Attempt(PublicValue):
     """A summary of one past or active fault, built from its ledger events.
 
     - ``at``: when the fault was recorded, just before its injection. ``phase``: its latest phase.

@@ -13,7 +13,7 @@ from simian_army.core.membership import Membership, PriorMembership
 from simian_army.core.printed_commands import simian
 from simian_army.core.reasons import Code
 from simian_army.core.text import decimal_text
-from simian_army.core.values import PublicValue, RenamedValue, Value, replace
+from simian_army.core.values import PublicValue, Value, replace
 
 
 class Pace(PublicValue):
@@ -87,7 +87,7 @@ class Level(PublicValue):
     labels: Mapping[str, str] | None
 
 
-class Target(RenamedValue):
+class Target(PublicValue):
     """A resource that a fault can affect, such as a pod, a node or an EC2 instance.
 
     - ``id``: the UID or ARN, never just a name.
@@ -117,7 +117,7 @@ class Target(RenamedValue):
         return f"{self.kind} {self.scope}/{self.name}" if self.scope else f"{self.kind} {self.name}"
 
 
-class Selector(RenamedValue):
+class Selector(PublicValue):
     """A query for targets of one kind.
 
     - ``scopes``: patterns for the namespaces, regions or servers to search. ``*`` is a shell-style wildcard, and a

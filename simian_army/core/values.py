@@ -5,13 +5,9 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from functools import cache
-from operator import attrgetter
-from types import MethodType
-from typing import TYPE_CHECKING, Any, ClassVar, Protocol, TypeVar, cast, dataclass_transform
+from typing import TYPE_CHECKING, Any, ClassVar, Protocol, TypeVar, dataclass_transform
 
-from msgspec import NODEFAULT, Struct, StructMeta, field, structs
-
-from simian_army.core.older_names import ATTRIBUTES
+from msgspec import NODEFAULT, Struct, field, structs
 
 V = TypeVar("V")
 
@@ -63,39 +59,6 @@ class PublicValue(Value):
     else:
         __dataclass_fields__ = _FromDataclass()
         __dataclass_params__ = _FromDataclass()
-
-
-class _TakesOlderNames(StructMeta):
-    """A metaclass that keeps the old names of renamed fields working, as attributes and as keyword arguments."""
-
-    if not TYPE_CHECKING:
-
-        def __new__(cls, name, bases, namespace, **settings):
-            older = {older: property(attrgetter(today)) for older, today in ATTRIBUTES.get(name, {}).items()}
-            return super().__new__(cls, name, bases, {**namespace, **older}, **settings)
-
-        def __call__(cls, *arguments, **values):  # noqa: N805 - the object is a class
-            try:
-                return StructMeta.__call__(cls, *arguments, **values)
-            except TypeError:
-                older = dict(pair for base in cls.__mro__ for pair in ATTRIBUTES.get(base.__name__, {}).items())
-                if older.keys().isdisjoint(values):
-                    raise
-            # dataclasses.replace() passes both names, and the older one carries the new value.
-            values |= {older[name]: values.pop(name) for name in older if name in values}
-            return StructMeta.__call__(cls, *arguments, **values)
-
-
-class RenamedValue(PublicValue, metaclass=_TakesOlderNames):
-    """Base class for public data types whose fields have been renamed. Plug-ins can still use the older names."""
-
-
-def constructor(of: type[V]) -> type[V]:
-    """Return a fast constructor for a subclass of ``RenamedValue``.
-
-    It is four times faster than calling the class, but does not accept the old names of renamed fields.
-    """
-    return cast("type[V]", MethodType(StructMeta.__call__, of))
 
 
 def replace(value: V, /, **changes: Any) -> V:

@@ -14,7 +14,7 @@ from simian_army.core.resilience.names import DEPENDENCY, RESILIENCE, TEST_POD
 from simian_army.core.subjects import REVISION
 from simian_army.core.targets import WORKLOAD_KINDS, group_label, owners_of
 from simian_army.core.times import TimeForm, format_time
-from simian_army.core.values import Value, constructor, replace
+from simian_army.core.values import Value, replace
 from simian_army.engine.conformity.findings import KUBERNETES
 from simian_army.engine.conformity.pod_monkeys import DEFAULT_USE, ReplicaBudget, labelled_faults, matcher_of, pod_of
 from simian_army.engine.context import CheckContext
@@ -45,8 +45,6 @@ ANY_TEST = (RESILIENCE, TEST_POD)
 UNKNOWN_DEPENDENCIES = "no dependency is known, but none is ruled out; test with --request or --dependency"
 SCALED_TO_ZERO = "the workload is scaled to zero, so it has no pod to test"
 NO_LABEL = f"`simian test` requires the label simian-army/{RESILIENCE}=enabled"
-
-_new_scene = constructor(Scene)
 
 
 def _on_kubernetes(monkey: ConfiguredMonkey) -> bool:
@@ -210,7 +208,7 @@ class CoverageTable(Value):
 
     def _scene(self, use: str, monkey: str, kind: str, target: Target) -> Scene:
         fault = Fault(kind, target, is_test=self.context.kinds.is_test(kind))
-        return _new_scene(self.now, self.context.fleet, use, monkey, fault, dry_run=self.context.dry_run)
+        return Scene(self.now, self.context.fleet, use, monkey, fault, dry_run=self.context.dry_run)
 
     def _consent(self, use: str, kind: str, candidate: _Candidate) -> Decision:
         guard = next(guard for guard in self.context.guards.early if guard.name == OPT_IN)

@@ -68,7 +68,7 @@ def consenting(shop, fault, uses):
         ("chaos=enabled latency.service-latency=disabled", set()),
         ("latency=enabled", {"inject", "step", "latency"}),
         ("latency=enabled chaos=disabled", {"inject", "step", "latency"}),
-        ("chaos=enabled", {"step", "chaos", "monkey"}),
+        ("chaos=enabled", {"chaos", "monkey"}),
         ("custom=enabled", {"custom"}),
     ],
 )
