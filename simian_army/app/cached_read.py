@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future, wait
@@ -14,16 +15,24 @@ from simian_army.core.threads import LEAVE, in_background
 
 T = TypeVar("T")
 
+RETRY = 5.0
+"""Seconds between a failed or partial read and the next. Without a pause, an open page would read continuously."""
+
 
 class CachedRead(Struct, Generic[T]):
-    """Caches the result of ``read``, which is called on demand in a background thread, one call at a time."""
+    """Caches the result of ``read``, which is called on demand in a background thread, one call at a time.
+
+    An error, or a result that ``is_partial``, is shown only until the read has been retried.
+    """
 
     read: Callable[[], T]
     clock: Clock
+    is_partial: Callable[[T], bool] = lambda _result: False
     _latest: tuple[T | None, str] = (None, "")
     _reading: Future[None] | None = None
     _started: float = 0.0
     _version: object = None
+    _retry_at: float = math.inf
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def refresh(self, max_age: float, version: object = None) -> None:
@@ -34,7 +43,7 @@ class CachedRead(Struct, Generic[T]):
         """
         with self._lock:
             now = self.clock.monotonic()
-            is_stale = now - self._started >= max_age or version != self._version
+            is_stale = now - self._started >= max_age or version != self._version or now >= self._retry_at
             if self._reading is None or (self._reading.done() and is_stale):
                 self._reading = in_background(self._read)
                 self._started = now
@@ -60,3 +69,5 @@ class CachedRead(Struct, Generic[T]):
             self._latest = self.read(), ""
         except Exception as error:  # noqa: BLE001 - a plug-in may raise anything, and the old result must not stay
             self._latest = None, str(error) or type(error).__name__
+        result, _ = self._latest
+        self._retry_at = self.clock.monotonic() + RETRY if result is None or self.is_partial(result) else math.inf

@@ -48,7 +48,7 @@ class CoverageSource(Value):
             with console.fleet() as fleet:
                 return read_coverage(fleet)
 
-        cache = CachedRead(read, console.context.clock)
+        cache = CachedRead(read, console.context.clock, is_partial=lambda coverage: bool(coverage.gaps))
         console.closing.callback(cache.close)
         return cls(console, cache)
 

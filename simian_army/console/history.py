@@ -77,7 +77,7 @@ def find_runs(ledger: SqlLedger, views: RunViews, filters: Filters, before: int)
         by_id = {start.run: start for start in starts}
         ids = list(_affecting(ledger, list(by_id), filters.workload) if filters.workload else by_id)
         events = ledger.read_runs(ids)
-        runs = show_runs(views, group_by_run(ids, events).values())
+        runs = show_runs(views, group_by_run(ids, events).values(), filters.workload)
         for run in runs:
             if filters.result in ("", run.kind) and len(found) < PAGE_SIZE:
                 (idle if filters.hides_idle and run.did_nothing else found).append((run, by_id[run.id]))

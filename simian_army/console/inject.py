@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from datetime import datetime, timedelta
+from datetime import timedelta
 from urllib.parse import urlencode
 
 from simian_army.actions.inject import FaultPreview, parse_param, preview_fault
@@ -20,7 +20,6 @@ from simian_army.core.model import Json
 from simian_army.core.needs import Need
 from simian_army.core.operators import parameter_refusal
 from simian_army.core.params import Param, admin_params, code_params, declared_params, find_admin_values, show
-from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.plugins import installed, pick
 from simian_army.core.printed_commands import simian
@@ -44,11 +43,10 @@ class OfferedFault(Value):
 
 
 class Injection(Value):
-    """A run that was started on a workload's page. ``ends`` is None unless it has a fault that can be reverted."""
+    """A run that was started on a workload's page."""
 
     run: str
     state: Answer
-    ends: datetime | None
 
 
 def latest_injection(button: RunButton, workload: str, read: RunReader) -> Injection | None:
@@ -57,10 +55,9 @@ def latest_injection(button: RunButton, workload: str, read: RunReader) -> Injec
     if started is None:
         return None
     if not started.id or (started.is_over and started.ended.exception()):
-        return Injection(started.id, started.state, None)
+        return Injection(started.id, started.state)
     (run,) = read([started.id])  # an analysis or an approval may have changed it since
-    intents = [IntentData.of(event) for event, _ in button.console.context.ledger.open_faults() if event.run == run.id]
-    return Injection(run.id, run.state, max((each.deadline for each in intents if each.is_held), default=None))
+    return Injection(run.id, run.state)
 
 
 def offered_faults(console: Console, platform: str, workload: str) -> Mapping[str, OfferedFault]:

@@ -35,6 +35,7 @@ from simian_army.report.model import PeriodReport
 from simian_army.report.periods import read_period
 from simian_army.report.words import key_figures
 from simian_army.results.explanation import Advice
+from simian_army.results.failures import FAILURE_PHASES
 from simian_army.results.fleet_summary import Condition, FleetSummary, Hold
 from simian_army.results.game_day_progress import FOR_PERSON
 from simian_army.results.model import sentence
@@ -55,9 +56,6 @@ PERIOD = timedelta(days=7)
 
 REPORT_AGE = 600.0
 """How long that report is cached, in seconds, unless there is a new result."""
-
-FAILURE_PHASES = (Phase.JUDGED, Phase.TESTED, Phase.ANALYSED, Phase.FOUND)
-"""The events that open, unblock or close a failure. Write-offs and analyses of one workload are FOUND events."""
 
 
 class OpenRun(Value):
@@ -122,7 +120,7 @@ def now_view(console: Console, coverage: CoverageSource) -> View:
     sources = _Sources(
         coverage,
         CachedRead(lambda: list(filter(None, [read_blackout(context, guard().windows)])), context.clock),
-        CachedRead(partial(read_failing, context, platforms), context.clock),
+        CachedRead(partial(read_failing, context, platforms), context.clock, lambda failing: bool(failing.error)),
         CachedRead(partial(_read_report, context, coverage), context.clock),
     )
     console.closing.callback(sources.failing.close)

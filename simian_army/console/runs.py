@@ -9,14 +9,19 @@ from typing import TypeAlias
 
 from simian_army.console.model import Answer, Console
 from simian_army.core.events import AuditEvent
+from simian_army.core.targets import group_as_target, is_called
 from simian_army.core.text import join_first
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
+from simian_army.results.model import result
 from simian_army.results.record import RunRecord
 from simian_army.results.view import RunStage, RunView
 from simian_army.results.view_reader import RunViews
+from simian_army.results.workload_faults import reached_workloads
 
 NAMED_FAULTS = 3
 """How many of a run's faults are named. The run's report lists them all."""
+
+_WORST_FIRST = ("failed", "running", "inconclusive", "passed", "not tested")
 
 
 class ShownRun(Value):
@@ -67,22 +72,22 @@ def group_by_run(ids: Iterable[str], events: Iterable[AuditEvent]) -> dict[str, 
     return groups
 
 
-def show_runs(views: RunViews, runs: Iterable[Sequence[AuditEvent]]) -> list[ShownRun]:
-    """Describe each run, given all of its events."""
-    return list(map(show_run, views.of_several([events for events in runs if events], is_brief=True)))
+def show_runs(views: RunViews, runs: Iterable[Sequence[AuditEvent]], workload: str = "") -> list[ShownRun]:
+    """Describe each run, given all of its events. With the name of a ``workload``, the result is that workload's."""
+    found = views.of_several([events for events in runs if events], is_brief=True)
+    return [_as_seen_by(workload, view) if workload else show_run(view) for view in found]
 
 
 def show_run(view: RunView) -> ShownRun:
     """Describe a run."""
     record = view.record
-    result = view.result
-    kind = result.kind if result else ""
+    kind = view.result.kind if view.result else ""
     outcomes = (fault.harm or fault.judged for fault in record.injected)
     judged = max((outcome.at for outcome in outcomes if outcome), default=None)
     return ShownRun(
         id=record.run,
         at=record.began or view.events[0].at,
-        judged=judged if result else None,
+        judged=judged if kind else None,
         faults=faults_of(record),
         state=state_of(view),
         kind=kind,
@@ -91,10 +96,29 @@ def show_run(view: RunView) -> ShownRun:
     )
 
 
+def _as_seen_by(name: str, view: RunView) -> ShownRun:
+    """Describe a run by its worst result for the workloads with this name. A namespace's name gets the run's result."""
+
+    def is_named(workload: str) -> bool:
+        return is_called(name, group_as_target(workload))
+
+    shown = show_run(view)
+    reached = list(reached_workloads(view, is_named))
+    own = [each.fault for each in reached if each.was_injected and is_named(each.workload)]
+    if not own or len(own) == len(reached) == 1:
+        return shown
+    worst = min(own, key=lambda fault: _WORST_FIRST.index(fault.result))
+    faults = join_first([f"{fault.fault} on {fault.target}" for fault in own], NAMED_FAULTS)
+    if worst.result == "running" or worst.explanation is None:
+        return replace(shown, faults=faults, state=Answer("Running:", f"{faults} …", "skipped"), kind="", judged=None)
+    outcome = replace(result(worst.result, worst.explanation), qualifier=worst.shown_qualifier)
+    return replace(shown, faults=faults, state=Answer.of(outcome), kind=worst.result)
+
+
 def state_of(view: RunView, lines: Sequence[str] = ()) -> Answer:
     """Return a run's result, followed by ``lines``, or else its stage and what it is waiting for."""
-    if result := view.result:
-        return Answer.of(result, lines)
+    if view.result:
+        return Answer.of(view.result, lines)
     word = f"{view.label.capitalize()}:"
     if view.stage is RunStage.AWAITING_APPROVAL:
         commands = [f"To approve the fault on {name}: `{command}`" for name, command in view.record.pending.values()]

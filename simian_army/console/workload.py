@@ -1,7 +1,7 @@
 """The console page for one workload.
 
-It shows the workload's resilience tests as their report does, the results of faults, the next run, and forms for
-injecting a fault and for analysing and retesting a failed one.
+It shows the workload's view, its resilience tests as their report does, and forms for injecting a fault and for
+analysing and retesting a failed one.
 """
 
 from __future__ import annotations
@@ -11,12 +11,10 @@ from datetime import datetime
 from functools import lru_cache, partial
 
 from simian_army.actions.analyse import blocking_faults, find_target, record_analysis
-from simian_army.actions.fleet_state import FleetState
 from simian_army.actions.report import events_of
 from simian_army.agent.findings import LOOK_BACK
+from simian_army.app.cluster import KUBERNETES
 from simian_army.app.context import Context
-from simian_army.app.limits import paused_monkeys, read_pauses
-from simian_army.app.monkeys import next_runs
 from simian_army.config.five_whys import LEVELS
 from simian_army.console import inject
 from simian_army.console.coverage import CoverageSource
@@ -25,10 +23,12 @@ from simian_army.console.monkeys import RunButton, read_target
 from simian_army.console.resilience.button import ResilienceButton
 from simian_army.console.resilience.workload_tests import Plots, is_from_test, latest_tests, read_plots, retests_of
 from simian_army.console.runs import RunReader, cached_reader
+from simian_army.console.workload_state import WorkloadViews
 from simian_army.core.analyses import is_analysed, is_analysis
-from simian_army.core.errors import Refused, UsageError
+from simian_army.core.errors import UsageError
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.fault_events import run_of
+from simian_army.core.grouping import group_by
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.findings import FindingData
 from simian_army.core.payloads.results import CauseRow
@@ -39,14 +39,19 @@ from simian_army.core.targets import group_as_target
 from simian_army.core.text import one_line, quoted
 from simian_army.core.values import Value, replace
 from simian_army.features.resilience.report.page import HELPERS
+from simian_army.features.summaries.texts import code_text
+from simian_army.features.summaries.workloads import workload_of
 from simian_army.report import coverage as text
 from simian_army.report.findings.recorded import is_settled, problems_in
+from simian_army.report.model import STATUS_OF_KIND
 from simian_army.report.runs import read_section
 from simian_army.report.web_page import Figure, time_line_of
 from simian_army.results.coverage import TESTED, TESTS, Cell, WorkloadCoverage
-from simian_army.results.failures import WorkloadFailure, failure_of_block, failures_in, read_analyses
 from simian_army.results.resilience import self_reports
+from simian_army.results.retest_status import ignored_notes
 from simian_army.results.view import view_ended_run
+from simian_army.results.workload_faults import WorkloadFault
+from simian_army.results.workload_view import WorkloadView, describe_fault, describe_target
 
 LONGEST_ANSWER = 300
 """The maximum length of each field in the form where a user records why a run failed.
@@ -55,6 +60,15 @@ All fields together must fit into one request body.
 """
 
 CACHED_PLOTS = 32
+
+VIEW_HELPERS = {
+    "describe_fault": describe_fault,
+    "describe_target": describe_target,
+    "code_text": code_text,
+    "ignored_notes": ignored_notes,
+    "statuses": STATUS_OF_KIND,
+}
+"""The names that the templates use to render a workload's view."""
 
 
 class ConformityRun(Value):
@@ -104,18 +118,12 @@ class WorkloadFindings:
 
 
 class ShownResult(Value):
-    """The result of one test or fault in the coverage table, with the timeline of its run if there is one."""
+    """The state of one test or fault in the coverage table, with its ``latest`` results and their timeline."""
 
     test: str
-    cell: Cell
+    cell: Cell | None
+    latest: Sequence[WorkloadFault]
     figure: Figure | None
-
-
-class NextRun(Value):
-    """The next scheduled run that may select the workload. If ``at`` is None, ``text`` explains why there is none."""
-
-    at: datetime | None
-    text: str
 
 
 def workload_view(console: Console, source: CoverageSource) -> View:
@@ -128,7 +136,11 @@ def workload_view(console: Console, source: CoverageSource) -> View:
     console.closing.callback(injector.wait_for_runs)
     runs = cached_reader(console, CACHED_PLOTS)
     findings = WorkloadFindings(console.context)
-    read = partial(_read, button, source, plot, test_plots, findings=findings, read=runs, injector=injector)
+    views = WorkloadViews(console)
+    console.closing.callback(views.close)
+    read = partial(
+        _read, button, source, plot, test_plots, findings=findings, read=runs, injector=injector, views=views
+    )
     actions = (
         Action("/test", button.press, "test"),
         Action("/analyse", _analyse, "analyse"),
@@ -148,38 +160,35 @@ def _read(  # noqa: PLR0913 - each part of the page has its own cache
     findings: WorkloadFindings,
     read: RunReader,
     injector: RunButton,
+    views: WorkloadViews,
 ) -> Mapping[str, object]:
     console = button.console
     source.refresh()
     around = console.readings.get()
     coverage, error = source.get()
     wanted = query.get("id", "")
-    if error:
-        raise Refused(f"cannot read the workloads: {error}")
-    if coverage is None:
-        return {"workload": None}
-    workload = next((row for row in coverage.workloads if wanted in (row.id, row.name)), None)
-    if workload is None:
+    workload = next((row for row in coverage.workloads if wanted in (row.id, row.name)), None) if coverage else None
+    gaps = [error] if error else coverage.gaps if coverage else ()
+    if workload is None and coverage and not gaps:
         raise UsageError(f"workload {quoted(wanted)} not found")
-    cells = ((test, workload.cells[test]) for test in coverage.columns if test in workload.cells)
-    tested = [cell.run for test, cell in workload.cells.items() if test not in TESTS and cell.state in TESTED]
-    has_rows = {past.test.name for past in workload.tests}
+    if workload is None:  # the ledger still shows its faults, which can be stopped
+        is_full_name = wanted.isprintable() and workload_of(wanted) is not None
+        view = views.get(wanted, KUBERNETES, around) if gaps and is_full_name else None
+        return {**VIEW_HELPERS, "workload": None, "view": view, "gaps": gaps}
+
+    view = views.get(workload.id, workload.platform, around)
     return {
         **HELPERS,
         **inject.HELPERS,
+        **VIEW_HELPERS,
         "workload": workload,
+        "view": view,
         "latest": latest_tests(workload, test_plots, console.context.clock.now().date()),
         "retests_of": partial(retests_of, console.context, workload),
         "failed_faults": [each for each in workload.weaknesses if not is_from_test(each)],
-        "results": [
-            ShownResult(test, cell, plot(cell.run, workload.id) if cell.run and test not in TESTS else None)
-            for test, cell in cells
-            if test not in has_rows or cell.state not in TESTED
-        ],
-        "runs": {run.id: run for run in read(filter(None, tested))},
+        "results": list(_results(workload, view, plot)),
         "conformity": findings.of(workload),
-        "next_run": _next_run(console.context, workload, around),
-        "to_analyse": _find_unanalysed(console.context, workload),
+        "has_agent": around.leader and not (around.leader.config and around.leader.config.by_command),
         "faults": inject.offered_faults(console, workload.platform, workload.id),
         "injection": inject.latest_injection(injector, workload.id, read),
         "is_testable": any(test in workload.cells for test in TESTS),
@@ -193,6 +202,22 @@ def _read(  # noqa: PLR0913 - each part of the page has its own cache
     }
 
 
+def _results(
+    workload: WorkloadCoverage, view: WorkloadView, plot: Callable[[str, str], Figure | None]
+) -> Iterator[ShownResult]:
+    """Yield the results of faults, and of the resilience tests that have no section of their own."""
+    has_rows = {past.test.name for past in workload.tests}
+    latest = group_by(view.results, lambda fault: fault.fault)
+    for test in sorted({*workload.cells, *latest}, key=lambda name: (name not in TESTS, name)):
+        cell = workload.cells.get(test)
+        if test in has_rows and cell and cell.state in TESTED:
+            continue
+        run = latest[test][0].run if test in latest else cell.run if cell else ""
+        yield ShownResult(
+            test, cell, latest.get(test, ()), plot(run, workload.id) if run and test not in TESTS else None
+        )
+
+
 def _plot(context: Context, run: str, workload: str) -> Figure | None:
     """Return the timeline of a run, omitting the faults that the run injected into other workloads."""
     events = list(context.ledger.query(run=run))
@@ -202,32 +227,6 @@ def _plot(context: Context, run: str, workload: str) -> Figure | None:
     }
     own = [event for event in events if event.target not in others]
     return time_line_of(read_section(view_ended_run(own)))
-
-
-def _next_run(context: Context, workload: WorkloadCoverage, around: FleetState) -> NextRun:
-    runs = [(at, monkey) for monkey, at in next_runs(context).items() if monkey in workload.monkeys]
-    if not runs:
-        return NextRun(None, "No upcoming runs: no scheduled monkey selects this workload.")
-    if around.fleet_halt or workload.namespace in around.halted_namespaces:
-        return NextRun(None, "No upcoming runs while fault injection is halted.")
-    pauses = read_pauses(context)
-    paused = paused_monkeys(context.loaded.settings, pauses)
-    runs = [(at, monkey) for at, monkey in runs if monkey not in paused]
-    if not runs:
-        return NextRun(None, f"No upcoming runs while fault injection is paused: {pauses[0]}.")
-    at, monkey = min(runs)
-    has_agent = around.leader and not (around.leader.config and around.leader.config.by_command)
-    return NextRun(at, f"Monkey {monkey} might target this workload{'' if has_agent else ', if an agent is running'}.")
-
-
-def _find_unanalysed(context: Context, workload: WorkloadCoverage) -> WorkloadFailure | None:
-    """Return a failure that awaits the workload's analysis. A resilience test needs none, since it names the cause."""
-    ledger = context.ledger
-    blocks = [attempt for attempt in blocking_faults(context) if workload.id in attempt.to_analyse]
-    runs = {block.run for block in blocks} | {each.run for each in workload.weaknesses if not is_from_test(each)}
-    failures = failures_in(ledger.read_runs(runs, Phase.JUDGED), read_analyses(ledger)).values()
-    waiting = (failure for failure in failures if failure.workload == workload.id and not failure.is_analysed)
-    return next(waiting, None) or (failure_of_block(ledger, blocks[0]) if blocks else None)
 
 
 def _analyse(visit: Visit) -> Answer:

@@ -168,11 +168,12 @@ class WorkloadView(Value):
 
     @property
     def results(self) -> list[WorkloadFault]:
-        """The latest result of each kind of fault, newest first."""
+        """The latest result of each kind of fault, and of each kind that reached it as a caller, newest first."""
         judged = (fault for fault in self.faults if fault.result != "running" and fault.role != "indirect-caller")
         # One run may pass on one of the workload's pods, and fail on another.
         ranked = sorted(judged, key=lambda fault: (self._started(fault.run), fault.result == "failed", fault.at))
-        return sorted({fault.fault: fault for fault in ranked}.values(), key=lambda fault: fault.at, reverse=True)
+        latest = {(fault.fault, fault.role == "caller"): fault for fault in ranked}
+        return sorted(latest.values(), key=lambda fault: fault.at, reverse=True)
 
     @property
     def next_step(self) -> Advice | None:

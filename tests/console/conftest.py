@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from simian_army.console import coverage, fleet_state, now, routes
+from simian_army.console import coverage, fleet_state, now, routes, workload_state
 from tests.chromium import browser, tabs
 from tests.console.visitor import Visitor, visiting
 from tests.stories.conftest import long_probe_timeouts, shop, short_intervals
@@ -23,6 +23,7 @@ def pages_change_soon(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(fleet_state, "PATIENCE", BUSY)
     monkeypatch.setattr(coverage, "PATIENCE", BUSY)
     monkeypatch.setattr(now, "PATIENCE", BUSY)
+    monkeypatch.setattr(workload_state, "PATIENCE", BUSY)
 
 
 @pytest.fixture

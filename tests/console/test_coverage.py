@@ -53,7 +53,7 @@ def test_new_result_appears_with_its_plot_and_report(shop: Shop, visitor: Visito
     assert f"/report?run={run}" in first_page.html.partition('class="matrix')[2]
     assert 'aria-label="Timeline of pod-evict"' in page.html
     assert f"/report?run={run}" in page.html
-    assert re.search(r'id="next-run".*<time.*Monkey pods', page.html)
+    assert re.search(r'id="next-run".*<time.*Monkey pods', page.html, re.DOTALL)
     links = re.findall(r'<a href="([^"]*)"', visitor.get("/report", run=run).html)
     assert links == ["/", "/workload?id=shop%2FDeployment%2Fweb"]
 

@@ -139,7 +139,7 @@ def test_retest_closes_a_failure(shop: Shop, agent: bool) -> None:
     with shop.app() as app:
         run = run_that_fails(shop, app)
     with agent_if(shop, agent), visiting(shop) as visitor:
-        assert f"retest={run}" in visitor.get("/workload", id=WEB).html
+        assert f"&amp;retest={run}" in visitor.get("/workload", id=WEB).html
         assert "Denied" in preview(visitor, retest=run).text
         visitor.post(f"/analyse?run={run}", why1="no free node")
 
@@ -147,7 +147,7 @@ def test_retest_closes_a_failure(shop: Shop, agent: bool) -> None:
         assert "Not measured" in previewed.text  # like the original monkey
         confirm(visitor, previewed)
 
-        until("the failure to close", lambda: "retest=" not in visitor.get("/workload", id=WEB).html, 60)
+        until("the failure to close", lambda: "&amp;retest=" not in visitor.get("/workload", id=WEB).html, 60)
     assert [event.entry for event in events(shop, Phase.INTENDED)] == ["pods", "pods"]
 
 
@@ -179,7 +179,7 @@ def test_retest_settles_the_finding_about_its_failure(shop: Shop) -> None:
 
         visitor.post(f"/analyse?run={run}", why1="no free node")
         confirm(visitor, preview(visitor, retest=run))
-        until("the failure to close", lambda: "retest=" not in visitor.get("/workload", id=WEB).html, 60)
+        until("the failure to close", lambda: "&amp;retest=" not in visitor.get("/workload", id=WEB).html, 60)
 
         assert "last-fault" not in visitor.get("/workload", id=WEB).text
         assert "last-fault" not in period_report()
@@ -201,7 +201,7 @@ def test_retest_needs_its_fault_to_be_listed(shop: Shop) -> None:
         run = run_that_fails(shop, app)
     with visiting(shop) as visitor:
         visitor.post(f"/analyse?run={run}", why1="no free node")
-        assert "retest=" not in visitor.get("/workload", id=WEB).html
+        assert "&amp;retest=" not in visitor.get("/workload", id=WEB).html
         assert visitor.post("/inject", target=WEB, fault="scale-down", retest=run).status == HTTPStatus.FORBIDDEN
     assert len(events(shop, Phase.INTENDED)) == 1
 
