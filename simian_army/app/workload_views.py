@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from contextlib import closing
+from contextlib import ExitStack
 
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.fleet import Fleet
@@ -64,7 +64,9 @@ def screen_workload(fleet: Fleet, workload: str, monkeys: Iterable[ConfiguredMon
 
 def survey_halts(fleet: Fleet) -> list[SourceAnswer]:
     """Read all halts. This uses a reader of its own, because a failed read of the engine's would end active faults."""
-    with closing(halt_reader(fleet.context, fleet.platforms)) as reader:
+    with ExitStack() as closing:
+        reader = halt_reader(fleet.context, fleet.platforms, closing)
+        closing.callback(reader.close)
         return reader.survey()
 
 
