@@ -10,8 +10,8 @@ from typing import Any
 
 import yaml
 
-from simian_army.config.manifests.loader import ManifestLoader
-from simian_army.core.text import join_first
+from simian_army.config.manifests.loader import read_documents
+from simian_army.core.text import decode, join_first
 from simian_army.core.values import Value
 
 NAMES = ("kustomization.yaml", "kustomization.yml")
@@ -62,8 +62,8 @@ def find_changes(files: Sequence[str]) -> Changes:
 
 def _read(file: Path) -> dict[str, Any]:
     try:
-        content: Any = yaml.load(file.read_bytes(), ManifestLoader)  # noqa: S506 - it is a safe loader
-    except (OSError, ValueError, yaml.YAMLError, RecursionError):
+        [(_, content)] = read_documents(decode(file.read_bytes()))
+    except (OSError, ValueError, yaml.YAMLError):
         return {}  # reported when the file is read as a manifest
     return content if isinstance(content, dict) else {}
 

@@ -7,8 +7,22 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 import yaml
+from msgspec import Struct, field
 
 _Loader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+
+DEEPEST = 200
+"""The maximum nesting depth. The C parser crashes at tens of thousands of levels, and real CRDs have fewer than 100."""
+
+MOST_VALUES = 4_000_000
+"""The maximum number of keys and values in a file with its aliases expanded. Real manifests have 100,000 per MiB."""
+
+CHARACTERS_PER_VALUE = 100
+"""A long string counts as several values, because each of its aliases is processed again."""
+
+
+class TooLargeError(yaml.MarkedYAMLError):
+    """The file exceeds ``DEEPEST`` or ``MOST_VALUES``."""
 
 
 class Section(dict[str, Any]):
@@ -45,7 +59,7 @@ class ManifestLoader(_Loader):  # type: ignore[misc]
     def construct_section(self, node: yaml.MappingNode) -> Iterator[Section]:
         """Construct a mapping that records the line number of each key."""
         section = Section()
-        yield section  # before its values, because one of them may be an alias of the section itself
+        yield section  # PyYAML fills it in later, which avoids recursion
         if not isinstance(node, yaml.MappingNode):
             raise _wrong_tag(node)
         self.flatten_mapping(node)
@@ -82,6 +96,74 @@ for _tag, _text, _first in (
     ("merge", "<<", "<"),
 ):
     ManifestLoader.add_implicit_resolver(f"tag:yaml.org,2002:{_tag}", re.compile(f"(?:{_text})$"), list(_first))
+
+
+def read_documents(text: str) -> Iterator[tuple[int, Any]]:
+    """Yield the first line number and the content of each document.
+
+    Raises:
+        YAMLError: a document is invalid, or exceeds a limit. The limits are checked before it is built.
+    """
+    loader = ManifestLoader(text)
+    expansion = _Expansion()
+    try:
+        for event in yaml.parse(text, _Loader):
+            expansion.add(event)
+            if isinstance(event, yaml.DocumentEndEvent) and loader.check_node():
+                node = loader.get_node()
+                yield node.start_mark.line + 1, loader.construct_document(node)
+    finally:
+        loader.dispose()
+
+
+class _Extent(Struct):
+    """The ``values`` that a node expands to, and the ``depth`` to which its collections are nested."""
+
+    values: int
+    depth: int = 0
+
+
+class _Expansion(Struct):
+    """Measures what a file would expand to. It reads only the parser's events, so it takes linear time.
+
+    ``parents`` holds each open collection, with the ``total`` number of values that preceded it.
+    """
+
+    total: int = 0
+    anchors: dict[str | None, _Extent] = field(default_factory=dict)
+    parents: list[tuple[_Extent, int]] = field(default_factory=list)
+
+    def add(self, event: yaml.Event) -> None:
+        """Count an event, and raise ``TooLargeError`` if the file then exceeds a limit."""
+        depth = 0
+        if isinstance(event, yaml.ScalarEvent):
+            extent = self.anchors[event.anchor] = _Extent(1 + len(event.value) // CHARACTERS_PER_VALUE)
+            self.total += extent.values
+        elif isinstance(event, yaml.AliasEvent):
+            extent = self.anchors.get(event.anchor, _Extent(1))  # the loader reports an undefined alias
+            self.total += extent.values
+            depth = extent.depth
+        elif isinstance(event, yaml.CollectionStartEvent):
+            # An alias within the collection that it refers to would expand without end.
+            extent = self.anchors[event.anchor] = _Extent(MOST_VALUES)
+            self.parents.append((extent, self.total))
+            self.total += 1
+        elif isinstance(event, yaml.CollectionEndEvent):
+            extent, total_before = self.parents.pop()
+            extent.values = self.total - total_before
+            extent.depth += 1
+            depth = extent.depth
+
+        if depth and self.parents:
+            parent, _ = self.parents[-1]
+            parent.depth = max(parent.depth, depth)
+        if len(self.parents) + depth > DEEPEST:
+            problem = f"lists or mappings are nested more than {DEEPEST} levels deep"
+            raise TooLargeError(problem=problem, problem_mark=event.start_mark)
+        if self.total > MOST_VALUES:
+            problem = f"the file expands to more than {MOST_VALUES:,} keys and values"
+            raise TooLargeError(problem=problem, problem_mark=event.start_mark)
+
 
 _NUMBER = re.compile(r"\[(\d+)\]")
 

@@ -11,7 +11,7 @@ from typing import Any
 import yaml
 
 from simian_army.config.manifests.kustomizations import Changes, find_changes
-from simian_army.config.manifests.loader import Items, ManifestLoader, Section, line_of
+from simian_army.config.manifests.loader import Items, Section, TooLargeError, line_of, read_documents
 from simian_army.config.yaml_text import paste_hint
 from simian_army.core.errors import ConfigError, Mistake, UsageError
 from simian_army.core.text import decode
@@ -35,9 +35,6 @@ PARTS_OF_WORKLOADS = ("spec", "spec.selector", "spec.template")
 
 A file that lacks one may be a kustomize patch, so the error message points out that possibility.
 """
-
-MOST_VALUES = 1_000_000
-"""The maximum number of values in a manifest document after YAML aliases are expanded."""
 
 
 class Manifest(Value):
@@ -137,35 +134,11 @@ def _field_mistake(manifest: Manifest, wrong: FieldMistake) -> Mistake:
 
 def _read(file: str) -> Iterator[Manifest]:
     text = _text(file)
-    loader = ManifestLoader(text)
     try:
-        while loader.check_node():
-            node = loader.get_node()
-            content = loader.construct_document(node)
-            _check_size(file, node, content)
-            yield from _objects(file, node.start_mark.line + 1, content)
+        for line, content in read_documents(text):
+            yield from _objects(file, line, content)
     except yaml.YAMLError as error:
         raise _mistake(file, *_explain(text, error)) from error
-    except RecursionError as error:
-        raise _mistake(file, 0, "lists or mappings are nested too deeply") from error
-    finally:
-        loader.dispose()
-
-
-def _check_size(file: str, node: yaml.Node, content: Any) -> None:
-    """Reject YAML aliases that would expand a small file to a huge or infinite size."""
-    unvisited = [content]
-    count = 0
-    while unvisited:
-        value = unvisited.pop()
-        count += 1
-        if count > MOST_VALUES:
-            problem = f"the document is too large to be a manifest: it expands to more than {MOST_VALUES} values"
-            raise _mistake(file, node.start_mark.line + 1, problem)
-        if isinstance(value, dict):
-            unvisited += value.values()
-        elif isinstance(value, list):
-            unvisited += value
 
 
 def _text(file: str) -> str:
@@ -206,6 +179,8 @@ def _explain(text: str, error: yaml.YAMLError) -> tuple[int, str, str]:
     mark = getattr(error, "problem_mark", None) or getattr(error, "context_mark", None)
     problem = getattr(error, "problem", None) or str(error).splitlines()[0]
     line = mark.line + 1 if mark else 0
+    if isinstance(error, TooLargeError):
+        return line, problem, "check that this is a manifest, and split it or remove its aliases"
     hint = paste_hint(text, line) or (TEMPLATE_HINT if "{{" in text else "")
     return line, f"invalid YAML: {problem}", hint
 

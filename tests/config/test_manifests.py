@@ -257,3 +257,34 @@ def test_error_in_a_pasted_manifest_names_its_cause(tmp_path, text, cause):
     (tmp_path / "pod.yaml").write_text(text)
     (mistake,) = read_manifests([str(tmp_path / "pod.yaml")]).mistakes
     assert cause in str(mistake).partition("invalid YAML")[2]
+
+
+def chain(first: str, link: str, count: int) -> str:
+    """Return keys that each refer to the one before with ``link``, in which ``*`` is that alias."""
+    links = (f"a{n}: &a{n} {link.replace('*', f'*a{n - 1}')}\n" for n in range(1, count))
+    return f"a0: &a0 {first}\n{''.join(links)}"
+
+
+@pytest.mark.parametrize("name", ["web.yaml", "kustomization.yaml"])
+@pytest.mark.parametrize(
+    ("text", "problem"),
+    [
+        pytest.param("a: " + "[" * 100_000 + "]" * 100_000, "nested", id="deep"),
+        pytest.param(chain("[]", "[*]", 300), "nested", id="deep through aliases"),
+        pytest.param(chain("{k: 1}", "{<<: [*, *]}", 40), "expands", id="merge keys"),
+        pytest.param(chain("x" * 100_000, "[*, *]", 15), "expands", id="aliases of a long string"),
+        pytest.param("---\n".join([chain("x", "[*, *]", 20)] * 100), "expands", id="many documents"),
+        pytest.param("a: &a [*a]", "expands", id="alias of itself"),
+    ],
+)
+def test_oversized_input_is_refused_before_it_is_built(tmp_path: Path, name: str, text: str, problem: str) -> None:
+    (tmp_path / name).write_text(text)
+    mistake = read_manifests([str(tmp_path)]).mistakes[-1]
+    assert problem in mistake.message
+    assert mistake.line > 0
+
+
+def test_merge_keys_are_resolved(tmp_path: Path) -> None:
+    text = "kind: ConfigMap\napiVersion: v1\nmetadata: {name: a, labels: &labels {app: web}}\ndata: {<<: *labels, b: c}"
+    (manifest,) = read(tmp_path, text)
+    assert manifest.content["data"] == {"app": "web", "b": "c"}
