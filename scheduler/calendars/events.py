@@ -23,6 +23,9 @@ from simian_army.core.values import Value
 MAX_EVENTS = 5000
 """The most events in one calendar. This bounds the work of expanding them, and allows one a day for over 13 years."""
 
+MAX_LINES = 200_000
+"""The most lines in one calendar, which allows 40 for each event. The parser needs up to 0.5 kB of memory per line."""
+
 MAX_REPETITIONS = 1_000_000
 """The limit on the total number of recurrences in a calendar, up to the end of the current year.
 
@@ -191,6 +194,8 @@ def _read_calendar(text: str) -> Any:
     The iCalendar library caches the first definition of each zone name for the whole process, but Exchange calls many
     different zones "Customized Time Zone".
     """
+    if text.count("\n") > MAX_LINES:
+        raise CalendarError(f"the calendar has more than {MAX_LINES:,} lines: use one that has only blackout events")
     with _reading:
         tzp.use_zoneinfo()  # clears the cache
         return icalendar.Calendar.from_ical(text)

@@ -30,7 +30,7 @@ from simian_army.scheduler.local_time import round_up_to_minute
 ANSWER_TIMEOUT = 5.0
 """The seconds that a caller waits for a fetch. The blackout guard is such a caller, and holds up a run meanwhile."""
 
-PARSE_TIMEOUT = 30.0  # further seconds for parsing: 1 MiB takes about 2 s of CPU time, and the agent may be busy
+PARSE_TIMEOUT = 30.0  # further seconds for parsing: it takes up to 4 s of CPU time, and the agent may be busy
 
 RETRY_DELAY = 10.0
 """The fewest seconds between the starts of two fetches after a failure, so that a failing server is not flooded."""
@@ -289,10 +289,10 @@ def _digest(text: bytes) -> str:
     return hashlib.sha256(lines).hexdigest()
 
 
-LIMIT = 1 << 20
-"""The maximum size of a calendar, in bytes. Parsing this much takes about 2 s of CPU time."""
+LIMIT = 4 << 20
+"""The maximum size of a calendar, in bytes. It allows ten years of daily events of over 1 kB each."""
 
-_TOO_LARGE = f"the calendar is larger than {LIMIT // 1024} KiB: use one that contains only blackout events"
+_TOO_LARGE = f"the calendar is larger than {LIMIT >> 20} MiB: use one that contains only blackout events"
 
 
 def fetcher(ical: str, folder: Path, timeout: float) -> Callable[[], bytes]:

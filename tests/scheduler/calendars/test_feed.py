@@ -138,7 +138,7 @@ def test_a_download_uses_the_password_of_its_url_but_not_after_a_redirect() -> N
     ("reply", "reason"),
     [
         (Reply(404), "the server returned 404"),
-        (Reply(200, b"x" * (LIMIT + 1)), "larger than 1024 KiB"),
+        (Reply(200, b"x" * (LIMIT + 1)), "larger than 4 MiB"),
         (Reply(200, ics(FREEZE), {"Transfer-Encoding": "chunked"}), "the server"),
         (close, "the request to the server failed"),
     ],
@@ -259,3 +259,22 @@ def test_oversized_file_is_rejected(tmp_path):
     (tmp_path / "freeze.ics").write_bytes(b"x" * (LIMIT + 1))
     with pytest.raises(ValueError, match="larger than"):
         fetcher("freeze.ics", tmp_path, 1)()
+
+
+@pytest.mark.slow
+def test_ten_years_of_daily_events_are_read(tmp_path):
+    days = [NOW + timedelta(days=number) for number in range(-1826, 1827)]
+    events = "".join(
+        f"BEGIN:VEVENT\r\nUID:{day:%Y%m%d}\r\nDTSTART:{day:%Y%m%d}T110000Z\r\nDTEND:{day:%Y%m%d}T130000Z\r\n"
+        f"DESCRIPTION:{'x' * 900}\r\nEND:VEVENT\r\n"
+        for day in days
+    )
+    (tmp_path / "freeze.ics").write_text(f"BEGIN:VCALENDAR\r\n{events}END:VCALENDAR\r\n")
+    parsed = CalendarEvents.parse(fetcher("freeze.ics", tmp_path, 1)(), NOW)
+    assert parsed.at(NOW, BERLIN)
+    assert not parsed.at(NOW + timedelta(hours=2), BERLIN)
+
+
+def test_calendar_with_too_many_lines_is_not_parsed():
+    with pytest.raises(ValueError, match="lines"):
+        CalendarEvents.parse(b"BEGIN:VCALENDAR\r\n" + b"X-A:1\r\n" * 200_001 + b"END:VCALENDAR\r\n", NOW)
