@@ -44,6 +44,9 @@ from simian_army.judge.track import Track
 
 PAST_LIMIT = 2  # consecutive samples beyond a metric's hard limit that stop the fault
 
+MOST_TESTED = 2000
+"""Longer series are averaged in blocks for the sequential test, whose cost is quadratic in its number of samples."""
+
 Counted: TypeAlias = Sequence[tuple[Metric, MetricResult]]
 
 
@@ -89,7 +92,8 @@ class Judge:
         """
         for track, a, u in zip(self._tracks, affected, unaffected, strict=True):
             differences = [difference(track.metric, *pair) for pair in zip(a, u, strict=True)]
-            track.start(Baseline(independent_length(differences)))
+            length = max(independent_length(differences), math.ceil(len(differences) / MOST_TESTED))
+            track.start(Baseline(length))
 
     def add_sample(self, affected: Series, unaffected: Series) -> Interim:
         """Add one sample of each metric, and return an interim result that shows whether to stop the fault.

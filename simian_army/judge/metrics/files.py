@@ -13,6 +13,7 @@ from simian_army.core.errors import UsageError
 from simian_army.core.text import counted, decimal_text, join_first, printable, quoted
 from simian_army.core.values import Value
 from simian_army.judge.metrics.cells import PLAIN, Unit
+from simian_army.judge.metrics.rows import MAX_VALUES
 from simian_army.judge.metrics.series import Buckets
 from simian_army.judge.metrics.table import Sample, Table, read_table
 
@@ -62,6 +63,11 @@ def read_files(affected: Path, unaffected: Path) -> FileSeries:
     if count > MOST_BUCKETS:
         raise UsageError(
             f"{affected} and {unaffected} span {count} sampling intervals, but the limit is {MOST_BUCKETS}"
+        )
+    if count * len(names) > MAX_VALUES:  # a few rows can span many intervals
+        raise UsageError(
+            f"{affected} and {unaffected} span {count} sampling intervals of {len(names)} metrics, but the limit is "
+            f"{MAX_VALUES:,} values: export fewer metrics, or a shorter time range"
         )
     new, old = (
         {name: Buckets(start, length, count).fill(_converted(group.get(name, ()), units[name])) for name in names}

@@ -26,6 +26,9 @@ SEPARATORS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "vertical bar
 MAX_BYTES = 256 << 20
 MAX_TITLE_LINES = 20
 
+MAX_VALUES = 3_000_000
+"""The most values in one file. Comparing two such files takes about 45 s, and 1.5 GB of memory."""
+
 _AS_CP1252 = "simian-army-cp1252"
 """The error handler for CSV files. Excel writes cp1252 in western locales, where ``500 µs`` must keep its unit."""
 
@@ -53,9 +56,11 @@ def read_rows(file: Path) -> tuple[list[Row], str]:
     text = _read_text(file)
     reject_known_export(file, text)
     if text.lstrip()[:1] in ("[", "{"):
+        _check_values(file, text.count(","))
         return list(_json_rows(file, text)), ","
     try:
         skipped, separator = _find_header(text)
+        _check_values(file, text.count(separator) + text.count("\n"))
         return list(_csv_rows(file, text, skipped, separator)), separator
     except csv.Error as error:
         raise UsageError(f"{file} is not valid CSV ({error}): {EXAMPLE}") from error
@@ -66,6 +71,11 @@ def time_columns(names: Sequence[str]) -> list[str]:
     bare = {name: _TIME_DECORATION.sub("", name.lower()) for name in names}
     found = [name for wanted in TIME_NAMES for name in names if bare[name] == wanted]
     return sorted(found, key=lambda name: name.lower() not in TIME_NAMES)
+
+
+def _check_values(file: Path, count: int) -> None:
+    if count > MAX_VALUES:
+        raise UsageError(f"{file} has more than {MAX_VALUES:,} values: export fewer metrics, or a shorter time range")
 
 
 def _read_text(file: Path) -> str:
