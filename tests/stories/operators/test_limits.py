@@ -7,6 +7,7 @@ from datetime import timedelta
 
 import pytest
 
+from simian_army.actions.check.by_hand import bypassed_limits
 from simian_army.app.context import read_config, read_config_for_revert
 from simian_army.core.errors import ConfigError, Refused
 from simian_army.core.events import BY_INJECT
@@ -169,3 +170,10 @@ def test_no_output_shows_a_replaced_value_or_the_new_one(shop, fault, kind):
     assert SECRET not in shown
     assert encoded not in shown
     assert SECRET in json.dumps(run_simian("audit", "--json", cwd=shop.folder).stdout)
+
+
+@pytest.mark.parametrize(("approval", "keys"), [("{}", ["monkeys[0].approval"]), ("{by: another-operator}", [])])
+def test_check_warns_if_faults_by_hand_need_a_weaker_approval(shop, approval, keys):
+    pods = monkey("pods", "pod-evict", approval="{by: another-operator}")
+    restrict(shop, pods, by_hand=f"faults: [pod-evict], approval: {approval}")
+    assert [key for key, _, _ in bypassed_limits(read_config(shop.config).settings)] == keys
