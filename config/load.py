@@ -28,7 +28,8 @@ _REFERENCE = re.compile(r"\$\{(env|file):([^}]*)\}")
 _PLACEHOLDER = "x" * 32
 """Takes the place of a secret that was not read, so that the rest of the file is still checked."""
 _SHELL_VARIABLE = re.compile(r"\$\{(\w+)\}")
-_SECRET_KEYS = ("key", "ledger", "observe.token", "serve.token")
+_FLEET_KEY = re.compile(r"key|earlier_keys\[\d+\]")
+_SECRET_KEY = re.compile(rf"{_FLEET_KEY.pattern}|ledger|observe\.token|serve\.token")
 """The keys that hold secrets.
 
 A shell-style ``${NAME}`` is rejected in these keys. It is never expanded, so the literal text would become the secret.
@@ -346,7 +347,7 @@ class _ReferenceResolver(Value):
             return [self.resolve(item, f"{where}[{number}]") for number, item in enumerate(value)]
         if not isinstance(value, str):
             return value
-        if where in _SECRET_KEYS and (bare := _SHELL_VARIABLE.search(value)):
+        if _SECRET_KEY.fullmatch(where) and (bare := _SHELL_VARIABLE.search(value)):
             hint = f"use ${{env:{bare[1]}}} or ${{file:PATH}}"
             return self._mistake(where, f"{bare[0]} is not a valid secret reference and would not be expanded", hint)
         if not self.sends_notices and _NOTIFIER_PARAMETER.match(where):
@@ -363,7 +364,7 @@ class _ReferenceResolver(Value):
                 self._check_blank(match[0], where)
             # A Secret created with `echo` ends with a newline. Existing marks are signed with a fleet key that keeps
             # the newline if it came from a variable, and drops it if it came from a file.
-            return secret if where == "key" else secret.rstrip("\r\n")
+            return secret if _FLEET_KEY.fullmatch(where) else secret.rstrip("\r\n")
         except KeyError:
             return self._mistake(
                 where, f"{match[0]} is not set", "set the environment variable before you start simian"

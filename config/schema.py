@@ -67,6 +67,10 @@ class Settings(Section):
             "tags added to fault targets."
         ),
     )
+    earlier_keys: tuple[SecretStr, ...] = Field(
+        default=(),
+        description="The keys that `key` has replaced. They verify only the ledger's events from before each rotation.",
+    )
     seed: Seed = Field(default="", description="Seed for all random choices. Defaults to a value derived from `key`.")
     platforms: Platforms = Field(
         examples=["{kubernetes: {context: shop-eu}}"],

@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from simian_army.app.context import HOW_TO_WRITE, SQLITE, Context, actor, fleet_key, parse_ledger_url
+from simian_army.app.context import HOW_TO_WRITE, SQLITE, Context, actor, earlier_keys, fleet_key, parse_ledger_url
 from simian_army.app.lease import LeasePlace, lease_of, uses_kubernetes_lease
 from simian_army.config.load import insert_secrets
 from simian_army.core.errors import LedgerError, NotLeader, UsageError
@@ -51,7 +51,7 @@ def open_earlier(loaded: LoadedConfig, url: str) -> Iterator[EarlierLedger]:
             f"the source (--from) and destination are the same: set `ledger` in {loaded.file} to the new ledger's URL"
         )
     try:
-        ledger = SqlLedger.open_earlier(url, fleet_key(loaded), beside(file, "head"))
+        ledger = SqlLedger.open_earlier(url, fleet_key(loaded), beside(file, "head"), earlier_keys(loaded))
     except LedgerError as error:
         raise UsageError(f"--from cannot be used: {error}") from error
     with ledger:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
@@ -16,8 +17,10 @@ from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.fleet import HaltData
 from simian_army.core.times import format_time
 from simian_army.core.values import Value
+from simian_army.ledger.ledger import SqlLedger
+from simian_army.ledger.lost_rows import RECORD_KEY
 from simian_army.safety.halts.reader import HaltReader, SourceAnswer, unreadable
-from simian_army.safety.halts.sources import NO_REASON
+from simian_army.safety.halts.sources import NO_REASON, LedgerSource
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
@@ -113,12 +116,14 @@ class Resumed(Value):
 
     ``lifted`` names the places from which a halt was removed, such as the ledger or the halt file. ``failed`` holds the
     error messages for halts that could not be removed, and ``left`` shows which halts remain.
+    ``loss`` describes the loss of ledger rows that was recorded, if any.
     """
 
     was_halted: bool
     lifted: Sequence[str]
     failed: Sequence[str]
     left: Sequence[SourceAnswer]
+    loss: str = ""
 
     @property
     def is_still_halted(self) -> bool:
@@ -129,13 +134,29 @@ class Resumed(Value):
 def resume_fleet(halts: HaltReader, reason: str) -> Resumed:
     """Lift every halt that applies to the whole fleet, then check which halts remain.
 
-    Halts on individual namespaces are not lifted.
+    Halts on individual namespaces are not lifted. A loss of ledger rows is recorded, because it blocks faults too.
     """
+    loss = _record_loss(halts, reason)
     found = halts.survey()
     if not any(answer.trouble or _fleet_halts(answer) for answer in found):
-        return Resumed(was_halted=False, lifted=[], failed=[], left=found)
+        lifted = [LedgerSource.where] if loss else []
+        return Resumed(was_halted=bool(loss), lifted=lifted, failed=[], left=found, loss=loss)
     lifted, failed = _lift(found, reason, halts.clock.now())
-    return Resumed(was_halted=True, lifted=lifted, failed=failed, left=halts.survey())
+    return Resumed(was_halted=True, lifted=lifted, failed=failed, left=halts.survey(), loss=loss)
+
+
+def _record_loss(halts: HaltReader, reason: str) -> str:
+    """If the ledger has lost rows, lift its halt with an event that records the loss, and return the description."""
+    source = next((source for source in halts.sources if isinstance(source, LedgerSource)), None)
+    if source is None or not isinstance(ledger := source.ledger, SqlLedger):
+        return ""
+    with suppress(LedgerError):  # the survey of the halts reports an unavailable ledger
+        if loss := ledger.unrecorded_loss():
+            data = HaltData(reason=reason, source="cli", loss=loss.reason)
+            ledger.append(source.event_factory.create(Phase.RESUMED, payload=data, key=RECORD_KEY + ledger.head().hash))
+            ledger.update_head_file()
+            return loss.reason
+    return ""
 
 
 def _fleet_halts(answer: SourceAnswer) -> list[Halt]:

@@ -14,11 +14,14 @@ from simian_army.actions.check.earlier_ledgers import refuse_to_forget
 from simian_army.actions.check.identities import check_identities
 from simian_army.agent.client import POLL_INTERVAL
 from simian_army.agent.config_in_force import publish_config
+from simian_army.agent.ledger_keeper import INTERVAL as KEEPER_INTERVAL
+from simian_army.agent.ledger_keeper import LedgerKeeper
 from simian_army.agent.request_handler import RequestHandler, answering_requests
 from simian_army.app.build import App, build_app
 from simian_army.core.errors import LeaseTaken, NotLeader
 from simian_army.core.events import Phase
 from simian_army.core.ledger_outage import LedgerOutage
+from simian_army.core.threads import PeriodicTask
 from simian_army.core.values import replace
 
 if TYPE_CHECKING:
@@ -47,6 +50,7 @@ def leading(app: App, why_reverted: str, *, scan_marks: bool = True) -> Iterator
     Raises:
         LeaseTaken: an agent has just taken the lease.
         ConfigError: `ledger` points to a new, empty ledger, but the previous one still has halts or active faults.
+        UsageError: the fleet key is new, but cannot be rotated yet.
     """
     context = app.context
     leadership = Leadership()
@@ -59,10 +63,14 @@ def leading(app: App, why_reverted: str, *, scan_marks: bool = True) -> Iterator
         context.lease.acquire()
     except NotLeader as error:
         raise LeaseTaken(f"{error}; run the command again to send the request to the agent") from error
+    keeper = LedgerKeeper(context.ledger, context.event_factory, app.engine.context.halts)
+    keeper.take_over()
+    keeping = PeriodicTask(keeper, context.clock, KEEPER_INTERVAL)
     fleet = context.fleet_access
     publish_config(fleet, fleet.settings, by_command=True)
     with _sending_notices(context):
         app.fault_holder.start()
+        keeping.start()
         try:
             leadership.taken_over = app.recovery.recover(scan_marks=scan_marks)
             app.recovery.settle()
@@ -70,6 +78,7 @@ def leading(app: App, why_reverted: str, *, scan_marks: bool = True) -> Iterator
                 yield leadership
         finally:
             leadership.not_reverted = len(app.fault_holder.stop(LAST_REVERTS, why_reverted))
+            keeping.stop()
 
 
 def start_run(

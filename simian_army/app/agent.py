@@ -9,6 +9,7 @@ from typing import TypeAlias
 from simian_army.agent.after_rollouts import AfterRollouts
 from simian_army.agent.agent import Agent, LeaderTask, Trigger
 from simian_army.agent.announcer import Announcer
+from simian_army.agent.ledger_keeper import LedgerKeeper
 from simian_army.agent.requested_fault import find_monkey
 from simian_army.agent.revisions import OPTIONAL, RevisionReader
 from simian_army.agent.search_ahead import search_ahead
@@ -38,6 +39,7 @@ def build_agent(app: App, feature_tasks: FeatureTasks = lambda _app, _workloads:
         engine=app.engine,
         recovery=app.recovery,
         force_close=app.force_close,
+        ledger_keeper=LedgerKeeper(app.context.ledger, app.context.event_factory, app.engine.context.halts),
         make_trigger=partial(_trigger, monkeys),
         make_approval_watcher=app.approval_watcher,
         monkey_for_step=partial(monkey_for_request, monkeys),

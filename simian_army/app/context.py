@@ -26,7 +26,7 @@ from simian_army.core.events import EventFactory, Listener
 from simian_army.core.files import beside
 from simian_army.core.printed_commands import CONTEXT, EMBEDDED, Destination, set_destination, simian
 from simian_army.core.remote_user import remote_user
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
 from simian_army.core.waivers import Waiver, new_waiver
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.schema import is_up_to_date
@@ -178,11 +178,14 @@ def open_context(
     listeners = [listener] if listener else []
     url, file = _ledger_place(loaded)
     head = beside(file, "head")
-    with SqlLedger.open(url, fleet_key(loaded), listeners=listeners, check_key=trust, head=head) as ledger:
+    with SqlLedger.open(
+        url, fleet_key(loaded), earlier_keys=earlier_keys(loaded), listeners=listeners, check_key=trust, head=head
+    ) as ledger:
         lease = lease_of(loaded, LeasePlace(url, beside(file, "lock"), acting), clock)
         event_factory = EventFactory(clock, acting, loaded.digest, settings.platforms.embedded)
         try:
-            spool = NotifyingSpool(spool_of(loaded, clock), listeners)
+            key_in_force = ledger.key_in_force() if settings.earlier_keys else None
+            spool = NotifyingSpool(replace(spool_of(loaded, clock), earlier_key=key_in_force), listeners)
             yield Context(loaded, ledger, lease, event_factory, clock, spool, listeners)
         finally:
             lease.release()
@@ -196,7 +199,7 @@ def open_to_read(loaded: LoadedConfig) -> Iterator[SqlLedger]:
         LedgerError: the ledger does not exist, cannot be opened, or has not been migrated.
     """
     url, file = _ledger_place(loaded)
-    with SqlLedger.open_earlier(url, fleet_key(loaded), beside(file, "head")) as ledger:
+    with SqlLedger.open_earlier(url, fleet_key(loaded), beside(file, "head"), earlier_keys(loaded)) as ledger:
         with ledger.database.read() as connection:
             if not is_up_to_date(connection):
                 raise LedgerError(f"the database schema is out of date; run `{simian('status')}` to migrate it")
@@ -217,6 +220,11 @@ def actor() -> str:
 def fleet_key(loaded: LoadedConfig) -> bytes:
     """Return the secret key that signs the ledger, the watchdog's records, and the fault annotations and tags."""
     return loaded.settings.key.get_secret_value().encode()
+
+
+def earlier_keys(loaded: LoadedConfig) -> list[bytes]:
+    """Return the keys that the fleet key has replaced. Only the ledger may use them."""
+    return [key.get_secret_value().encode() for key in loaded.settings.earlier_keys]
 
 
 def fleet_seed(loaded: LoadedConfig) -> str:

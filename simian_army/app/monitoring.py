@@ -52,6 +52,7 @@ def start_monitoring(loaded: LoadedConfig, log: Listener, clock: Clock | None = 
     metrics = Metrics(settings.fleet, version("simian-army"), OpenFaultCounts(clock))
     ledger_password = _find_password(settings.ledger.get_secret_value())
     secrets = [settings.key.get_secret_value(), settings.observe.token.get_secret_value(), ledger_password]
+    secrets += [key.get_secret_value() for key in settings.earlier_keys]
     mask = secret_masker(secrets, [section.with_ for section in settings.notices])
     notifications = Notifications(settings.fleet, subscriptions_of(loaded, metrics.count_notice, clock))
     check_notifiers(loaded, notifications.subscriptions)

@@ -27,7 +27,7 @@ from simian_army.core.events import BY_INJECT, AuditEvent, Phase
 from simian_army.core.payloads.base import AnyData, EventData
 from simian_army.core.payloads.faults import EndData, IntentData
 from simian_army.core.payloads.findings import FindingData, ReferenceData
-from simian_army.core.payloads.fleet import ConfigData, RequestData, RevertResponseData
+from simian_army.core.payloads.fleet import ConfigData, HaltData, RequestData, RevertResponseData
 from simian_army.core.payloads.results import AnalysisData, ResilienceData, SteadyStateData
 from simian_army.core.payloads.runs import RunData, SummaryData
 from simian_army.core.run_requests import ACKNOWLEDGE, WITHDRAW
@@ -35,6 +35,7 @@ from simian_army.core.text import quoted, suggest_or_list
 from simian_army.core.times import format_time, zone_name
 from simian_army.core.values import replace
 from simian_army.ledger.ledger import SqlLedger
+from simian_army.ledger.lost_rows import RECORD_KEY
 from simian_army.results.affected_callers import describe_path
 from simian_army.results.denials import STATES
 from simian_army.results.game_day_progress import event_text
@@ -142,21 +143,30 @@ def verify(
     with open_context(read_config_for_reading(config), trust=False) as context:
         problems = list(context.ledger.verify())
         count = context.ledger.last_seq()
+        losses = [_describe_loss(event) for event in context.ledger.with_key(RECORD_KEY)]
         missing = [text for text in kept if not context.ledger.has_hash(text)]
         problems += [
             f"hash {text} was not found: either it is from another ledger, or events were deleted" for text in missing
         ]
     if as_json:
-        output.dump({"events": count, "faults": problems})
+        output.dump({"events": count, "faults": problems, **({"losses": losses} if losses else {})})
         return 1 if problems else 0
     for line in problems:
         output.say(line, "red")
-    result = f"{output.count(len(problems), 'problem')} found" if problems else "complete and unchanged"
+    for line in losses:
+        output.say(line, "yellow")
+    intact = "unchanged, apart from the recorded loss of rows" if losses else "complete and unchanged"
+    result = f"{output.count(len(problems), 'problem')} found" if problems else intact
     output.say(f"{output.count(count, 'event')}: {result}", "bold")
     return 1 if problems else 0
 
 
 app.command()(copy)
+
+
+def _describe_loss(record: AuditEvent) -> str:
+    data = HaltData.of(record)
+    return f"row {record.seq}: {record.actor} recorded that {data.loss} (reason: {data.reason})"
 
 
 def print_events(

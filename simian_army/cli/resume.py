@@ -51,8 +51,11 @@ def _resume(file: Path, reason: str, *, as_json: bool) -> FleetResult:
     left = resumed.left
     still = resumed.is_still_halted
     if as_json:
-        output.dump({"resumed": not still, "cleared": lifted, "failed": failed, "left": list(halts_json(left))})
+        loss = {"loss": resumed.loss} if resumed.loss else {}
+        output.dump({"resumed": not still, "cleared": lifted, "failed": failed, "left": list(halts_json(left)), **loss})
     else:
+        if resumed.loss:
+            output.say(f"  recorded that {resumed.loss}")
         for line in (*(f"lifted in {where}" for where in lifted if len(lifted) > 1), *failed):
             output.say(f"  {line}")
         for answer in left:

@@ -162,9 +162,11 @@ class AgentProcess(Struct):
                 self.refused = None
                 task.start()
                 collector.start()
-                self.left = agent.run()
-                collector.stop()
-                task.stop()
+                try:
+                    self.left = agent.run()
+                finally:
+                    collector.stop()
+                    task.stop()
 
     @contextmanager
     def _console(self, app: App) -> Iterator[None]:

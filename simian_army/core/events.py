@@ -58,6 +58,7 @@ class Phase(StrEnum):
     MEASURED = "measured"  # a measurement from a steady-state probe
     CONCLUDED = "concluded"  # whether the steady state held in a run
     CONFIGURED = "configured"  # a configuration was loaded or rejected by a process that can become the leader
+    ROTATED = "rotated"  # the fleet key was changed; this is the first event with the new key
     COMPARED = "compared"  # the judge compared two releases, or a release was marked good
 
 

@@ -53,15 +53,12 @@ def sync_folder(folder: Path) -> None:
         os.close(descriptor)
 
 
-def lock_file(file: int, *, shared: bool = False) -> bool:
-    """Lock an open file or folder until it is closed. Return False if the lock is not free within 2 seconds.
-
-    A ``shared`` lock conflicts only with an exclusive one.
-    """
+def lock_file(file: int) -> bool:
+    """Lock an open file or folder until it is closed. Return False if the lock is not free within 2 seconds."""
     # Poll, because a blocking flock() has no timeout.
     for _ in range(_TRIES):
         try:
-            fcntl.flock(file, (fcntl.LOCK_SH if shared else fcntl.LOCK_EX) | fcntl.LOCK_NB)
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             threading.Event().wait(_PAUSE)
         else:

@@ -18,6 +18,8 @@ from simian_army.core.severity import is_bad_outcome
 from simian_army.core.values import replace
 from simian_army.ledger.database import Connection, Row
 from simian_army.ledger.fault_tables import FaultKey, read_open_faults, stopped_groups
+from simian_army.ledger.head import Head
+from simian_army.ledger.lost_rows import has_row
 from simian_army.ledger.rows import from_row, read_attempt_data, to_phase, to_timestamp
 from simian_army.ledger.unknown_events import blocked_by_unknown_events
 
@@ -28,6 +30,7 @@ Above this limit, older entries may be evicted. Each entry uses about 0.5 kB of 
 """
 
 _PAGE = 500  # rows per batch
+_NOTHING_READ = Head(0, "")
 
 _END = f"""
 SELECT phase FROM events AS ends WHERE ends.run = events.run AND ends.target = events.target
@@ -65,13 +68,13 @@ class FaultHistory(Struct):
     A fault never changes once it has ended, so each update reads only the new faults and those that were still active.
 
     - ``faults``: the active faults and those that began at or after ``since``, keyed by the row number of their
-      INTENDED event. The ledger has been read up to row ``last``.
+      INTENDED event. The ledger has been read up to the row ``last``.
     - ``shared``: a single copy of each value that faults have in common, such as a group name, to save memory.
     """
 
     faults: dict[int, Attempt] = field(default_factory=dict)
     since: datetime = datetime.max.replace(tzinfo=UTC)
-    last: int = 0
+    last: Head = _NOTHING_READ
     shared: dict[str, Any] = field(default_factory=dict)
     lock: Lock = field(default_factory=Lock)
 
@@ -94,20 +97,20 @@ class FaultHistory(Struct):
         return [found[seq] for seq in sorted(found)]
 
     def _update(self, connection: Connection, since: datetime) -> None:
-        """Bring the cached faults up to date. If ``since`` is before the cached period, reload the whole cache."""
-        if since < self.since:
+        """Update the cached faults. Reload them if ``since`` is before the cached period, or if rows were lost."""
+        if since < self.since or not has_row(connection, self.last):
             self.faults = {}
             self.since = since
-            self.last = 0
-        last = connection.value("SELECT max(seq) FROM events") or 0
-        begun = _BEGUN_AFTER if self.last else _BEGUN_SINCE
-        seqs = {int(row["seq"]) for row in connection.each(begun, last=self.last, since=to_timestamp(self.since))}
+            self.last = _NOTHING_READ
+        newest = connection.row("SELECT seq, hash FROM events ORDER BY seq DESC LIMIT 1")
+        begun = _BEGUN_AFTER if self.last.seq else _BEGUN_SINCE
+        seqs = {int(row["seq"]) for row in connection.each(begun, last=self.last.seq, since=to_timestamp(self.since))}
         seqs.update(seq for seq, fault in self.faults.items() if fault.open)
-        is_sorted = all(seq > self.last or seq in self.faults for seq in seqs)
+        is_sorted = all(seq > self.last.seq or seq in self.faults for seq in seqs)
         self.faults.update(self._read(connection, sorted(seqs)))
         if not is_sorted:
             self.faults = dict(sorted(self.faults.items()))
-        self.last = last
+        self.last = Head(newest["seq"], newest["hash"]) if newest else _NOTHING_READ
 
     def forget(self, before: datetime) -> None:
         """Evict finished faults from the cache if they began earlier than ``before``.

@@ -20,7 +20,7 @@ class CheckedLedger(SqlLedger):
     @classmethod
     def of(cls, ledger: SqlLedger, unsaved_ends: Sequence[AuditEvent] = ()) -> Self:
         """Return a view that shares the ledger's connections."""
-        return cls(ledger.database, ledger.key, ledger.head_file, ledger.listeners, ledger.history, unsaved_ends)
+        return cls(ledger.database, ledger.head_file, ledger.listeners, ledger.history, unsaved_ends)
 
     def open_faults(self) -> Sequence[tuple[AuditEvent, Phase]]:
         """Return the active faults, without those that were found to be over."""

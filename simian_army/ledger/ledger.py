@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from datetime import datetime, timedelta
 from operator import itemgetter
 from pathlib import Path
@@ -36,7 +37,17 @@ from simian_army.ledger.fault_tables import (
     update_stopped_groups,
 )
 from simian_army.ledger.findings import omits_findings, restore_findings, without_repeats
-from simian_army.ledger.head import Head, HeadFile
+from simian_army.ledger.head import Head, HeadFile, Standing
+from simian_army.ledger.keys import FleetKeys
+from simian_army.ledger.lost_rows import (
+    Loss,
+    check_head,
+    describe_remedy,
+    has_row,
+    loss_reported_by_leader,
+    loss_shown_by,
+    read_head,
+)
 from simian_army.ledger.rows import (
     FIRST_PREVIOUS,
     add_hash,
@@ -91,12 +102,9 @@ class SqlLedger(Struct):
     """
 
     database: Database
-    key: bytes
     head_file: HeadFile
     listeners: Sequence[Listener] = ()
     history: FaultHistory = field(default_factory=FaultHistory)
-
-    __repr__ = object.__repr__  # the default repr would expose the key
 
     @classmethod
     def open(
@@ -104,6 +112,7 @@ class SqlLedger(Struct):
         url: str,
         key: bytes,
         *,
+        earlier_keys: Sequence[bytes] = (),
         listeners: Sequence[Listener] = (),
         check_key: bool = True,
         head: Path | None = None,
@@ -113,6 +122,7 @@ class SqlLedger(Struct):
         Args:
             url: ``sqlite:///FILE`` or ``postgresql://USER:PASSWORD@HOST/DATABASE``.
             key: the fleet key.
+            earlier_keys: the keys that it has replaced.
             listeners: called with each event after it is stored.
             check_key: reject a ledger whose newest row was written with another key. ``simian audit verify`` disables
                 this check so that it can report the row.
@@ -123,21 +133,21 @@ class SqlLedger(Struct):
             LedgerError: the ledger cannot be opened, or was written by a newer version or with another fleet key.
         """
         database = _open_database(url)
-        ledger = cls(database, key, HeadFile(head or _default_head(database), key), listeners)
+        ledger = cls(database, HeadFile(head or _default_head(database), FleetKeys(key, earlier_keys)), listeners)
         try:
             newest = ledger._prepare()
             if newest is None:
                 ledger.head_file.create(Head(0, FIRST_PREVIOUS))
             elif check_key:
-                ledger._check_key(newest)
-                ledger._begin_missing_head(newest)
+                ledger._begin_missing_head(newest, ledger._check_key(newest))
+            ledger._warn_of_loss()
         except BaseException:  # including on Ctrl-C, because nothing else would close it
             ledger.close()
             raise
         return ledger
 
     @classmethod
-    def open_earlier(cls, url: str, key: bytes, head: Path) -> Self:
+    def open_earlier(cls, url: str, key: bytes, head: Path, earlier_keys: Sequence[bytes] = ()) -> Self:
         """Open an existing ledger read-only, without creating or migrating it.
 
         Raises:
@@ -147,21 +157,23 @@ class SqlLedger(Struct):
         database = _open_database(url, read_only=True)
         if database.file and not database.file.is_file():
             raise LedgerError(f"the ledger file {database.file} does not exist")
-        ledger = cls(database, key, HeadFile(head, key))
+        ledger = cls(database, HeadFile(head, FleetKeys(key, earlier_keys)))
         try:
             with database.read() as connection:
                 check_revision(connection, database.label)
                 newest = connection.row(_NEWEST_ROW)
             if newest:
-                ledger._check_key(
-                    newest,
-                    "use the key that the ledger was created with; if you are already using that key, the ledger has "
-                    "been modified",
-                )
+                ledger._check_key(newest)
+                ledger._warn_of_loss()
         except BaseException:
             ledger.close()
             raise
         return ledger
+
+    @property
+    def keys(self) -> FleetKeys:
+        """The keys that sign the rows and the head file."""
+        return self.head_file.keys
 
     def __enter__(self) -> Self:
         return self
@@ -180,7 +192,7 @@ class SqlLedger(Struct):
             AlreadyThere: an event's key already exists, or its target has an active fault.
             LedgerError: the transaction failed, so none of the events were stored.
         """
-        with self.database.write() as connection:
+        with self._writing() as (connection, _):
             stored = self._insert(connection, events)
         return self._announce(stored)
 
@@ -192,7 +204,7 @@ class SqlLedger(Struct):
         Raises:
             LedgerError: the transaction failed, so none of the findings were recorded.
         """
-        with self.database.write() as connection:
+        with self._writing() as (connection, _):
             stored = self._insert(connection, without_repeats(connection, findings))
             complete = tuple(each for event in stored for each in restore_findings(connection, event))
         self._announce(complete)
@@ -213,7 +225,8 @@ class SqlLedger(Struct):
         """Store an INTENDED event if its target has no active fault, its request still stands, and ``recheck`` agrees.
 
         ``recheck`` runs in the same transaction, so that no other process can use up a budget in between. It receives
-        the fault history starting at ``since``, which defaults to 8 days before the event.
+        the fault history starting at ``since``, which defaults to 8 days before the event, and any halt. A loss of rows
+        counts as a halt.
 
         Returns:
             ``(stored event, ())`` on success, or ``(None, denials)`` if the fault was denied.
@@ -224,13 +237,14 @@ class SqlLedger(Struct):
                 is ended.
         """
         intended = replace(intended, key=unique_key(intended))
-        with self.database.write() as connection:
+        with self._writing() as (connection, loss):
             since = since or intended.at - DEFAULT_LOOK_BACK
             denials = self._check_target_is_free(connection, intended)
             if is_withdrawn(connection, intended.run) or is_rejected(connection, intended):
                 denials = [WITHDRAWN]
             if not denials:
-                decisions = recheck(self.history.find(connection, since), find_halt(connection))
+                halt = Halt(intended.actor, loss.reason, intended.at) if loss else find_halt(connection)
+                decisions = recheck(self.history.find(connection, since), halt)
                 self.history.forget(since)
                 denials = [decision for decision in decisions if not decision.allowed]
             stored = () if denials else self._insert(connection, [intended])
@@ -468,7 +482,32 @@ class SqlLedger(Struct):
         If ``after`` is given, only the rows after that row number are checked.
         """
         with self.database.read_many() as connection:
-            return find_problems(connection, self.key, self.head_file, after)
+            return find_problems(connection, self.head_file, after)
+
+    def update_head_file(self) -> Loss | None:
+        """Bring the head file up to date with the rows of other machines, and return any loss that it shows."""
+        with self.database.read() as connection:
+            check = check_head(connection, self.head_file)
+            last_seq = connection.value("SELECT max(seq) FROM events") or 0
+        is_current = check.standing is Standing.INTACT and check.head and check.head.seq == last_seq
+        if is_current or check.standing is Standing.UNVERIFIABLE:
+            return None
+        with self._writing() as (_, loss):  # a read may have reached a standby server that lags
+            return loss
+
+    def unrecorded_loss(self) -> Loss | None:
+        """Return the loss of rows that this machine or a leader has seen, unless a resume has recorded it."""
+        with self.database.read() as connection:
+            return loss_shown_by(check_head(connection, self.head_file)) or loss_reported_by_leader(connection)
+
+    def key_in_force(self) -> bytes | None:
+        """Return the key that signs new rows. See ``FleetKeys.in_force``."""
+        with self.database.read() as connection:
+            return self.keys.in_force(connection, connection.row(_NEWEST_ROW))
+
+    def describe_obsolete_key(self) -> str:
+        """Return the error message for a process whose key has been replaced."""
+        return f"the fleet key of ledger {self.database.label} has been rotated: set `key` to the latest key"
 
     def has_hash(self, row_hash: str) -> bool:
         """Return whether any row has this hash. Use ``verify`` to check that the row is authentic."""
@@ -483,13 +522,31 @@ class SqlLedger(Struct):
             else []
         )
 
+    @contextmanager
+    def _writing(self) -> Iterator[tuple[Connection, Loss | None]]:
+        """Yield a write transaction and any loss that the head file shows. Update that file after the commit."""
+        head = None
+        with self.database.write() as connection:
+            check = check_head(connection, self.head_file)
+            yield connection, loss_shown_by(check)
+            newest = connection.row(_NEWEST_ROW)
+            key = self.keys.in_force(connection, newest)
+            if newest and key and has_valid_hash(key, newest):
+                head = read_head(connection, newest, key)
+        if head:
+            self.head_file.advance(head, check)
+
     def _insert(self, connection: Connection, new_events: Sequence[AuditEvent]) -> tuple[AuditEvent, ...]:
         newest = connection.row(_NEWEST_ROW)
+        key = self.keys.in_force(connection, newest)
+        if key is None:
+            raise LedgerError(self.describe_obsolete_key())
         seq, previous_hash = (newest["seq"], newest["hash"]) if newest else (0, FIRST_PREVIOUS)
         rows = []
         for event in new_events:
             seq += 1
-            rows.append(add_hash(self.key, to_row(event), seq, previous_hash))
+            key = self.keys.current if event.phase is Phase.ROTATED else key
+            rows.append(add_hash(key, to_row(event), seq, previous_hash))
             previous_hash = rows[-1]["hash"]
         if rows:
             connection.execute_many(_INSERT, rows)
@@ -500,9 +557,7 @@ class SqlLedger(Struct):
         return stored
 
     def _announce(self, stored: tuple[AuditEvent, ...]) -> tuple[AuditEvent, ...]:
-        """Write the last event's row number and hash to the ``.head`` file, and pass each event to the listeners."""
-        if stored:
-            self.head_file.advance(Head(stored[-1].seq, stored[-1].hash), self.hash_of_row)
+        """Pass each event to the listeners."""
         for event in stored:
             notify_all(event, self.listeners)
         return stored
@@ -518,13 +573,8 @@ class SqlLedger(Struct):
 
         The rows are hash-chained, so a match implies that all earlier rows match too.
         """
-        return head.seq == 0 or self.hash_of_row(head.seq) == head.hash
-
-    def hash_of_row(self, seq: int) -> str | None:
-        """Return the hash of the row with this number; None if there is no such row."""
         with self.database.read() as connection:
-            stored: str | None = connection.value("SELECT hash FROM events WHERE seq = :seq", seq=seq)
-        return stored
+            return has_row(connection, head)
 
     def _prepare(self) -> Row | None:
         """Create or migrate the tables, and return the newest row."""
@@ -535,18 +585,23 @@ class SqlLedger(Struct):
             migrate(connection, self.database.label)
             return connection.row(_NEWEST_ROW)
 
-    def _check_key(self, newest: Row, hint: str = "") -> None:
-        if has_valid_hash(self.key, newest):
-            return
-        hint = hint or (
-            "use the key that the ledger was created with; if the key is correct, the ledger has been modified, "
-            f"so check it with `{simian('audit verify')}`"
-        )
-        raise LedgerError(
-            f"the latest row in ledger {self.database.label} is not signed with the configured fleet key: {hint}"
-        )
+    def _check_key(self, newest: Row) -> bytes:
+        """Return the key that has signed the newest row, or raise ``LedgerError`` if it is not the key in force."""
+        if has_valid_hash(self.keys.current, newest):
+            return self.keys.current
+        with self.database.read() as connection:
+            key = self.keys.in_force(connection, newest)
+        if key is None:
+            raise LedgerError(self.describe_obsolete_key())
+        if not has_valid_hash(key, newest):
+            raise LedgerError(
+                f"the latest row in ledger {self.database.label} is not signed with the configured fleet key: use the "
+                "ledger's key, or list it in `earlier_keys` to rotate it; if the key is correct, the ledger has been "
+                f"modified, so check it with `{simian('audit verify')}`"
+            )
+        return key
 
-    def _begin_missing_head(self, newest: Row) -> None:
+    def _begin_missing_head(self, newest: Row, key: bytes) -> None:
         """Create the head file for a PostgreSQL ledger, if this machine does not have one yet.
 
         The head file records the newest row, so that truncation can be detected. It may be missing because only other
@@ -558,7 +613,15 @@ class SqlLedger(Struct):
             logging.getLogger(__name__).warning(
                 "the head file %s is missing; creating it from the ledger's latest row (sequence number %s)", path, seq
             )
-            self.head_file.create(Head(seq, newest["hash"]))
+            with self.database.read() as connection:
+                head = read_head(connection, newest, key)
+            self.head_file.create(head)
+
+    def _warn_of_loss(self) -> None:
+        with self.database.read() as connection:
+            loss = loss_shown_by(check_head(connection, self.head_file))
+        if loss:
+            logging.getLogger(__name__).warning("%s; %s", loss.reason, describe_remedy())
 
 
 def _open_database(text: str, *, read_only: bool = False) -> Database:

@@ -10,6 +10,7 @@ from simian_army.core.errors import LedgerError, UsageError
 from simian_army.ledger.database import Connection, Row
 from simian_army.ledger.head import Head
 from simian_army.ledger.ledger import SqlLedger
+from simian_army.ledger.lost_rows import check_head
 from simian_army.ledger.verify import find_problems
 
 Progress: TypeAlias = Callable[[int], None]
@@ -47,7 +48,7 @@ def copy_ledger(old: SqlLedger, new: SqlLedger, progress: Progress) -> Sequence[
             _copy_tables(old, connection, progress)
             # the head file shows whether the old ledger was truncated
             head_file = old.head_file if old.head_file.path.exists() else new.head_file
-            problems = find_problems(connection, new.key, head_file)
+            problems = find_problems(connection, head_file)
             if problems and not _is_same(old, connection):
                 raise LedgerError(
                     f"nothing was copied: the data written to {new.database.label} failed verification "
@@ -62,7 +63,11 @@ def _copy_head(old: SqlLedger, new: SqlLedger) -> None:
     head = None
     with suppress(LedgerError):  # a tampered head file is already among the reported problems
         head = old.head_file.read()
-    new.head_file.advance(head or old.head(), new.hash_of_row)
+    if head:  # even if it shows a loss, because that evidence belongs to the copy too
+        with new.database.read() as connection:
+            check = check_head(connection, new.head_file)
+        new.head_file.advance(head, check)
+    new.update_head_file()
 
 
 def _check_beginning(old: SqlLedger, new: SqlLedger, connection: Connection) -> None:

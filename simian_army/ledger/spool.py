@@ -29,12 +29,15 @@ class FileSpool(Value):
 
     Each line holds one event, signed with the fleet key. A damaged line is saved in ``PATH.damaged`` and reported as a
     STUCK event, because it may have recorded a failed revert. The remaining lines are still read.
+
+    ``earlier_key`` is the ledger's key until a rotation is recorded, and verifies the events that were buffered before.
     """
 
     path: Path
     key: bytes
     clock: Clock
     actor: str
+    earlier_key: bytes | None = None
 
     __repr__ = object.__repr__  # the default repr would expose the key
 
@@ -87,10 +90,7 @@ class FileSpool(Value):
 
     def _to_line(self, event: AuditEvent) -> str:
         row = to_row(event)
-        return canonical_json({"event": row, "mac": self._sign(row)}) + "\n"
-
-    def _sign(self, row: Any) -> str:
-        return hmac.digest(self.key, canonical_json({"spool": row}).encode(), "sha256").hex()
+        return canonical_json({"event": row, "mac": _sign(self.key, row)}) + "\n"
 
     def _read_line(self, line: str, number: int) -> AuditEvent:
         """Parse one line of the spool file into an event.
@@ -106,8 +106,9 @@ class FileSpool(Value):
     def _parse(self, line: str) -> AuditEvent:
         fields = json.loads(line)
         row = fields["event"]
-        signature = str(fields["mac"])
-        if not hmac.compare_digest(signature.encode(errors="replace"), self._sign(row).encode()):
+        signature = str(fields["mac"]).encode(errors="replace")
+        keys = filter(None, (self.key, self.earlier_key))
+        if not any(hmac.compare_digest(signature, _sign(key, row).encode()) for key in keys):
             raise ValueError("invalid signature: the event was modified, or signed with a different fleet key")
         return from_row({**row, "hash": ""})
 
@@ -153,6 +154,10 @@ class FileSpool(Value):
             if error.errno == errno.ENOSPC:
                 advice = "free some disk space, or enlarge the volume"
             raise LedgerError(f"cannot access the event spool {self.path} ({error}): {advice}") from error
+
+
+def _sign(key: bytes, row: Any) -> str:
+    return hmac.digest(key, canonical_json({"spool": row}).encode(), "sha256").hex()
 
 
 @contextmanager

@@ -14,37 +14,40 @@ from simian_army.ledger.fault_tables import (
     replay_open_faults,
     replay_stopped_groups,
 )
-from simian_army.ledger.head import Head, HeadFile
-from simian_army.ledger.rows import FIRST_PREVIOUS, has_valid_hash
+from simian_army.ledger.head import HeadFile, Standing
+from simian_army.ledger.keys import RowSignatures
+from simian_army.ledger.lost_rows import check_head, describe_remedy, loss_reported_by_leader
+from simian_army.ledger.rows import FIRST_PREVIOUS
 
 
-def find_problems(connection: Connection, key: bytes, head_file: HeadFile, after: int = 0) -> list[str]:
+def find_problems(connection: Connection, head_file: HeadFile, after: int = 0) -> list[str]:
     """Verify the ledger, and return one line for each sign of tampering. Rows are streamed to limit memory use.
 
     If ``after`` is given, rows up to that number are skipped, and the tables derived from the events (active faults and
     outcomes) are not checked.
     """
-    head, problems = _read_head(head_file)
+    head_problems = _check_head_file(connection, head_file)
+    problems = list[str]()
+    signatures = RowSignatures(head_file.keys)
     last_seq = after
     last_hash = FIRST_PREVIOUS
-    hash_at_head = ""
     if after:
-        stored = connection.value("SELECT hash FROM events WHERE seq = :after", after=after)
-        problems += [] if stored else [f"row {after}: deleted"]
-        last_hash = str(stored)
+        stored = connection.row("SELECT * FROM events WHERE seq = :after", after=after)
+        if stored:
+            signatures.verify(stored)  # only to find the key that was valid at that row
+            last_hash = str(stored["hash"])
+        else:
+            problems.append(f"row {after}: deleted")
     open_phases: dict[FaultKey, str] = {}
     outcomes: OutcomeRows = {}
     for row in _read_rows(connection, after):
-        problems += _check_row(row, key, last_seq, last_hash)
+        problems += _check_row(row, signatures, last_seq, last_hash)
         last_seq = int(row["seq"])
         last_hash = str(row["hash"])
-        if head and last_seq == head.seq:
-            hash_at_head = last_hash
         if not after:
             replay_open_faults(open_phases, row)
             replay_stopped_groups(outcomes, row)
-    if head and head.seq > after:
-        problems += _check_head(head, last_seq, hash_at_head)
+    problems += head_problems
     if after:
         return problems
     problems += _compare_table("open_faults", read_open_faults(connection), open_phases)
@@ -57,7 +60,7 @@ def _read_rows(connection: Connection, after: int) -> Iterator[Row]:
         after = page[-1]["seq"]
 
 
-def _check_row(row: Row, key: bytes, last_seq: int, last_hash: str) -> list[str]:
+def _check_row(row: Row, signatures: RowSignatures, last_seq: int, last_hash: str) -> list[str]:
     seq = row["seq"]
     problems: list[str] = []
     if seq != last_seq + 1:
@@ -65,32 +68,46 @@ def _check_row(row: Row, key: bytes, last_seq: int, last_hash: str) -> list[str]
         problems.append(f"{missing}: deleted")
     elif row["previous"] != last_hash:
         problems.append(f"row {seq}: the hash chain breaks after row {last_seq}; rows were reordered or edited")
-    if not has_valid_hash(key, row):
+    if not signatures.verify(row):
         problems.append(f"row {seq}: edited or forged (its hash cannot be verified with the configured fleet key)")
     return problems
 
 
-def _read_head(head_file: HeadFile) -> tuple[Head | None, list[str]]:
+def _check_head_file(connection: Connection, head_file: HeadFile) -> list[str]:
+    """Return the signs that the ledger's latest rows were removed, or that this cannot be checked."""
+    check = check_head(connection, head_file)
+    problems = []
+    if check.head is None or check.standing is Standing.UNVERIFIABLE:
+        problems.append(_why_unverifiable(head_file))
+    elif check.standing in (Standing.LOST, Standing.OTHER_LEDGER):
+        problem = _describe_mismatch(check.head.seq, connection.value("SELECT max(seq) FROM events") or 0)
+        problems.append(f"{problem}; {describe_remedy()}" if check.standing is Standing.LOST else problem)
+    if check.standing is not Standing.LOST and (loss := loss_reported_by_leader(connection)):
+        problems.append(f"{loss.reason}; {describe_remedy()}")
+    if head_file.previous.exists():
+        problems.append(
+            f"{head_file.previous} shows that this ledger has replaced another; if that was intended, delete the file"
+        )
+    return problems
+
+
+def _why_unverifiable(head_file: HeadFile) -> str:
     try:
         head = head_file.read()
     except LedgerError as error:
-        return None, [str(error)]
+        return str(error)
     if head is None:
-        return None, [f"the head file {head_file.path} is missing, so the ledger cannot be checked for truncation"]
-    return head, []
+        return f"the head file {head_file.path} is missing, so the ledger cannot be checked for truncation"
+    return f"the head file {head_file.path} is signed with a key that was retired before row {head.seq}"
 
 
-def _check_head(head: Head, last_seq: int, hash_at_head: str) -> list[str]:
-    if head.seq > last_seq:
-        return [
-            (
-                f"row {last_seq + 1}: the ledger is truncated (it ends at row {last_seq}, but its .head file shows "
-                f"that it once reached row {head.seq})"
-            )
-        ]
-    if head.seq and hash_at_head != head.hash:
-        return [f"row {head.seq}: the hash does not match the one in the ledger's .head file"]
-    return []
+def _describe_mismatch(head_seq: int, last_seq: int) -> str:
+    if head_seq <= last_seq:
+        return f"row {head_seq}: the hash does not match the one in the ledger's .head file"
+    return (
+        f"row {last_seq + 1}: the ledger is truncated (it ends at row {last_seq}, but its .head file shows that it "
+        f"once reached row {head_seq})"
+    )
 
 
 def _compare_table(name: str, stored: Mapping[FaultKey, object], expected: Mapping[FaultKey, object]) -> list[str]:

@@ -45,6 +45,7 @@ NEVER_OF_A_FAULT = frozenset(
         Phase.MEASURED,
         Phase.CONCLUDED,
         Phase.CONFIGURED,
+        Phase.ROTATED,
         Phase.COMPARED,
     }
 )

@@ -16,8 +16,8 @@ import pytest
 from simian_army.core.clock import SystemClock
 from simian_army.core.errors import AlreadyThere, LedgerError
 from simian_army.core.events import Phase
+from simian_army.core.files import beside
 from simian_army.engine.outbox import Outbox
-from simian_army.ledger.head import Head
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.postgres import WRITABLE, _connect, connect_options
 from simian_army.ledger.url import parse_url
@@ -97,16 +97,13 @@ def test_the_table_cannot_be_emptied(served: Served) -> None:
         served.raw("TRUNCATE events")
 
 
-def test_a_head_that_cannot_be_placed_undoes_no_append(served: Served) -> None:
-    def gone(_seq: int) -> str:
-        raise LedgerError("gone")
-
+def test_head_file_that_cannot_be_written_undoes_no_append(served: Served) -> None:
     with opened(served) as ledger:
-        ledger.append(note())
-        with opened(served) as other:
-            (newest,) = other.append(note())  # another process moved the head, so ours looks where it belongs
-        ledger.head_file.advance(Head(newest.seq + 1, "f" * 64), gone)
-        assert ledger.append(note())[0].seq == 3
+        lock = beside(served.head, "lock")
+        lock.unlink()
+        lock.mkdir()
+        assert ledger.append(note())[0].seq == 1
+        lock.rmdir()
     assert verified(served) == []
 
 

@@ -75,7 +75,7 @@ def find_forgotten(context: Context) -> Iterator[ForgottenLedger]:
     for path in sorted(path for folder in folders for path in folder.glob("*.head")):
         head = None
         with suppress(LedgerError):  # it belongs to a fleet with a different key
-            head = HeadFile(path, context.key).read()
+            head = HeadFile(path, context.ledger.keys).read()
         if head is None or context.ledger.has_row(head):
             continue
         file = path.with_suffix("")
@@ -84,7 +84,10 @@ def find_forgotten(context: Context) -> Iterator[ForgottenLedger]:
                 yield ForgottenLedger(str(path), (), present_has_events)
             continue
         url = f"{SQLITE}{file}"
-        with suppress(LedgerError), SqlLedger.open_earlier(url, context.key, path) as ledger:
+        with (
+            suppress(LedgerError),
+            SqlLedger.open_earlier(url, context.key, path, context.ledger.keys.earlier) as ledger,
+        ):
             if _is_of(context.loaded, ledger, file):
                 in_force = tuple(_in_force(context, ledger, file))
                 if in_force or not present_has_events:

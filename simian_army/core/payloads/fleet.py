@@ -85,7 +85,7 @@ class HaltData(EventData):
     """The payload of HALTED and RESUMED events; see ``Halt``.
 
     ``place`` and ``since`` say where and when the halt was set. They are present only if the halt was set outside the
-    ledger, for example in a ConfigMap.
+    ledger, for example in a ConfigMap. ``loss`` describes the loss of ledger rows that a resume records.
     """
 
     reason: str = text("reason")
@@ -94,6 +94,7 @@ class HaltData(EventData):
     scope: str = text("scope")
     place: str = text("name")
     since: str = text("halted")
+    loss: str = text("loss")
 
 
 class ConfigData(EventData):
@@ -110,6 +111,14 @@ class ConfigData(EventData):
     settings: Json = json_object("settings")
     by_command: bool = flag("by_command")
     refused: str = text("refused")
+
+
+class RotationData(EventData):
+    """The payload of a ROTATED event. The keys are given by their IDs."""
+
+    detail: str = text("detail")
+    old_key: str = text("old_key_id")
+    new_key: str = text("new_key_id")
 
 
 class ComparisonData(EventData):
