@@ -36,7 +36,6 @@ config:
   #   on: kubernetes
   #   schedule: {every: 2h}
   #   with: {fault: pod-evict}
-  #   traffic: true            # send requests to the workload's Service, at the path in its annotation simian-army/request
 
 # The fleet key signs marks, records and the ledger. If you provide none, the watchdog generates one and stores it in a Secret.
 key:
@@ -133,7 +132,7 @@ networkPolicy:
   from: []                     # - {namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}
   # Egress rules; by default, egress is unrestricted. For DNS, the API server, PostgreSQL and Prometheus:
   # - ports: [{port: 53, protocol: UDP}, {port: 53}, {port: 443}, {port: 6443}, {port: 5432}, {port: 9090}]
-  # A monkey with `traffic` or `callers` also needs the container ports of the workloads that it measures.
+  # Test requests also need the container ports of the workloads that they measure.
   egress: []
 
 # For the Prometheus operator and Grafana. Monitors require config.observe.token to come from a Secret. See docs/guides/monitoring.md#prometheus-and-grafana.
