@@ -116,7 +116,7 @@ def test_unreachable_service_is_reported_and_the_fault_is_still_injected(shop, a
         add_service(shop, "web", closed.getsockname()[1])
         done = inject(shop, "pod-delete", "shop/web")
     assert done.returncode == DONE, done
-    assert done.stdout.count("inside the cluster") == 1
+    assert done.stdout.count("check network policies") == 1
 
 
 @pytest.mark.slow

@@ -43,9 +43,10 @@ def configure(shop, callers="true"):
             use="latency",
             select="{names: [web]}",
             hold="1m",
+            traffic="false",
             callers=callers,
         ),
-        monkey("evict", "pod-evict", select="{labels: app=front}"),
+        monkey("evict", "pod-evict", select="{labels: app=front}", traffic="false"),
         cluster="proxy_pods: {sidecar: 'simian-army:1'}",
         budget="cooldown: 0s, max_percent: 100, concurrent: 5",
     )

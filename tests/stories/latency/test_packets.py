@@ -436,10 +436,9 @@ def keep_failing(shop, app, seconds):
 
 @pytest.fixture(params=["caller", "probe"])
 def measured_latency(request, shop, api):
-    settings = {"caller": {"callers": "true"}, "probe": {"steady_state": f"[{{http: '{api.url}', within: 10s}}]"}}
-    latency = monkey(
-        "latency", "packet-latency", use="latency", select="{names: [db]}", hold="5m", **settings[request.param]
-    )
+    sources = {"caller": {"callers": "true"}, "probe": {"steady_state": f"[{{http: '{api.url}', within: 10s}}]"}}
+    settings = UNMEASURED | sources[request.param]
+    latency = monkey("latency", "packet-latency", use="latency", select="{names: [db]}", hold="5m", **settings)
     shop.configure(latency, safety="min_age: 0s", cluster=ENABLED)
 
 

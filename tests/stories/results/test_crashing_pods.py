@@ -519,6 +519,7 @@ def test_failed_search_for_callers_is_not_repeated(shop, monkeypatch):
 
     searches = []
     monkeypatch.setattr(pod_feeds.PodFeeds, "callers", fail)
+    shop.configure(monkey("evict", "pod-evict", select="{labels: app=api}", callers="false"), safety="min_age: 0s")
     with shop.app() as app:
         judged = outcome(app, inject(app, "evict"))
 
