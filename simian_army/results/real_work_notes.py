@@ -52,6 +52,8 @@ def describe_real_work(faults: Sequence[FaultEvidence]) -> Iterator[str]:
     """Yield sentences about the real requests and the workers' progress, with any errors first."""
     unusual = _unusual_counts(faults)
     yield from describe_errors(unusual)
+    if unended := [service.workload for service in unusual if service.outage == "not seen to end"]:
+        yield f"The errors were not seen to end, so {name_list(unended)} may still be failing."
     if any(map(covered_services, faults)):
         yield "That is within the time allowed, but counters cannot show how long the outage lasted."
 

@@ -124,7 +124,7 @@ def describe_counted_errors(evidence: FaultEvidence, workload: WorkloadEvidence)
     replacements = [pod.ready_at for provider in providers if provider.shutdowns for pod in provider.replacements]
     began = _relative(times.first - min(losses, default=times.injected), "the loss" if losses else "the injection")
     ended = _relative(times.last - max(replacements, default=times.recovered), "the recovery")
-    if worst.is_still_failing:
+    if worst.outage:
         return f"The counters first showed errors {began}, and still did {ended}."
     return f"The counters first showed errors {began}, and last {ended}."
 

@@ -10,6 +10,7 @@ from simian_army.core.packets import PacketEvidence
 from simian_army.core.pass_criteria import PassCriteria
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.results import OutcomeData
+from simian_army.core.real_work import ErrorTimes
 from simian_army.core.reasons import Code, Reason
 from simian_army.core.retests import RetestEvidence
 from simian_army.core.values import replace
@@ -149,6 +150,15 @@ def test_failure_gives_the_counts_once():
     assert "200 of 1,200 real requests to shop/web failed (usually 0 to 3)" in explanation.users
     assert "None of 300 test requests" in explanation.users
     assert str(explanation).count("1,200") == 1
+
+
+@pytest.mark.parametrize(("outage", "is_over"), [("", True), ("not seen to end", False)])
+def test_errors_that_were_not_seen_to_end_are_not_reported_as_over(outage, is_over):
+    times = ErrorTimes(first=1015, last=1045, injected=1000, recovered=1010)
+    facts = fault(user_requests=(counted(errors=200, outage=outage, error_times=times),))
+    explanation = run_result(run_of(judged(facts, *outcome_data(facts).causes))).explanation
+    assert ("not seen to end" not in explanation.users) is is_over
+    assert ("and last" in explanation.cause) is is_over
 
 
 @pytest.mark.parametrize(
