@@ -41,6 +41,11 @@ def released_chart(folder: Path) -> Path:
     return _extract(folder / "release", "helm") / "helm/simian-army"
 
 
+def released_tree(folder: Path) -> Path:
+    """Extract all files of the release below ``folder``, and return their directory."""
+    return _extract(folder / "release")
+
+
 def _extract(folder: Path, *paths: str) -> Path:
     command = ["git", "-C", str(REPOSITORY), "archive", COMMIT, *paths]
     archive = subprocess.run(command, capture_output=True, check=False, timeout=BUSY)
