@@ -70,12 +70,14 @@ def world_with_service(*more: Json) -> KubernetesWorld:
 
 
 class SettledWorld(KubernetesWorld):
-    """Lets its Deployments have test pods, and waits before each snapshot until those have a node."""
+    """Waits for the scheduler before each snapshot, because a test pod has no node when it is created."""
 
     def target(self, kind: str) -> Target:
+        """Return a Deployment that declares no consumers. Some tests remove our annotations, except in a template."""
         target = super().target(kind)
         key = Key("deployments.apps", NAMESPACE, target.name)
-        self._server.cluster.write(key, lambda old: put(old, ("metadata", "annotations", "simian-army/test-env"), "{}"))
+        path = ("spec", "template", "metadata", "annotations", "simian-army/test-env")
+        self._server.cluster.write(key, lambda old: put(old, path, "{}"))
         self._server.settle(SETTLE_TIME)
         return target
 
@@ -98,9 +100,8 @@ class WorldWithSiblings(KubernetesWorld):
 def world_with_clients() -> KubernetesWorld:
     """Return a cluster in which a Service selects the pods of every new Deployment."""
     spec = {"selector": dict(OPT_IN_LABELS), "ports": [{"port": 80}]}
-    return SettledWorld(
-        [{"apiVersion": "v1", "kind": "Service", "metadata": {"name": "all", "namespace": NAMESPACE}, "spec": spec}]
-    )
+    service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "all", "namespace": NAMESPACE}, "spec": spec}
+    return SettledWorld([service])
 
 
 WORLDS: Mapping[str, Any] = {"kubernetes": KubernetesWorld, "aws": SharedCloud.open, "toxiproxy": LinkWorld}
