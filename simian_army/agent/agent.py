@@ -159,7 +159,7 @@ class Agent(Struct):
             closing.callback(self.context.lease.release)
             for task in self.feature_tasks:
                 closing.callback(task.on_exit)
-            closing.callback(lambda: still_held.extend(fault_holder.stop(GRACE, self.why_stopping)))
+            closing.callback(lambda: still_held.extend(fault_holder.stop(GRACE, self.why_stopping, has_successor=True)))
             fault_holder.start()
             closing.callback(self._workers.shutdown, wait=True)
             while leader_since := self._stand_by():

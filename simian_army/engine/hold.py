@@ -399,10 +399,12 @@ class FaultHolder:
 
     # Stopping
 
-    def stop(self, grace: float, reason: str = "this process was stopped") -> list[HeldFault]:
+    def stop(
+        self, grace: float, reason: str = "this process was stopped", *, has_successor: bool = False
+    ) -> list[HeldFault]:
         """Revert active faults, waiting up to ``grace`` seconds, then stop the background threads.
 
-        Return the faults that are still active.
+        Return the faults that are still active. Set ``has_successor`` if an agent can be expected to take over.
         """
         with self.active.lock:
             self.active.stop_reason = Reason(Code.SHUTDOWN, reason)  # for injections that are still in progress
@@ -414,10 +416,10 @@ class FaultHolder:
         deadline = min(deadline, clock.monotonic() + LAST_CHECK)
         while self.evidence.awaits_first_check() and self._thread and clock.monotonic() < deadline:
             clock.wait(threading.Event(), TICK)
-        self.close()
+        self.close(has_successor=has_successor)
         return self.active.held()
 
-    def close(self) -> None:
+    def close(self, *, has_successor: bool = False) -> None:
         """Stop the background threads. Faults that are still active are left for the next Simian Army process."""
         self.evidence.recovery.close()
         self._stop.set()
@@ -427,7 +429,7 @@ class FaultHolder:
         if self._thread:
             self._thread.join()
         self.context.executor.close()
-        self.evidence.close(self.active.stop_reason.text)
+        self.evidence.close(self.active.stop_reason.text or "the process exited", has_successor=has_successor)
         self._outbox.retry()
 
     @property

@@ -31,7 +31,7 @@ def end_of_momentary(
         return _follow(context, open_fault, health, write)
     if open_fault.end_reason:  # its result is unknown, so it counts as injected and is never repeated
         detail = f"{open_fault.end_reason}; {_describe_effect(context, held)}"
-        return open_fault, Phase.UNKNOWN, EndData(detail=detail, fault=kind)
+        return open_fault, Phase.UNKNOWN, EndData(why=open_fault.end_reason, detail=detail, fault=kind)
     try:
         group = health(held.fault.target).after(held.fault, held.fault.target.group)
     except SimianError as error:

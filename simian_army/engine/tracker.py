@@ -19,32 +19,40 @@ A halt never discards a record. It reverts an active fault, and otherwise only s
   requests is then inconclusive at best, because its measuring was cut short.
 
 The fault is then judged as usual. Harm that any source has seen still fails it, and without probes or test requests, it
-can still pass. A shutdown immediately judges the faults that are ``collecting``. It leaves the others, and those that
-share their probes, to the next process.
+can still pass.
+
+A process that exits judges the faults that have already failed, in any stage, and those whose evidence is complete. An
+agent leaves the others to the next process, which watches their pods and reads their counters. A command cannot count
+on one, so it also judges the faults that are ``collecting``, which are then inconclusive at best.
 """
 
 from __future__ import annotations
 
+import logging
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from datetime import datetime, timedelta
 from functools import partial
 from typing import TYPE_CHECKING
 
-from simian_army.core.events import HeldFault, Phase, Run
-from simian_army.core.fault_events import run_of
+from simian_army.core.errors import LedgerError
+from simian_army.core.events import AuditEvent, HeldFault, Phase, Run
+from simian_army.core.fault_events import fault_of, run_of
 from simian_army.core.fault_evidence import GAME_DAY_PROBE
 from simian_army.core.kubernetes.pods import PodSource, PodState
-from simian_army.core.model import Health, Target
+from simian_army.core.model import Health, Mark, Target
 from simian_army.core.origin import was_injected_elsewhere
-from simian_army.core.payloads.faults import EffectData
+from simian_army.core.payloads.faults import EffectData, EndData
+from simian_army.core.reasons import Code, Reason
+from simian_army.core.severity import is_bad_outcome
 from simian_army.core.values import Value
 from simian_army.engine.active_faults import ActiveFaults
 from simian_army.engine.early_end import HaltCheck
 from simian_army.engine.evidence.cloud_workloads import CloudWorkloads
 from simian_army.engine.evidence.findings import Findings, Key
 from simian_army.engine.evidence.group_recovery import GroupRecoveryCheck, checks_of
-from simian_army.engine.evidence.pod_watch import GroupsHealth, PodWatch
+from simian_army.engine.evidence.pod_watch import MAX_WAIT, GroupsHealth, PodWatch
 from simian_army.engine.evidence.probes import Probes, find_progress
 from simian_army.engine.evidence.shared_failures import SharedFailures, Suspect
 from simian_army.engine.evidence.tracked_fault import RecoveringFault, Signals, Source, SourceName, Stage, TrackedFault
@@ -54,10 +62,17 @@ from simian_army.engine.open_fault import OpenFault
 from simian_army.engine.outbox import Outbox
 from simian_army.engine.revert import FaultUpdate
 from simian_army.measuring.request_stream import RequestStream
-from simian_army.measuring.run_measurements import FindCallerTraffic, MeasuredRun, RunMeasurements
+from simian_army.measuring.run_measurements import FindCallerTraffic, MeasuredRun, RunMeasurements, seconds_to_recover
+from simian_army.results.outcomes import overrule
 
 if TYPE_CHECKING:  # only a fleet with counters imports it
     from simian_army.engine.evidence.real_work import RealWorkWatch
+
+MAX_ATTEMPTS = 3
+"""How often a fault's last step may raise before its outcome is stored without the evidence."""
+
+RETRY_AFTER = 2.0
+"""The seconds between those attempts, which let a plug-in's failed request succeed."""
 
 
 class EvidenceSources(Value):
@@ -143,7 +158,8 @@ class FaultTracker:
                 else:
                     tracked.waits_for.discard(name)
 
-        if all(tracked.stage == "collecting" and not tracked.waits_for for tracked in faults):
+        now = self.context.clock.monotonic()
+        if all(tracked.is_complete and now >= tracked.next_attempt for tracked in faults):
             for tracked in faults:
                 tracked.stage = "judging"
             # An operator must learn of a stuck fault immediately, so it does not queue behind other faults' last reads.
@@ -152,30 +168,40 @@ class FaultTracker:
 
     def _read_signals(self, tracked: TrackedFault) -> Signals:
         has_run_failed = tracked.probes is not None and tracked.probes.record.has_failed
-        return Signals(
-            halt=self.halts.reason(tracked.fault.target),
-            is_stopping=self.context.stopping.is_set(),
-            has_failed=tracked.has_failed or has_run_failed,
-        )
+        return Signals(self.halts.reason(tracked.fault.target), has_failed=tracked.has_failed or has_run_failed)
 
     def _judge(self, faults: Sequence[TrackedFault]) -> None:
         """Collect the evidence, write the outcomes and their run's conclusion, and release the faults."""
         try:
-            outcomes = [self._verdicts.judge(tracked, self._collect(tracked)) for tracked in faults]
-            probes = faults[0].probes
-            self._write(*(probes.final_events(outcomes) if probes else outcomes))
+            outcomes = [self._decide(tracked, may_retry=tracked.attempts + 1 < MAX_ATTEMPTS) for tracked in faults]
+            self._store(outcomes, faults[0].probes)
         except Exception:
-            for tracked in faults:  # the next tick tries again
+            for tracked in faults:
+                tracked.attempts += 1
+                tracked.next_attempt = self.context.clock.monotonic() + RETRY_AFTER
                 tracked.stage = "collecting"
             raise
         for tracked in faults:
             self._release(tracked)
 
-    def _collect(self, tracked: TrackedFault) -> Findings:
-        findings = Findings()
-        for source in self._sources.values():
-            findings = source.add_evidence(tracked, findings)
-        return findings
+    def _decide(self, tracked: TrackedFault, *, may_retry: bool) -> AuditEvent:
+        try:
+            findings = Findings()
+            for source in self._sources.values():
+                findings = source.add_evidence(tracked, findings)
+            return self._verdicts.judge(tracked, findings)
+        except Exception as error:  # a plug-in may raise anything, and its fault still needs an outcome
+            if may_retry:
+                raise
+            logging.getLogger(__name__).exception("the evidence about %s could not be judged", tracked.fault.target)
+            return self._verdicts.judge_after_error(tracked, error)
+
+    def _store(self, outcomes: Sequence[AuditEvent], concluded: MeasuredRun | None) -> None:
+        """Write some outcomes. After a change of leader, the other process may have stored its own first."""
+        self._write(*(concluded.final_events(outcomes) if concluded else outcomes))
+        for outcome in () if self._verdicts.is_ledger_away() else outcomes:
+            with suppress(LedgerError):
+                self._write(*overrule(self.context.ledger, self.context.event_factory, outcome))
 
     def _release(self, tracked: TrackedFault) -> None:
         for source in self._sources.values():
@@ -196,19 +222,33 @@ class FaultTracker:
             batches[tracked.probes or tracked].append(tracked)
         return list(batches.values())
 
-    def close(self, why: str) -> None:
-        """Judge the faults that wait only for evidence, and stop watching. Call this once the pools have stopped."""
+    def close(self, why: str, *, has_successor: bool) -> None:
+        """Judge the faults that cannot be left to the next process. Call this once the pools have stopped."""
         for tracked in self._in_stage("judging"):  # their last step was cancelled
             tracked.stage = "collecting"
         for run in self.measurements.runs():
-            faults = self._of_run(run)
-            self.measurements.stop(run, why, is_over=all(tracked.stage == "collecting" for tracked in faults))
-            self._conclude_if_abandoned(run, faults)
+            self.measurements.stop(run, why)
+            self._conclude_if_abandoned(run, self._of_run(run))
         for faults in self._batches():
-            is_measured = faults[0].probes is None or faults[0].probes.conclusion is not None
-            if is_measured and all(tracked.stage == "collecting" for tracked in faults):
-                self._judge(faults)
+            if faults[0].probes is None or faults[0].probes.conclusion:
+                self._judge_at_exit(faults, why, has_successor=has_successor)
         self.pods.close()
+
+    def _judge_at_exit(self, faults: Sequence[TrackedFault], why: str, *, has_successor: bool) -> None:
+        """Judge faults on the evidence so far. Store every failure, because its evidence may not outlive us."""
+        outcomes = dict[TrackedFault, AuditEvent]()
+        for tracked in faults:
+            is_due = tracked.is_complete or (tracked.stage == "collecting" and not has_successor)
+            if tracked.stage != "collecting":
+                tracked.recovery = self.recovery.cut_short(tracked, Reason(Code.SHUTDOWN, why))
+            if tracked.waits_for - {"probes"}:  # the probes report their own gap
+                tracked.gap = f"{why} before all evidence had been read"
+            outcome = self._decide(tracked, may_retry=False)
+            if is_due or is_bad_outcome(outcome):
+                outcomes[tracked] = outcome
+        self._store(list(outcomes.values()), faults[0].probes if len(outcomes) == len(faults) else None)
+        for tracked in outcomes:
+            self._release(tracked)
 
     # Stages 1 to 3: from the injection to the recovery
 
@@ -232,7 +272,9 @@ class FaultTracker:
         tracked.hooks = tracked.hooks or hooks
         happened_at = None if self.active.is_reversible(held) else held.until
         tracked.probes = self.measurements.follow(held.run.id, held.fault.target, happened_at)
-        tracked.pods = self.pods.start(held)
+        if tracked.open and tracked.open.is_adopted:
+            tracked.horizon = self._find_horizon(held)
+        tracked.pods = self.pods.start(held, tracked.horizon)
 
     def note_effect(self, held: HeldFault) -> None:
         """Record that a fault's effect was observed, which saves a search of the ledger."""
@@ -284,7 +326,27 @@ class FaultTracker:
             tracked = self.active.track(pending.run, pending.fault)
             tracked.recovery = result or pending
             tracked.probes = self.measurements.take_over(pending.run, pending.fault.target, pending.since)
+            if pending.fault.kind in self.context.kinds and not (result and result.is_stuck):
+                self._watch_ended(tracked, intent, end)
             self._note_recovery(tracked)
+
+    def _watch_ended(self, tracked: TrackedFault, intent: AuditEvent, end: AuditEvent) -> None:
+        """Start watching the pods of a fault that ended in another process."""
+        _, deadline = fault_of(intent)
+        unsigned = Mark(self.context.fleet, tracked.run.id, tracked.fault.kind, deadline, {}, "")
+        held = HeldFault(tracked.run, tracked.fault, unsigned, deadline, self.context.clock.monotonic())
+        tracked.horizon = self._find_horizon(held, end)
+        tracked.pods = self.pods.start(held, tracked.horizon)
+        if end.phase is Phase.REVERTED:
+            self.pods.note_end(held, end.at)
+
+    def _find_horizon(self, held: HeldFault, end: AuditEvent | None = None) -> datetime | None:
+        """Return when a fault's recovery was over at the latest, if that was before this process took it over."""
+        ended = min(held.end, end.at) if end else held.end
+        horizon = ended + timedelta(seconds=seconds_to_recover(self.context, held.fault))
+        if end and EndData.of(end).recovered is not None:  # only the evicted pods may have been left to terminate
+            horizon = end.at + MAX_WAIT
+        return horizon if horizon < self.context.clock.now() else None
 
     def drop(self, held: HeldFault) -> None:
         """Give up a force-closed fault, unless its verdict is under way. ``catch_up`` judges it from the ledger."""
@@ -382,8 +444,9 @@ class FaultTracker:
         return tracked.probes.routes(held.fault.target.id) if tracked and tracked.probes else []
 
     def awaits_first_check(self) -> bool:
-        """Return True if a fault has been reverted, but its workloads' health has not been checked since."""
-        return any(not pending.checked for pending in checks_of(self._in_stage("recovering")))
+        """Return True if a fault has ended, but its workloads' health, or then its other sources, were never polled."""
+        is_unchecked = any(not pending.checked for pending in checks_of(self._in_stage("recovering")))
+        return is_unchecked or any("recovery" in tracked.waits_for for tracked in self._in_stage("collecting"))
 
     def _in_stage(self, *stages: Stage) -> list[TrackedFault]:
         return [tracked for tracked in self.active.tracked() if tracked.stage in stages]

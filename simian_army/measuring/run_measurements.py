@@ -45,7 +45,6 @@ from simian_army.results.measurements import (
     GroupComparison,
     HasLimits,
     Measure,
-    Measurement,
     ProbeConclusion,
     SteadyStateResult,
     measurements_in,
@@ -395,6 +394,10 @@ class RunMeasurements(Struct):
         measure = self.context.steady_states.get(run.entry, _no_probes)
         intents = ledger.query(run=run.id, phase=Phase.INTENDED)
         has_allowance = any(IntentData.of(intent).allowance for intent in intents)
+        now = self.context.clock.now()
+        deadlines = [IntentData.of(intent).deadline for intent in intents]
+        if all(deadline + self.context.recovery_limit < now for deadline in deadlines):
+            measure = _no_probes  # a failure would say nothing about these faults
         if has_allowance and isinstance(measure, SendsRequests):
             measure, _ = measure.split()  # drop the HTTP probes, whose failures may be within the allowance
         record = SteadyStateRecord(run, self.context.event_factory, measure)
@@ -465,6 +468,7 @@ class RunMeasurements(Struct):
             self._note_recovery(run, progress, now)
         over = run.ended if run.struck is None else run.struck
         passed = 0.0 if over is None else now - over
+        was_broken = run.record.broken_at() is not None
         problem = run.record.add_sample("during" if is_open else "after", list(run.targets.values()), passed)
         if problem and is_open:  # first, because reviewing the callers waits for the API server
             self.revert_faults(run_id, problem, "")
@@ -476,7 +480,8 @@ class RunMeasurements(Struct):
         run.record.follow_slow_routes()
         self._check_end(run, progress, now, passed)
         is_reverting = is_open and bool(problem or endings)
-        self.write(*run.record.events(now=is_reverting))  # the cause must survive a crash
+        has_broken = not was_broken and run.record.broken_at() is not None
+        self.write(*run.record.events(now=is_reverting or has_broken))  # the cause must survive a crash
         return list(self._find_outages(run))
 
     def end_sample(self, run: MeasuredRun) -> None:
@@ -588,17 +593,13 @@ class RunMeasurements(Struct):
                     faults += [(other.record.run, target) for target in other.targets.values()]
         return faults
 
-    def stop(self, run: MeasuredRun, why: str, *, is_over: bool) -> None:
-        """Stop measuring a run, because the process exits, or for the reason ``why``.
-
-        Unless the run ``is_over``, only save its samples, and leave it for the next process to finish.
-        """
+    def stop(self, run: MeasuredRun, why: str) -> None:
+        """Stop measuring a run because the process exits. Unless its conclusion is stored, the next one resumes it."""
         run.record.close()
-        if run.targets and is_over:
-            run.gap = f"{why or 'the process exited'} before the measurements were complete"
+        if run.targets:
+            run.gap = f"{why} before the measurements were complete"
             self._conclude(run, is_forced=True)
-        else:
-            self.write(*run.record.events(now=True))
+        self.write(*run.record.events(now=True))
 
     def _conclude(self, run: MeasuredRun, *, is_forced: bool = False) -> None:
         """Stop measuring a run, and set its ``conclusion``. A later fault of that run takes a new baseline."""
@@ -615,13 +616,15 @@ class RunMeasurements(Struct):
         record.close()
         conclusion = record.conclude(run.gap)
         if run.taken_over:
-            earlier = list(measurements_in(event.data for event in events))
-            run.gap = _takeover_gap(conclusion, earlier)
-            conclusion = _with_earlier(conclusion, earlier, run.gap)
-        has_own_probes = record.causes and not run.taken_over
-        for target in run.targets:
-            own = record.conclude(run.gap, target) if has_own_probes else conclusion
-            run.evidence[target] = _measured(record, target, own, run.gap)
+            stored = list(map(SteadyStateData.of, events))
+            run.gap = _takeover_gap(conclusion, stored)
+            for target in run.targets:
+                run.evidence[target] = _measured_after_takeover(run, target, conclusion, stored)
+            conclusion = _with_earlier(conclusion, stored, run.gap)
+        else:
+            for target in run.targets:
+                own = record.conclude(run.gap, target) if record.causes else conclusion
+                run.evidence[target] = _measured(record, target, own, run.gap)
         self.write(*record.events(now=True))
         run.conclusion = conclusion
 
@@ -641,21 +644,21 @@ def _no_probes(_targets: Sequence[Target]) -> Sequence[Answer]:
     return ()
 
 
-def _takeover_gap(conclusion: Conclusion, earlier: Sequence[Measurement]) -> str:
+def _takeover_gap(conclusion: Conclusion, earlier: Sequence[SteadyStateData]) -> str:
     has_only_judge = not conclusion.probes and any(measurement.probe == JUDGE for measurement in earlier)
     if has_only_judge:
         return "a restart or a configuration reload interrupted the comparison of the metrics"
     return "measurements are incomplete, because a restart or a configuration reload interrupted them"
 
 
-def _with_earlier(conclusion: Conclusion, earlier: Sequence[Measurement], gap: str) -> Conclusion:
+def _with_earlier(conclusion: Conclusion, earlier: Sequence[SteadyStateData], gap: str) -> Conclusion:
     """Add the ``earlier`` measurements of the process that we took a run over from.
 
     The steady state is ``broken`` if either process saw a violation, and otherwise ``inconclusive``.
     """
     probes = {probe.probe: probe for probe in conclusion.probes}
     violations = dict[str, str]()
-    for measurement in earlier:
+    for measurement in measurements_in(each.data for each in earlier):
         name = measurement.probe
         probes.setdefault(name, ProbeConclusion(name, "inconclusive", gap))
         has_failed = any(sample.fine is False for sample in measurement.samples)
@@ -676,6 +679,17 @@ def _measured(record: SteadyStateRecord, target: str, conclusion: Conclusion, ga
         callers=frozenset(stream.source.group for stream in record.callers_of(target)),
         exposures=tuple(record.exposures(target)),
     )
+
+
+def _measured_after_takeover(
+    run: MeasuredRun, target: str, conclusion: Conclusion, stored: Sequence[SteadyStateData]
+) -> Measured:
+    """Return one fault's evidence from both processes. A route's failure counts against its own workload."""
+    own = [each for each in stored if target not in each.unaffected]
+    measured = _measured(run.record, target, _with_earlier(conclusion, own, run.gap), run.gap)
+    workloads = {each.probe: each.workload for each in own}
+    probes = [replace(probe, workload=workloads.get(probe.name, "")) for probe in measured.probes]
+    return replace(measured, probes=tuple(probes))
 
 
 def _with_outcomes(conclusion: Conclusion, outcomes: Sequence[AuditEvent]) -> Conclusion:

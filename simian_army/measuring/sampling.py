@@ -571,9 +571,17 @@ class SteadyStateRecord(Struct):
         self._last_save = time
         payloads = list[SteadyStateData]()
         for name, record in self._probes().items():
-            origin = SteadyStateData(is_test_traffic=name in self.causes)
+            origin = self._origin(name)
             payloads += [self._payload(measurement) | origin for measurement in record.take_unsaved()]
         return [self.event_factory.create(Phase.MEASURED, self.run, payload=payload) for payload in payloads]
+
+    def _origin(self, probe: str) -> SteadyStateData:
+        """Return what a process that takes over needs in order to blame a failure on the right workload and fault."""
+        stream = self.streams.get(probe) or self.stopped.get(probe)
+        if probe not in self.causes or stream is None:
+            return SteadyStateData()
+        unaffected = sorted(set(self.timelines).difference(self.decided_by(probe)))
+        return SteadyStateData(is_test_traffic=True, workload=stream.source.group, unaffected=unaffected)
 
     def conclusion_event(self, conclusion: Conclusion, runs: Sequence[str] = ()) -> AuditEvent:
         """Return the ledger event (CONCLUDED) that records whether the steady state held.

@@ -128,7 +128,7 @@ class Orphans(Value):
         now = context.clock.monotonic()
         deadline = orphan.mark.deadline
         held = HeldFault(orphan.run, orphan.fault, orphan.mark, deadline, now)
-        self.fault_holder.hold(held, Reason(Code.TAKEN_OVER, orphan.why))
+        self.fault_holder.hold(held, Reason(Code.TAKEN_OVER, orphan.why), is_adopted=True)
         return True
 
 

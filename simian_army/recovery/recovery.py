@@ -138,6 +138,8 @@ class Recovery(Struct):
         new_phases = list[AuditEvent]()
         for event, phase in unattended:
             end_reason = _end_reason(event, phase, now, revert_proofs.get(_key(event), "")) or uncompared[event.run]
+            if not IntentData.of(event).is_held and phase not in (Phase.INTENDED, Phase.STUCK):
+                end_reason = NO_REASON  # it was injected, and there is nothing to revert, so its recovery is awaited
             taken_over = self._take_over(event, now, end_reason)
             if taken_over and taken_over.phase is not phase:
                 new_phases.append(taken_over)

@@ -100,7 +100,8 @@ def _harm(fault: FaultRecord) -> Problems:
         yield STUCK, f"{fault.ending.author} force-closed the fault without reverting it: {fault.why}"
     if fault.harm:
         yield "broken", detail_of(fault.harm)
-    if fault.judged and is_bad_outcome(fault.judged) and fault.end_phase != Phase.UNKNOWN:
+    is_blocked_in_doubt = fault.end_phase == Phase.UNKNOWN and fault.why.code is not Code.TAKEN_OVER
+    if fault.judged and is_bad_outcome(fault.judged) and not is_blocked_in_doubt:
         yield "bad", detail_of(fault.judged)
     if fault.why.code in HARM:
         yield "broken", fault.why.text

@@ -14,7 +14,7 @@ from simian_army.core.pass_criteria import PassCriteria
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.results import REVISED, OutcomeData
 from simian_army.core.reasons import Code
-from simian_army.core.severity import BAD, CLEAN, INCONCLUSIVE
+from simian_army.core.severity import BAD, CLEAN, INCONCLUSIVE, is_bad_outcome
 from simian_army.core.values import replace
 from simian_army.results.causes import find_causes
 from simian_army.results.model import EXIT_CODES
@@ -66,6 +66,25 @@ def revise(
         revised |= OutcomeData(previous=OUTCOMES[outcome_kind(judged)])
     key = f"{REVISED}{source}/{judged.run}/{judged.target}"
     return replace(factory.create(Phase.JUDGED, run_of(judged), payload=revised, key=key), target=judged.target)
+
+
+def overrule(ledger: Ledger, factory: EventFactory, outcome: AuditEvent) -> list[AuditEvent]:
+    """Return a revision with this failure if another process, which missed the harm, has stored its outcome first.
+
+    A missed deadline overrules nothing, because a process that has lost the lead may have been paused or cut off.
+
+    Raises:
+        LedgerError: the ledger cannot be read.
+    """
+    data = OutcomeData.of(outcome)
+    if outcome_kind(outcome) != "failed" or data.coded_detail.code in (Code.NOT_RECOVERED, Code.NOT_REVERTED):
+        return []
+    stored = read_outcome(ledger, outcome.run, outcome.target)
+    if stored is None or is_bad_outcome(stored):
+        return []
+    data |= OutcomeData(previous=OUTCOMES[outcome_kind(stored)])
+    key = f"{REVISED}takeover/{outcome.run}/{outcome.target}"
+    return [replace(outcome, at=factory.clock.now(), data=data.data, key=key)]
 
 
 def later_harm_event(  # noqa: PLR0913 - the fault, and the harm

@@ -251,8 +251,8 @@ def restart(*left: Any, healthy: bool | None = True) -> Groups:
     [
         (100, True, LIMIT_SECONDS, "clean"),
         (100, False, LIMIT_SECONDS, ""),
-        (100, True, 50.0, "bad"),
-        (400, True, LIMIT_SECONDS, "bad"),
+        (100, False, 50.0, "bad"),
+        (400, True, LIMIT_SECONDS, "inconclusive"),
         (400, None, LIMIT_SECONDS, "clean"),
         (-5000, False, LIMIT_SECONDS, ""),
     ],
@@ -273,6 +273,7 @@ def test_after_a_restart_the_remaining_time_counts(
         (Phase.FAILED, {}, "bad", "the fault's last recorded event is 'failed'"),
         (Phase.CLOSED, {"recovered": 12.0}, "clean", "back"),
         (Phase.CLOSED, {"recovered": 301.0}, "bad", "observed after 301.0 s"),
+        (Phase.CLOSED, {"recovered": None, "checked_after": 301.0}, "inconclusive", "no agent was running"),
         (Phase.CLOSED, {"forced": True, "author": "ann", "reason": "x"}, "bad", "force-closed by ann"),
     ],
 )

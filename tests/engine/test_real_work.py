@@ -154,10 +154,10 @@ def test_halt_allows_one_last_read(setup, watch, counters, monkeypatch, is_stall
     monkeypatch.setattr(watch.context.executor, "start", threads.append)
     record(watch, Phase.INTENDED, FAULT.target, intent_data(FAULT, NOW), RUN)
     tracked = TrackedFault(RUN, FAULT, recovery=EndedFault(RUN, FAULT, NOW, FaultEvidence(()), 300, None, {}))
-    assert watch.poll(tracked, Signals(NO_REASON, is_stopping=False, has_failed=False))
+    assert watch.poll(tracked, Signals(NO_REASON, has_failed=False))
     threads.pop()()  # plans the reading
 
-    halted = Signals(Reason(Code.HALTED, "incident"), is_stopping=False, has_failed=False)
+    halted = Signals(Reason(Code.HALTED, "incident"), has_failed=False)
     setup.clock.advance(5)
     assert watch.poll(tracked, halted)
     if is_stalled:

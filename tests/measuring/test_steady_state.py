@@ -365,7 +365,7 @@ def test_a_run_that_is_concluded_while_recovery_reads_the_ledger_is_not_taken_ov
     (reverted,) = (event for event in setup.ledger.events if event.phase is Phase.REVERTED)
 
     def read() -> Sequence[tuple[AuditEvent, AuditEvent | None]]:
-        fault_holder.evidence.close("")
+        fault_holder.evidence.close("", has_successor=False)
         return [(setup.intent(held), reverted)]
 
     monkeypatch.setattr(setup.ledger, "without_outcome", read)

@@ -226,6 +226,7 @@ class SteadyStateData(EventData):
     - ``runs``: the runs that a game day's conclusion covers.
     - ``unmeasured``: why no test requests were sent to a workload's Service. If set, the event has no measurement.
     - ``is_test_traffic``: the measurement is of a workload's test requests, rather than of a configured probe.
+    - ``workload``: that workload. ``unaffected``: the targets, by ID, whose faults these requests cannot fail.
     """
 
     step: int = integer("number")
@@ -236,3 +237,5 @@ class SteadyStateData(EventData):
     result: str = text("result")
     reason: str = text("reason")
     is_test_traffic: bool = flag("test_traffic", optional=True)
+    workload: str = text("workload", optional=True)
+    unaffected: Sequence[str] = texts("unaffected", optional=True)

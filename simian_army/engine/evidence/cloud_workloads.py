@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
+from math import inf
 
 from msgspec import Struct, field
 
@@ -35,12 +36,14 @@ MAX_AFTER_RECOVERY = 600.0
 class CloudWatch(Struct):
     """One ended fault's times, as Unix times, and its workloads' latest ``problems``.
 
-    The times are estimates until the first read. ``unread`` is why the latest read failed.
+    The times are estimates until the first read. ``unread`` is why the latest read failed. Crashes after the
+    ``horizon`` are ignored.
     """
 
     platform: ReportsProblems
     injected: float
     recovered: float
+    horizon: float
     problems: dict[str, CloudProblems] = field(default_factory=dict)
     unread: str = ""
     next_read: float = 0.0
@@ -49,7 +52,7 @@ class CloudWatch(Struct):
 
     def crashes(self, problems: CloudProblems) -> list[StoppedTask]:
         """Return the crashes of surviving tasks, and of new ones that had already been counted as recovered."""
-        latest = self.recovered + MAX_AFTER_RECOVERY
+        latest = min(self.horizon, self.recovered + MAX_AFTER_RECOVERY)
         crashed = [task for task in problems.stopped_tasks if task.failure != "not started" and task.at <= latest]
         survivors = [task for task in crashed if not task.is_new and task.exit_code != 0]
         return [*survivors, *(task for task in crashed if task.is_new and task.at >= self.recovered)]
@@ -83,9 +86,9 @@ class CloudWorkloads(Value):
     context: EngineContext
 
     def poll(self, tracked: TrackedFault, signals: Signals) -> bool:
-        """Wait while a new task has yet to show that it stays up, unless the fleet is halted or stopping."""
+        """Wait while a new task has yet to show that it stays up, unless the fleet is halted."""
         ended = tracked.ended
-        if signals.halt or signals.is_stopping or not (ended.went_as_planned and ended.fault.target.kind == "task"):
+        if signals.halt or not (ended.went_as_planned and ended.fault.target.kind == "task"):
             return False
         watch = self._watch_of(tracked)
         now = self.context.clock.now().timestamp()
@@ -110,6 +113,7 @@ class CloudWorkloads(Value):
 
         workloads = {each.name: watch.add_to(each) for each in ended.evidence.workloads if each.name in watch.problems}
         crashed = [each.cloud_problems for each in workloads.values() if each.cloud_problems and each.crashed]
+        tracked.has_failed = tracked.has_failed or bool(crashed)
         stops = [describe_stop(task) for problems in crashed for task in problems.stopped_tasks]
         crash_detail = Reason(Code.POD_CRASHED, "; ".join(stops)) if stops else NO_REASON
         return replace(findings, cloud=CloudEvidence(workloads, crash_detail, self._describe_gap(ended, watch)))
@@ -125,7 +129,8 @@ class CloudWorkloads(Value):
             return None
         recovered = ended.at.timestamp()
         injected = recovered - (ended.seconds or ended.limit) - ended.fault.hold.total_seconds()
-        return tracked.find(CloudWatch) or tracked.store(CloudWatch(platform, injected, recovered))
+        horizon = tracked.horizon.timestamp() if tracked.horizon else inf
+        return tracked.find(CloudWatch) or tracked.store(CloudWatch(platform, injected, recovered, horizon))
 
     def _describe_gap(self, ended: EndedFault, watch: CloudWatch) -> str:
         """Return why a task's crash may have been missed; empty if none can have been."""

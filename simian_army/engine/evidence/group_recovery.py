@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import cast
 
 from msgspec import Struct
 
@@ -47,6 +48,8 @@ Without a limit, a failing revert could block health checks forever.
 MAX_SETTLING = 180.0
 """The most seconds after ``recovery_limit`` for which a target that came back in time is watched to see it stay up."""
 
+UNWATCHED = "no agent was running when the time limit expired"
+
 
 class UnreadHealth(Health):
     """A placeholder for the health of a group that could not be read. ``detail`` has the error."""
@@ -86,7 +89,12 @@ class GroupRecoveryCheck(Struct):
     def start(self, open_fault: OpenFault, phase: Phase, data: EndData) -> RecoveringFault | EndedFault:
         """Return the recovery check for a fault that has just ended, or its result if that is already known."""
         pending = self._recovering(open_fault, self.context.clock.monotonic())
-        return pending if phase is Phase.REVERTED else self._without_revert(pending, phase, data)
+        return self._without_revert(pending, phase, data) or pending
+
+    def cut_short(self, tracked: TrackedFault, why: Reason) -> EndedFault:
+        """Return the evidence for a fault whose recovery cannot be awaited."""
+        pending = self._recovering(tracked.open, 0.0) if tracked.open else cast("RecoveringFault", tracked.recovery)
+        return self._finish(replace(pending, deviation=pending.deviation or why), "not checked", NO_REASON)
 
     def find_overdue(self, open_fault: OpenFault) -> EndedFault | None:
         """Return the result if a group has missed its deadline to recover from a momentary fault."""
@@ -97,7 +105,7 @@ class GroupRecoveryCheck(Struct):
     def take_over(self, intent: AuditEvent, end: AuditEvent) -> tuple[RecoveringFault, EndedFault | None]:
         """Return the recovery check for a fault that ended in another process, and its result if that is known.
 
-        If the recovery limit has expired, even a healthy workload fails, because no check saw it recover in time.
+        If the recovery limit has expired, a healthy workload is unconfirmed, because no check saw it recover in time.
         """
         run = run_of(intent)
         limit = IntentData.of(intent).recovery_limit
@@ -114,11 +122,11 @@ class GroupRecoveryCheck(Struct):
             return pending, self._unchecked(pending, "not reverted", unreadable)
         data = EndData.of(end)
         pending = RecoveringFault(run, fault, since, seconds, deviation=data.inconclusive)
-        if end.phase is not Phase.REVERTED:
-            return pending, self._without_revert(pending, end.phase, data)
-        if data.why and not pending.deviation:
+        if end.phase is Phase.REVERTED and data.why and not pending.deviation:
             pending.deviation = doubt(data.why, (deadline - end.at).total_seconds())
-        return pending, None
+        result = self._without_revert(pending, end.phase, data)
+        pending.reads.error = UNWATCHED  # until a check finds the group unhealthy
+        return pending, result
 
     def start_check(self, recovering: Sequence[TrackedFault]) -> bool:
         """Claim the next round of health checks. If this returns True, the caller must call ``check``.
@@ -293,15 +301,21 @@ class GroupRecoveryCheck(Struct):
             return Reason(Code.NO_EFFECT, f"{WITHOUT_EFFECT}: {detail_of(events[Phase.NO_EFFECT])}")
         return unseen
 
-    def _without_revert(self, pending: RecoveringFault, phase: Phase, data: EndData) -> EndedFault:
-        """Return the evidence for a fault that ended without being reverted, such as a pod deletion."""
+    def _without_revert(self, pending: RecoveringFault, phase: Phase, data: EndData) -> EndedFault | None:
+        """Return the evidence for a fault that ended without a revert, or None if its recovery must be checked."""
+        if phase is Phase.REVERTED:
+            return None
         if phase is Phase.CLOSED and not data.is_forced:
             if data.has_shrunk:
                 pending.shrunk.add(pending.fault.target.group)
             if data.is_unwatched:  # the check's time shows whether it met the limit, but is not a recovery time
+                pending.reads.error = UNWATCHED
                 return replace(self._after_momentary(pending, data.detail, data.checked_after), seconds=None)
             return self._after_momentary(pending, data.detail, data.recovered)
         text = "; ".join(filter(None, (_end_in_words(phase, data), data.detail)))
+        if phase is Phase.UNKNOWN and data.why.code is Code.TAKEN_OVER:  # a restart alone must not block a workload
+            pending.deviation = Reason(Code.INJECTION_UNKNOWN, text)
+            return None
         if phase is Phase.UNKNOWN:
             return self._unchecked(pending, "maybe not injected", Reason(Code.INJECTION_UNKNOWN, text))
         return self._unchecked(pending, "not reverted", Reason(Code.NOT_REVERTED, text))

@@ -31,13 +31,15 @@ Past: TypeAlias = Literal["new", "stable", "restarted", "unready", "down", "unkn
 class Injection(Value):
     """The time ``at`` which a fault was injected, and the pods that the guards had ``checked`` just before, by UID.
 
-    ``listed`` has the workloads whose pods are among those.
+    ``listed`` has the workloads whose pods are among those. ``horizon`` is when the recovery was over at the latest, if
+    the watch began only after that.
     """
 
     at: datetime
     checked: Mapping[str, PodState] = {}
     is_taken_over: bool = False
     listed: Container[str] = ()
+    horizon: datetime | None = None
 
     @property
     def since(self) -> datetime:

@@ -196,6 +196,13 @@ def regular_restart(ended: Exit, fault: Circumstances) -> Ruling | None:
     return Ruling(Excuse.UNCLEAR, "was also restarting before the fault") if ended.is_regular else None
 
 
+def after_recovery(ended: Exit, fault: Circumstances) -> Ruling | None:
+    """A late exit is not the fault's, but it has replaced the status that could show an earlier crash."""
+    horizon = fault.injection.horizon
+    is_late = horizon is not None and ended.at > horizon
+    return Ruling(Excuse.UNCLEAR, "exited after the recovery, which no agent had watched") if is_late else None
+
+
 def new_pod(ended: Exit, fault: Circumstances) -> Ruling | None:
     """A replacement may crash until it has served, and a caller's new pod at any time."""
     if ended.past != "new":
@@ -266,6 +273,7 @@ RULES: Sequence[Callable[[Exit, Circumstances], Ruling | None]] = (
     intended_stop,
     batch_job,
     regular_restart,
+    after_recovery,
     new_pod,
     unready_before,
     unread_events,

@@ -109,13 +109,14 @@ class PodWatch(Struct):
     _checking: threading.Lock = field(default_factory=threading.Lock)
 
     def poll(self, tracked: TrackedFault, _signals: Signals) -> bool:
-        """Wait for the pods of a fault that went as planned, and for the Events that may explain a failure."""
+        """Wait for the pods of a fault that went as planned or was taken over, and for a failure's Events."""
         ended = tracked.ended
         if ended.is_stuck:
             return False
         if self.has_crashes(ended.key):
             tracked.has_failed = True
-        if ended.went_as_planned and self.must_wait(ended.key):
+        is_taken_over = tracked.pods is not None and tracked.pods.is_taken_over
+        if (ended.went_as_planned or is_taken_over) and self.must_wait(ended.key):
             return True
         is_measured = tracked.probes is not None
         return (is_measured and self.is_settling(ended.key)) or self.is_diagnosing(ended.key, ended.late)
@@ -166,21 +167,24 @@ class PodWatch(Struct):
             )
             self._faults.setdefault(held.key, watched)
 
-    def start(self, held: HeldFault) -> WatchedFault | None:
-        """Start watching the pods affected by a fault that this process or an earlier one injected."""
-        overdue = (self.context.clock.now() - held.end).total_seconds()
+    def start(self, held: HeldFault, horizon: datetime | None = None) -> WatchedFault | None:
+        """Start watching the pods affected by a fault that this process or an earlier one injected.
+
+        No exit after the ``horizon`` counts as a crash.
+        """
         is_new = held.key not in self._faults
-        if is_new and overdue < seconds_to_recover(self.context, held.fault):  # later crashes say nothing about it
+        if is_new:
             self._register(held, held.end - held.fault.hold, checked={})
         if watched := self._faults.get(held.key):
-            watched.is_injected = True
             watched.is_taken_over = watched.is_taken_over or is_new
+            watched.horizon = horizon
+            watched.is_injected = True
         return watched
 
-    def note_end(self, held: HeldFault) -> None:
-        """Record that a fault's revert begins. This method never blocks."""
+    def note_end(self, held: HeldFault, at: datetime | None = None) -> None:
+        """Record that a fault's revert begins, now or at that time. This method never blocks."""
         if watched := self._faults.get(held.key):
-            watched.reverted = watched.reverted or self.context.clock.now()
+            watched.reverted = watched.reverted or at or self.context.clock.now()
 
     def note_restart(self, held: HeldFault, pod: Target) -> None:
         """Record that a caller's pod was evicted for a fault, so that a preemption by its replacement is detected."""

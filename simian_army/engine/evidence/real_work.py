@@ -35,7 +35,6 @@ from simian_army.measuring.stored_timelines import read_timeline
 from simian_army.measuring.timeline import CLOCK_SKEW, FaultTimeline
 from simian_army.results.real_work import failing_services
 from simian_army.results.real_work_notes import describe_counts, describe_wait
-from simian_army.results.record import read_record
 from simian_army.results.waits import groups_in
 
 FIRST_READS = 10.0
@@ -196,7 +195,6 @@ class RealWorkWatch(Struct):
         - After a failure, the wait lasts at most ``AFTER_FAILURE`` more seconds.
         - After a halt, each reading gets one last read, immediately. The wait ends when those have returned, or after
           ``LAST_READ`` seconds; ``FIRST_READS`` if the Services have yet to be found.
-        - At a shutdown, it ends immediately.
         """
         if not self._has_counters(tracked):
             return False
@@ -215,10 +213,10 @@ class RealWorkWatch(Struct):
             collection.is_halted = True
             collection.cutoff = min(collection.cutoff, now + (LAST_READ if collection.plan else FIRST_READS))
 
-        if now >= min(collection.deadline, collection.cutoff) or signals.is_stopping:
+        if now >= min(collection.deadline, collection.cutoff):
             collection.is_over.set()
         elif not begun:
-            start = partial(self._start, collection, tracked.ended, now)
+            start = partial(self._start, collection, tracked, now)
             self.context.executor.start(partial(_guarded, collection, start))
         self._report_wait(tracked, collection, now)
         return not collection.is_over.is_set()
@@ -270,13 +268,12 @@ class RealWorkWatch(Struct):
         tracked = self.records.get(key)
         return tracked.callers if tracked else None
 
-    def _start(self, collection: CounterCollection, ended: EndedFault, now: float) -> None:
+    def _start(self, collection: CounterCollection, tracked: TrackedFault, now: float) -> None:
+        ended = tracked.ended
         events = list(self.context.ledger.read({"run": ended.run.id, "target": ended.fault.target.id}))
         intent = next(event for event in events if event.phase is Phase.INTENDED)
-        (record,) = read_record(events).faults.values()
-        # The intent precedes any restart of callers. A process that takes a fault over may do so hours after its end.
-        recovered = min(now, record.ended.timestamp() + ended.limit) if record.ended else now
-        period = Period(intent.at.timestamp(), recovered)
+        recovered = tracked.horizon.timestamp() if tracked.horizon else now
+        period = Period(intent.at.timestamp(), recovered)  # the intent precedes any restart of callers
         collection.earliest_harm = read_timeline(intent, events).earliest_harm
 
         intended = IntentData.of(intent)

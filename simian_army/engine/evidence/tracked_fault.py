@@ -36,6 +36,10 @@ class TrackedFault(Struct, eq=False):
     - ``is_observing``: the engine is still checking its effect. ``has_effect``: this process has seen that effect.
     - ``has_failed``: a source has seen harm, so the others may wait less.
     - ``failures``: the workloads and probes that have failed, and which other run may be the cause.
+    - ``horizon``: set if the fault was taken over after its recovery. Harm after this time is not blamed on it.
+
+    ``gap`` is why the sources could not be awaited. The last step has raised in ``attempts`` so far, and is not retried
+    before the monotonic time ``next_attempt``.
 
     ``recovery``, ``pods`` and ``probes`` are the state of the sources that begin before that stage. The faults of a run
     share its ``probes``. The other sources ``store`` their state when they are first polled.
@@ -52,6 +56,11 @@ class TrackedFault(Struct, eq=False):
     has_effect: bool = False
     has_failed: bool = False
     failures: dict[str, NoticedFailure] = field(default_factory=dict)
+    horizon: datetime | None = None
+
+    gap: str = ""
+    attempts: int = 0
+    next_attempt: float = 0.0
 
     recovery: RecoveringFault | EndedFault | None = None
     pods: WatchedFault | None = None
@@ -67,6 +76,11 @@ class TrackedFault(Struct, eq=False):
     def ended(self) -> EndedFault:
         """The result of the recovery check, which exists from the stage ``collecting`` on."""
         return cast("EndedFault", self.recovery)
+
+    @property
+    def is_complete(self) -> bool:
+        """True if the fault is ready for its last step."""
+        return self.stage == "collecting" and not self.waits_for
 
     @property
     def callers(self) -> list[str] | None:
@@ -87,7 +101,6 @@ class Signals(Value):
     """The reasons for which a source may cut its wait short. ``halt`` is also set if the halts cannot be read."""
 
     halt: Reason
-    is_stopping: bool
     has_failed: bool
 
 

@@ -13,6 +13,7 @@ from simian_army.core.kubernetes.pods import members_of
 from simian_army.core.model import Fault
 from simian_army.core.origin import cluster_of
 from simian_army.core.payloads.results import OutcomeData
+from simian_army.core.reasons import Code, Reason
 from simian_army.core.severity import BAD
 from simian_army.core.values import Value, replace
 from simian_army.engine.evidence.earlier_failures import with_earlier_failures
@@ -51,6 +52,7 @@ class Verdicts(Value):
             collected.evidence,
             workloads=self._with_member(ended.fault, workloads),
             has_hidden_callers=_has_hidden_callers(run, collected),
+            measurement_gap=collected.evidence.measurement_gap or tracked.gap,
         )
         evidence = _with_cloud(evidence, findings.cloud)
         evidence = self._with_shared_failures(tracked, evidence, findings)
@@ -62,11 +64,27 @@ class Verdicts(Value):
         data = _facts(ended) | OutcomeData(pods=collected.pods) | outcome_data(evidence)
         if hooks:
             data = hooks.add_details(data, findings.measured)
-        data |= OutcomeData(awaits_probes=run.measures.game_day_probe and data.outcome != BAD)
+        return with_caller_owners(self._outcome(ended, data), pods.caller_owners)
+
+    def judge_after_error(self, tracked: TrackedFault, error: Exception) -> AuditEvent:
+        """Return the outcome of a fault whose last step keeps raising. This uses only the record, and no plug-in."""
+        ended = tracked.ended
+        # The error's text could name another tenant's objects, or quote what a workload wrote.
+        gap = f"the evidence could not be judged because of a {type(error).__name__}, which is in the log"
+        evidence = replace(ended.evidence, id=fault_id(*ended.key), recovery_limit=ended.limit, measurement_gap=gap)
+        measured = tracked.probes.evidence.get(ended.fault.target.id) if tracked.probes else None
+        has_outage = measured is not None and any(probe.state == "broken" for probe in measured.probes)
+        if (tracked.has_failed or has_outage) and decide(evidence).result != "failed":
+            harm = Reason(Code.STEADY_STATE_BROKEN, f"harm was seen during the fault, but {gap}")
+            evidence = replace(evidence, ending="for harm", ending_detail=harm)
+        return self._outcome(ended, _facts(ended) | outcome_data(evidence))
+
+    def _outcome(self, ended: EndedFault, data: OutcomeData) -> AuditEvent:
+        data |= OutcomeData(awaits_probes=ended.run.measures.game_day_probe and data.outcome != BAD)
         event = self.context.event_factory.create(
-            Phase.JUDGED, run, ended.fault.target, data, key=outcome_key(*ended.key)
+            Phase.JUDGED, ended.run, ended.fault.target, data, key=outcome_key(*ended.key)
         )
-        return replace(with_caller_owners(event, pods.caller_owners), at=ended.at)
+        return replace(event, at=ended.at)
 
     def _collect(self, ended: EndedFault, pods: PodEvidence, measured: Measured, work: RealWork) -> Collected:
         evidence = replace(

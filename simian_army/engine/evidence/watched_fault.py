@@ -76,6 +76,7 @@ class WatchedFault(Struct):
     - ``shrunk``: the workloads that recovered only because they were scaled in.
     - ``listed``: the workloads of the ``checked`` pods.
     - ``last_lists``: for each workload, the list of its pods just before the verdict; None if it could not be started.
+    - ``horizon``: when its recovery was over at the latest, if the watch began only after that.
     - ``reverted``: when the fault's revert began.
     - ``judged``: when the fault's outcome became known.
     - ``finished``: when the outcome was recorded.
@@ -110,6 +111,7 @@ class WatchedFault(Struct):
     obstacles: ObstacleReports = field(default_factory=ObstacleReports)
     listed: frozenset[str] = frozenset()
     last_lists: Mapping[str, Future[None] | None] = {}
+    horizon: datetime | None = None
     reverted: datetime | None = None
     judged: datetime | None = None
     finished: datetime | None = None
@@ -122,7 +124,7 @@ class WatchedFault(Struct):
     @property
     def injection(self) -> Injection:
         """The evidence that orders restarts before or after the injection."""
-        return Injection(self.injected, self.checked, self.is_taken_over, self.listed)
+        return Injection(self.injected, self.checked, self.is_taken_over, self.listed, self.horizon)
 
     @property
     def stop(self) -> Stop:
@@ -167,8 +169,9 @@ class WatchedFault(Struct):
         return owners
 
     def period(self, now: datetime) -> Period:
-        """Return the time for which the fault has been in effect."""
-        return Period(self.injected, self.reverted or now)
+        """Return the time for which the fault has been in effect, except while it was overdue for lack of an agent."""
+        end = self.reverted or now
+        return Period(self.injected, min(end, self.held.end) if self.is_taken_over and self.held.fault.hold else end)
 
     def counts_starts(self, group: str) -> bool:
         """Return True if a container of this workload meets the fault when it starts."""

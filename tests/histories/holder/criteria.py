@@ -18,7 +18,7 @@ def harm_never_passes(simulation: Simulation) -> Iterator[str]:
     """A response that arrives while the verdict is being decided counts only if that last step requested it."""
     world = simulation.world
     for write in _first_outcomes(simulation):
-        if outcome_kind(write.event) != "passed":
+        if {outcome_kind(write.event), simulation.result(write.event.target)} != {"passed"}:
             continue
         workload = world.workloads[write.event.target]
         for seen in world.sightings:
@@ -26,7 +26,7 @@ def harm_never_passes(simulation: Simulation) -> Iterator[str]:
             is_relevant = seen.workload is workload or (seen.source == "probes" and is_same_run)
             is_last_read = seen.workload is workload and write.began <= seen.requested <= seen.received < write.time
             is_in_time = seen.received < write.began or is_last_read
-            if is_relevant and is_in_time and seen.process == write.process:
+            if is_relevant and is_in_time:
                 yield f"{write.event.target} passed at {write.time:.1f}, but {seen.source} saw harm at {seen.received:.1f}"
                 break
 

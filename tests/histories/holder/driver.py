@@ -8,8 +8,8 @@ from math import inf
 from types import SimpleNamespace
 
 from simian_army.core.backends import HaltState
-from simian_army.core.events import HeldFault, Phase, Run
-from simian_army.core.fault_events import fault_of, intent_data, run_of
+from simian_army.core.events import AuditEvent, HeldFault, Phase, Run
+from simian_army.core.fault_events import intent_data
 from simian_army.core.fault_options import FaultKinds
 from simian_army.core.model import Evidence, Fault, Halt, Mark
 from simian_army.core.payloads.faults import EndData, IntentData
@@ -17,8 +17,11 @@ from simian_army.core.reasons import NO_REASON
 from simian_army.core.values import replace
 from simian_army.engine.evidence.real_work import RealWorkWatch
 from simian_army.engine.hold import POOLS, FaultHolder
+from simian_army.engine.in_flight import InFlight
 from simian_army.engine.inject import inject_fault
 from simian_army.engine.tracker import EvidenceSources
+from simian_army.recovery.recovery import Recovery
+from simian_army.results.outcomes import outcome_kind
 from simian_army.testing.fakes import NOW
 from tests.engine.fakes import FakeWatchdog, context_of
 from tests.histories.holder.truth import RECOVERY_LIMIT, History, PlannedFault
@@ -26,12 +29,13 @@ from tests.histories.holder.virtual_time import VirtualExecutor
 from tests.histories.holder.world import Connections, SharedLedger, Switch, World
 from tools.cluster.waiting import BUSY
 
-HORIZON = 600.0
+HORIZON = 1000.0
 GRACE = 20.0
 SCAN_EVERY = 7.0
 """The agent scans for abandoned faults once a minute. More scans are more likely to meet a fault that is ending."""
 
 FORCED = EndData(is_forced=True, author="ann", reason="stuck")
+NO_ORPHANS = SimpleNamespace(read=tuple, not_before_heartbeats=lambda now: now, revert_orphans=lambda *_: 0)
 
 
 class Process:
@@ -50,6 +54,7 @@ class Process:
         self.ledger = SharedLedger(world, number, self.executor)
         self.reads = Connections(world, number, self.executor)
         self.holder = self._build(history)
+        self.recovery = Recovery(self.holder.context, self.holder, InFlight(), NO_ORPHANS, NO_ORPHANS)
         self.executor.open(POOLS)
         self.holder._thread = SimpleNamespace(join=lambda: None)  # `tick` does its work
         self.call_in(0, self.tick)
@@ -72,7 +77,7 @@ class Process:
 
     def scan(self) -> None:
         if self.deposed == inf:
-            self.holder.evidence.catch_up()
+            self.recovery.run_once()
             self.call_in(SCAN_EVERY, self.scan)
 
     def fire(self, plans: list[PlannedFault]) -> None:
@@ -85,22 +90,10 @@ class Process:
                 self._inject(run, plan)
         self.simulation.firing.discard(run.id)
 
-    def take_over(self) -> None:
-        """Adopt the faults of an earlier process, in the order of ``Recovery``."""
-        clock = self.world.clock
-        intents = self.ledger.open_intents()
-        reasons = {intent.run: self.holder.evidence.measurements.resume(run_of(intent)) for intent in intents}
-        for intent in intents:
-            fault, deadline = fault_of(intent)
-            until = clock.time + (deadline - clock.now()).total_seconds()
-            held = _held(run_of(intent), fault, deadline, until)
-            self.holder.hold(held, reasons[intent.run], is_adopted=True)
-        self.holder.evidence.catch_up()
-
-    def stop(self) -> None:
+    def stop(self, *, has_successor: bool = True) -> None:
         self.stopped = self.world.clock.time
         self.holder.context.stopping.set()
-        self.holder.stop(GRACE)
+        self.holder.stop(GRACE, has_successor=has_successor)
 
     def force_close(self) -> None:
         for held in self.holder.active.held()[:1]:
@@ -117,13 +110,19 @@ class Process:
         clock = self.world.clock
         target = self.world.workloads[plan.name].member()
         fault = Fault("held" if plan.hold else "momentary", target, undo={}, hold=timedelta(seconds=plan.hold))
-        with holder.evidence.measurements.begin(run, fault) as problem:
+        with (
+            holder.evidence.measurements.begin(run, fault) as problem,
+            self.recovery.in_flight.under_way(run.id, target.id),
+        ):
             if problem or not self._may_inject(run):
                 return
             held = _held(run, fault, clock.now() + fault.hold, clock.time + plan.hold)
-            self._record(Phase.INTENDED, held, intent_data(fault, held.end) | IntentData(recovery_limit=RECOVERY_LIMIT))
+            limits = IntentData(recovery_limit=RECOVERY_LIMIT, allowance=None if self.world.history.can_resume else 1)
+            self._record(Phase.INTENDED, held, intent_data(fault, held.end) | limits)
             with holder.evidence.injecting(held):
-                if inject_fault(holder.context, holder, held).refused:
+                with holder.injecting():
+                    injection = inject_fault(holder.context, holder, held)
+                if injection.refused:
                     self._record(Phase.DENIED, held)
                     return
                 holder.active.expect_effect(held)
@@ -174,6 +173,14 @@ class Simulation:
         self.processes: list[Process] = []
         self.processes.append(Process(self))
 
+    def outcome(self, name: str) -> AuditEvent | None:
+        """Return the outcome that counts for a fault, which is the last one stored."""
+        return {event.target: event for event in self.world.events if event.phase is Phase.JUDGED}.get(name)
+
+    def result(self, name: str) -> str:
+        outcome = self.outcome(name)
+        return outcome_kind(outcome) if outcome else ""
+
     def is_over(self) -> bool:
         """Return True if nothing is left to do, except to wait for workloads that never recover."""
         if self.world.clock.time > HORIZON:
@@ -182,6 +189,8 @@ class Simulation:
             return False
         leader = self.processes[-1]
         if leader.holder.evidence.pending() or leader.ledger.without_outcome():
+            return False
+        if any(tracked.stage != "judged" for tracked in leader.holder.active.tracked()):
             return False
         plans = [self.world.workloads[held.fault.target.id].plan for held in leader.holder.active.open()]
         return all(plan.recovers == inf and not plan.hold for plan in plans) or self._is_health_unreadable()
@@ -202,9 +211,9 @@ class Simulation:
                 world.halted = world.clock.time
             case "force-close":
                 first.force_close()
-            case "shutdown":
+            case "shutdown" | "interrupted command":
                 self._depose(first)
-                first.stop()
+                first.stop(has_successor=world.history.interruption == "shutdown")
                 self._replace(first)
             case "kill":
                 self._depose(first)
@@ -225,13 +234,13 @@ class Simulation:
     def _replace(self, process: Process) -> None:
         process.executor.is_dead = True
         self.firing.clear()
-        self.world.clock.sleep(self.world.draw.uniform(0, 10))
+        self.world.clock.sleep(self.world.history.downtime)
         self._start_successor()
 
     def _start_successor(self) -> None:
         successor = Process(self)
         self.processes.append(successor)
-        successor.take_over()
+        successor.recovery.recover()
         self.awaits_successor = False
 
     def _end_processes(self) -> None:

@@ -4,9 +4,10 @@ import pytest
 
 from simian_army.core.events import Phase
 from simian_army.results.outcomes import outcome_kind
+from tests.histories.holder.comparison import Comparison
 from tests.histories.holder.criteria import find_violations
 from tests.histories.holder.driver import simulate
-from tests.histories.holder.truth import History, PlannedFault, draw_history
+from tests.histories.holder.truth import History, PlannedFault, draw_history, draw_restart
 from tests.histories.seeds import FIRST_SEED, HISTORIES
 
 PARTS = 20
@@ -21,6 +22,14 @@ def test_holder_meets_the_criteria(part):
     violations = []
     for seed in range(FIRST_SEED + part, FIRST_SEED + HISTORIES, PARTS):
         violations += [f"seed {seed}: {each}" for each in find_violations(simulate(draw_history(seed)))]
+    assert not violations, "\n".join(violations)
+
+
+@pytest.mark.parametrize("part", range(PARTS))
+def test_restart_hides_no_harm_and_blocks_no_sound_workload(part):
+    violations = []
+    for seed in range(FIRST_SEED + part, FIRST_SEED + HISTORIES, PARTS):
+        violations += [f"seed {seed}: {each}" for each in Comparison(draw_restart(seed)).violations()]
     assert not violations, "\n".join(violations)
 
 

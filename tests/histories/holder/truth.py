@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import random
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from math import inf
 
 RECOVERY_LIMIT = 40.0
 SOURCES = ("health", "pods", "cloud", "counters", "probes")
 INTERRUPTIONS = (*["halt"] * 4, "shutdown", "kill", "former leader", "force-close")
+RESTARTS = ("shutdown", "shutdown", "kill", "kill", "former leader", "interrupted command")
+
+UNRELATED_AFTER = 300.0
+"""Harm that begins this long after a fault has another cause."""
 
 
 @dataclass(frozen=True)
@@ -16,7 +20,8 @@ class PlannedFault:
     """A fault on a workload of its own. It is momentary if ``hold`` is 0.
 
     ``recovers`` and ``terminates`` count from its end, and ``harm_at`` from its injection. Only the source
-    ``harm_in`` can see the harm. A probe sees it for ``harm_lasts`` seconds, and the others from then on.
+    ``harm_in`` can see the harm. A probe sees it for ``harm_lasts`` seconds, and the others from then on. The response
+    to the injection takes ``injecting`` seconds.
     """
 
     name: str
@@ -25,6 +30,7 @@ class PlannedFault:
     hold: float = 0.0
     recovers: float = 3.0
     terminates: float = 0.0
+    injecting: float = 0.0
     observing: float = 0.0
     harm_in: str = ""
     harm_at: float = inf
@@ -38,7 +44,8 @@ class History:
     """``slow`` and ``failing`` give each source's share of such reads. ``tick`` is the interval of the holder's loop.
 
     The interruption comes ``interrupted_at`` a time, or as the source ``interrupted_in`` begins a slow read after the
-    first recovery.
+    first recovery. The next process starts ``downtime`` seconds after one has exited. Unless the measurements
+    ``can_resume``, it has to end the held faults, as it does when test requests are lost.
     """
 
     faults: tuple[PlannedFault, ...]
@@ -54,6 +61,8 @@ class History:
     interruption: str = ""
     interrupted_at: float = inf
     interrupted_in: str = ""
+    downtime: float = 0.0
+    can_resume: bool = True
     tick: float = 1.0
     lateness: float = 0.0
 
@@ -69,8 +78,7 @@ def draw_history(seed: int) -> History:
     platform = draw.choice(("kubernetes", "aws"))
     has_probes = draw.random() < 0.7
     has_counters = draw.random() < 0.5
-    witnesses = ["pods" if platform == "kubernetes" else "cloud", *["probes"] * 2 * has_probes]
-    witnesses += ["counters"] * has_counters
+    witnesses = _witnesses(platform, has_probes=has_probes, has_counters=has_counters)
     faults = tuple(_draw_fault(draw, name, witnesses) for name in "abc"[: draw.choice((1, 1, 2, 3))])
 
     first = faults[0]
@@ -95,6 +103,43 @@ def draw_history(seed: int) -> History:
         interrupted_in=draw.choice((witnesses[0], draw.choice(("health", *witnesses)))) if draw.random() < 0.6 else "",
         tick=draw.choice((0.3, 1.0, 1.0, 1.0)),
         lateness=draw.choice((0.0, 0.05, 0.3)),
+        downtime=draw.uniform(0, 10),
+    )
+
+
+def draw_restart(seed: int) -> History:
+    """Return a history in which another process has to take over, perhaps much later."""
+    history = draw_history(seed)
+    draw = random.Random(f"restart {seed}")
+    if draw.random() < 0.6:  # unreliable reads excuse much
+        history = replace(history, slow={}, failing={}, interrupted_in="")
+    if draw.random() < 0.5:  # interrupted probes rule out a pass anyway
+        history = replace(history, has_probes=False)
+    witnesses = _witnesses(history.platform, has_probes=history.has_probes, has_counters=history.has_counters)
+    faults = tuple(_vary_fault(draw, fault, witnesses) for fault in history.faults)
+    ended = faults[0].hold
+    return replace(
+        history,
+        faults=faults,
+        interruption=draw.choice(RESTARTS),
+        interrupted_at=draw.choice((history.interrupted_at, draw.uniform(0, ended), ended + draw.uniform(0, 10))),
+        downtime=draw.choice((history.downtime, history.downtime, draw.uniform(10, 120), UNRELATED_AFTER + 100)),
+        can_resume=draw.random() < 0.7,
+    )
+
+
+def _witnesses(platform: str, *, has_probes: bool, has_counters: bool) -> list[str]:
+    return ["pods" if platform == "kubernetes" else "cloud", *["probes"] * 2 * has_probes, *["counters"] * has_counters]
+
+
+def _vary_fault(draw: random.Random, fault: PlannedFault, witnesses: list[str]) -> PlannedFault:
+    during_recovery = fault.hold + draw.uniform(0, min(fault.recovers, RECOVERY_LIMIT))
+    return replace(
+        fault,
+        recovers=RECOVERY_LIMIT + draw.uniform(20, 40) if draw.random() < 0.07 else fault.recovers,
+        injecting=draw.uniform(0, 3) if not fault.hold and draw.random() < 0.3 else 0.0,
+        harm_in=draw.choice(witnesses) if draw.random() < 0.6 else "",
+        harm_at=draw.choice((fault.harm_at, fault.harm_at, during_recovery, during_recovery, UNRELATED_AFTER)),
     )
 
 

@@ -16,7 +16,7 @@ from simian_army.core.kubernetes.pods import Callers, ContainerState, PodState
 from simian_army.core.model import Evidence, Health, Target
 from simian_army.core.real_work import UserRequests
 from simian_army.core.values import replace
-from simian_army.counters.waiting import ScrapePending
+from simian_army.counters.waiting import PROXY_TIMEOUT, ScrapePending
 from simian_army.engine.evidence.real_work import Plan, Reading
 from simian_army.results.measurements import Answer, Sample
 from simian_army.testing.fakes import NOW
@@ -25,6 +25,8 @@ from tests.histories.holder.truth import History, PlannedFault
 from tests.histories.holder.virtual_time import VirtualClock
 
 LONG_AGO = NOW - timedelta(days=1)
+
+OPEN_PHASES = (Phase.INTENDED, Phase.INJECTED, Phase.OBSERVED, Phase.ADOPTED, Phase.STUCK)
 
 RESPONSE_LIMIT = 4.0
 """A slower response may come after its reader's time limit, so it does not count as seen."""
@@ -123,6 +125,7 @@ class Switch(Lever):
         workload.injected = self.world.clock.time
         if not self.held:
             workload.ended = workload.injected
+        self.world.clock.sleep(workload.plan.injecting)
 
     def observe(self, fault) -> Evidence:
         is_reverted = self.held and self.world.workloads[fault.target.id].ended < inf
@@ -189,7 +192,8 @@ class Connections:
             self.world.respond("counters")
         except PlatformError:
             return replace(subject, gap="prometheus down")
-        errors = 500 if self._sees_harm("counters", workload, requested) else 0
+        is_in_period = NOW.timestamp() + workload.harmed <= period.end + PROXY_TIMEOUT
+        errors = 500 if is_in_period and self._sees_harm("counters", workload, requested) else 0
         counted = replace(subject, requests=1000, errors=errors, seconds=60, usual_requests=1000, fewest_to_fail=10)
         scraped = period.end + self.world.history.scrapes_after
         if self.clock.now().timestamp() >= scraped:
@@ -314,9 +318,14 @@ class SharedLedger:
         intents = self.query(phase=Phase.INTENDED)
         return [(intent, ends.get(intent.target)) for intent in intents if intent.target not in over]
 
-    def open_intents(self):
+    def open_faults(self):
         ended = {event.target for event in self.world.events if event.phase in (*ENDS, Phase.DENIED)}
-        return [intent for intent in self.query(phase=Phase.INTENDED) if intent.target not in ended]
+        phases = {event.target: event.phase for event in self.world.events if event.phase in OPEN_PHASES}
+        intents = self.query(phase=Phase.INTENDED)
+        return [(intent, phases[intent.target]) for intent in intents if intent.target not in ended]
+
+    def last_seq(self):
+        return len(self.world.events)
 
     def with_key(self, _beginning):
         return []
