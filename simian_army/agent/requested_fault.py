@@ -32,7 +32,9 @@ def find_monkey(context: EngineContext, monkeys: Monkeys, request: FaultRequest)
     from simian_army.agent.retest import plan_retest
 
     retest = plan_retest(context, monkeys, request.retest, request.target)
-    return replace(retest.monkey, waiver=request.waiver, is_attended=True), ""
+    # Any pass closes an inherited failure.
+    must_close = tuple((failure.workload, failure.fault) for failure in retest.failures if not failure.is_inherited)
+    return replace(retest.monkey, waiver=request.waiver, is_attended=True, must_close=must_close), ""
 
 
 def _aim(monkey: ConfiguredMonkey, request: FaultRequest) -> tuple[ConfiguredMonkey, str]:

@@ -66,10 +66,14 @@ class RetestMonkey(Value):
 
 
 class PlannedRetest(Value):
-    """The original ``monkey``, restricted to the ``faults`` of a retest, which are keyed by target ID."""
+    """The original ``monkey``, restricted to the ``faults`` of a retest, which are keyed by target ID.
+
+    ``failures`` are those that it repeats.
+    """
 
     monkey: ConfiguredMonkey
     faults: Mapping[str, Fault]
+    failures: tuple[OpenFailure, ...]
 
 
 def open_failures(ledger: Ledger, run: str, target: str = "") -> list[OpenFailure]:
@@ -199,7 +203,7 @@ def _add_failure(
         required_probes=(*base.required_probes, *probes),
         required_limits=(*base.required_limits, *required.limits),
     )
-    return PlannedRetest(restricted, faults)
+    return PlannedRetest(restricted, faults, (*(earlier.failures if earlier else ()), failure))
 
 
 def _original_monkey(monkeys: Monkeys, name: str, failed: Fault) -> ConfiguredMonkey:

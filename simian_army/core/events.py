@@ -113,6 +113,7 @@ class Run(Value):
     - ``reason``: why a person started the run, unless its request records that.
     - ``is_scheduled``: True if the monkey's schedule started the run.
     - ``retest``: the failure that the run repeats at its owner's request, if any.
+    - ``must_close``: for `simian inject --retest`, pairs of a workload and the ID of the fault that it failed.
     """
 
     id: str
@@ -130,6 +131,7 @@ class Run(Value):
     is_scheduled: bool = False
     required_limits: tuple[RequiredLimits, ...] = ()
     retest: RequestedRetest | None = None
+    must_close: tuple[tuple[str, str], ...] = ()
 
 
 BY_INJECT = "simian inject"

@@ -322,6 +322,7 @@ class ConfiguredMonkey(Value, dict=True):
     - ``only_checks``: a real run applies the guards, but records an allowed fault instead of injecting it.
     - ``needs_operator``: only `simian approve` can approve a fault, and the annotation does not count.
     - ``retest``: the failure that this scheduled run repeats at its owner's request, if any.
+    - ``must_close``: the failures without whose closure its ``Run`` is no pass.
     - ``unsettled``: the workloads that this scheduled run spares, because their fixes are still rolling out.
     """
 
@@ -353,6 +354,7 @@ class ConfiguredMonkey(Value, dict=True):
     needs_operator: bool = False
     only_checks: bool = False
     retest: RequestedRetest | None = None
+    must_close: tuple[tuple[str, str], ...] = ()
     unsettled: frozenset[str] = frozenset()
 
     @cached_property

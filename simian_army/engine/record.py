@@ -156,6 +156,7 @@ def record_run(
         announced=list(selection.announced),
         reason=run.reason,
         retest=run.retest,
+        must_close=run.must_close,
     )
     if reports and (location := _inspected_cluster(context, run)):  # other runs record it with their faults
         data |= RunData(location=location)

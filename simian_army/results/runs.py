@@ -43,7 +43,7 @@ from simian_army.results.user_impact import (
     distinct_probes,
     totals_of,
 )
-from simian_army.results.workload_notes import run_retest_notes, side_effect_notes, workload_notes
+from simian_army.results.workload_notes import is_closed_by, run_retest_notes, side_effect_notes, workload_notes
 
 _RANKS = ("failed", "inconclusive", "passed", "not tested")
 
@@ -81,7 +81,9 @@ def _analysis_steps(run: RunRecord) -> list[Advice]:
 def _monkey_result(run: RunRecord) -> Result:
     measured = steady_state_result(run.steady_state)
     if faults := run.injected:
-        return _tests_result(run) if all(fault.is_test for fault in faults) else _faults_result(run, measured)
+        if all(fault.is_test for fault in faults):
+            return _tests_result(run)
+        return _with_open_failures(run, _faults_result(run, measured))
     if measured:
         return measured[0]
     if run.error:
@@ -180,6 +182,20 @@ def _faults_result(run: RunRecord, measured: Sequence[Result]) -> Result:
         callers=tuple(caller for outcome in outcomes for caller in outcome.exposures),
     )
     return combined.with_later(*(text for each in results for text in each.later))
+
+
+def _with_open_failures(run: RunRecord, found: Result) -> Result:
+    """Make a retest inconclusive if nothing failed, but a failure that it was meant to close stays open."""
+    outcomes = [fault.judgement for fault in run.injected]
+    still_open = [workload for workload, fault in run.fired.must_close if not is_closed_by(outcomes, workload, fault)]
+    if found.kind == "failed" or not still_open or not all(fault.judged for fault in run.injected):
+        return found
+    headline = f"The failure of {name_list(dict.fromkeys(still_open))} stays open."
+    explanation = replace(found.explanation, headline=headline, notes=())
+    explanation = explanation.with_notes(*found.explanation.notes, found.explanation.headline)
+    state = found.state if found.kind == "inconclusive" else "inconclusive"
+    inconclusive = result("inconclusive", explanation, state)
+    return replace(inconclusive, later=found.later, callers=found.callers, workloads=found.workloads)
 
 
 def _rank(found: Result) -> tuple[int, bool, bool]:

@@ -79,6 +79,15 @@ def run_retest_notes(outcomes: Sequence[OutcomeData]) -> Iterator[str]:
         yield from retest_notes({name: replace(result, retests=tuple(retests))}, with_reasons=True)
 
 
+def is_closed_by(outcomes: Sequence[OutcomeData], workload: str, fault: str) -> bool:
+    """Return True if these outcomes close a workload's failure. Each may test the loss of another of its pods."""
+    results = [outcome.results[workload] for outcome in outcomes if workload in outcome.results]
+    retests = [retest for result in results for retest in result.retests or () if retest.fault == fault]
+    untested = [set(retest.members) for retest in retests if retest.members]
+    has_tested_all = bool(untested) and not set.intersection(*untested)
+    return has_tested_all or any(retest.state == "closed" for retest in retests)
+
+
 def side_effect_notes(outcome: OutcomeData) -> Iterator[str]:
     """Name the evictions that a webhook refused, and a preemption unless it is already the reason for the result."""
     yield from map(sentence, outcome.evidence.refused_evictions if outcome.evidence else ())

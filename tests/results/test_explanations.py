@@ -6,7 +6,9 @@ from simian_army.core.causes import CauseCode, FailureCause
 from simian_army.core.events import BY_INJECT, Phase
 from simian_army.core.fault_evidence import FailedRequests
 from simian_army.core.model import Target
+from simian_army.core.payloads.runs import RunData
 from simian_army.core.reasons import Code, Reason
+from simian_army.core.retests import EarlierFailure, RetestEvidence
 from simian_army.core.values import replace
 from simian_army.faults.pass_criteria import NODE_LOSS
 from simian_army.monitoring.notifications.channel import Subscription
@@ -246,3 +248,18 @@ def test_workload_without_a_service_gets_no_advice_on_measuring():
     found = run_result(run)
     assert found.qualifier == "unmeasured"
     assert not found.explanation.next
+
+
+@pytest.mark.parametrize(
+    ("members", "lost", "label"),
+    [
+        ((), ["web-0"], "passed"),
+        (("web-0", "web-1"), ["web-0", "web-1"], "passed"),
+        (("web-0", "web-1"), ["web-0"], "inconclusive"),
+    ],
+)
+def test_retest_passes_only_if_it_closes_its_failure(members, lost, label):
+    retest = RetestEvidence((EarlierFailure("r0/uid", "r0", WEB, members=members),), (WEB,))
+    run = run_of(*(judged(evidence(workload(members=(pod,)), retest=retest)) for pod in lost))
+    run.fired = RunData(must_close=((WEB, "r0/uid"),))
+    assert run_result(run).kind == label

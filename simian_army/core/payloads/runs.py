@@ -115,7 +115,7 @@ class RunData(SelectionData):
     - ``is_rehearsal``: this is a dry run, started from the CLI by a process that was not the fleet's leader.
     - ``reason``: the ``--reason`` of a command that ran without an agent.
     - ``is_scheduled``: the monkey's schedule started the run. Earlier versions did not record this.
-    - ``retest``: the failure that the run repeats at its owner's request, if any.
+    - ``retest``: the failure that the run repeats at its owner's request, if any. ``must_close``: see ``Run``.
     """
 
     at: datetime = time("at")
@@ -130,6 +130,7 @@ class RunData(SelectionData):
     reason: str = text("reason", optional=True)
     announced: Sequence[str] = texts("announced")
     retest: RequestedRetest | None = values("retest", RequestedRetest, None)
+    must_close: Sequence[tuple[str, str]] = values("must_close", tuple[tuple[str, str], ...], ())
 
 
 class SummaryData(SelectionData):
