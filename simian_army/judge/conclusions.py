@@ -36,6 +36,13 @@ From ``SURE`` up to this value, the result is inconclusive, so that weak evidenc
 FALSE_FAILS = 0.005
 """The acceptable false-positive rate: the probability that at least one metric fails purely by chance."""
 
+OVERCONFIDENCE = 10
+"""A metric with ``fails_if_certain`` needs a p-value this many times smaller than ``FALSE_FAILS`` suggests.
+
+Outliers and autocorrelation make the smallest p-values too small. Without this factor, 0.7 % of the harmless
+comparisons of 1,000 simulated metrics failed.
+"""
+
 CAUTION = 2.0
 """How many standard errors to add to a metric's estimated autocorrelation, in case the estimate is too low."""
 
@@ -206,10 +213,12 @@ def correct_for_chance(metrics: Sequence[Metric], conclusions: Sequence[MetricCo
         for i in among:
             if results[i].status != "harmed":
                 continue
-            is_certain = len(among) == 1 or conclusions[i].chance * len(among) <= FALSE_FAILS
+            chance_of_any = conclusions[i].chance * len(among)
+            is_certain = len(among) == 1 or chance_of_any <= FALSE_FAILS
             if is_certain or i in stand_out:
-                is_large_enough = conclusions[i].is_past_fatal or metrics[i].fails_if_certain
-                results[i] = replace(results[i], is_fatal=is_certain and is_large_enough)
+                is_large = is_certain and conclusions[i].is_past_fatal
+                is_beyond_doubt = metrics[i].fails_if_certain and chance_of_any * OVERCONFIDENCE <= FALSE_FAILS
+                results[i] = replace(results[i], is_fatal=is_large or is_beyond_doubt)
             else:
                 reason = f"{results[i].reason}; this may be due to chance, because {len(among)} metrics were compared"
                 results[i] = replace(results[i], status="inconclusive", reason=reason)
