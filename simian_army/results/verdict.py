@@ -591,7 +591,10 @@ def _retests(
     has_held = own == "passed" or (workload.role == "caller" and overall == "passed")
     retests = list[Retest]()
     for retest in _judge_retests(evidence, workload):
-        if has_held or retest.state not in ("closed", "other pod"):
+        # A fault that was stopped may have reached the workload before any sign of that was recorded.
+        if retest.state == "not reached" and evidence.ending != "as planned":
+            retests.append(Retest(retest.fault, retest.run, "not passed", "the fault did not run as planned"))
+        elif has_held or retest.state not in ("closed", "other pod"):
             retests.append(retest)
         else:
             retests.append(Retest(retest.fault, retest.run, "not passed", f"its result was {own}"))

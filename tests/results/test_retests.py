@@ -133,6 +133,12 @@ def test_failure_of_a_new_container_needs_another(signs, state):
     assert retest(WEB, *workloads, failure={"triggers": ("new container",)}, criteria=criteria)[1] == state
 
 
+def test_stopped_retest_is_not_said_to_have_missed_the_workload():
+    workloads = workload("node a"), workload(WEB, "affected")
+    _, state = retest(WEB, *workloads, failure={"was_late": True}, criteria=NODE_LOSS, ending="not as planned")
+    assert state == "not passed"
+
+
 def test_drain_must_remove_a_pod():
     workloads = workload("node a"), workload(WEB, "affected")
     assert retest(WEB, *workloads, failure={"was_late": True}, criteria=NODE_LOSS) == ("not tested", "not reached")
