@@ -235,6 +235,9 @@ def _explain_several(run: RunRecord, ranked: Sequence[Result]) -> Explanation:
         notes[:0] = [count_results(run), *problems[:NAMED]]
         causes = (f"{each.explanation.headline} {each.explanation.cause}".strip() for each in others)
         explanation = replace(first, details=(*first.details, *dict.fromkeys(causes)))
+        failed = {name for outcome in outcomes for name, each in outcome.results.items() if each.result == "failed"}
+        if len(failed) > 1:
+            explanation = replace(explanation, headline=f"{len(failed)} workloads failed. {first.headline}")
     return replace(explanation, next=tuple(steps), notes=()).with_notes(*map(short_names, notes))
 
 
