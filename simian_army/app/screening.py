@@ -13,9 +13,11 @@ from random import Random
 
 from simian_army.app.guard_tables import GUARD_TEXTS
 from simian_army.core.errors import PlatformError, Refused
+from simian_army.core.fault_options import TARGET
 from simian_army.core.grouping import group_by
 from simian_army.core.model import Decision, Fault, Target
 from simian_army.core.protocols import ConfiguredMonkey, Scene
+from simian_army.core.proxy_faults import RESTART_FAULT, RESTART_USE
 from simian_army.core.targets import OPT_OUT, group_label
 from simian_army.core.values import Value, replace
 from simian_army.engine.callers import read_callers
@@ -65,11 +67,16 @@ def screen_workloads(context: CheckContext, monkey: ConfiguredMonkey, only: str 
     for workload in _partly_selected(monkey, too_few):
         own[workload] = _with_code(own[workload], _IF_PARTLY_SELECTED[own[workload].code])
 
+    eligible = [name for name, plan in own.items() if plan.code == codes.ELIGIBLE and only in ("", name)]
+    for workload, denial in _held_by_budgets(context, monkey, {name: deciding[name] for name in eligible}):
+        own[workload] = _denied(own[workload], deciding[workload], denial)
+
     plans = defaultdict[str, list[MonkeyPlan]](list, {workload: [plan] for workload, plan in own.items()})
     for name, plan in own.items():
         try:
-            for workload, indirect in _plans_through(context, monkey, deciding[name], plan, only):
-                plans[workload].append(indirect)
+            for pod, indirect in _plans_through(context, monkey, deciding[name], plan, only):
+                plans[pod.group].append(indirect)
+                deciding.setdefault(pod.group, pod)
         except (PlatformError, Refused) as error:
             gaps.append(f"the callers of {deciding[name]}: {error}")
     faults = [(monkey.use, kind) for kind in kinds]
@@ -111,8 +118,8 @@ def _plan(
     budget: ReplicaBudget, monkey: ConfiguredMonkey, denial: Decision | None, member: Target, members: Sequence[Target]
 ) -> MonkeyPlan:
     context = budget.context
-    plan = MonkeyPlan(monkey.name, codes.ELIGIBLE, dry_run=context.is_dry_run(monkey))
-    kinds = [kind for kind in monkey.plugin.needs.faults if affects(context.kinds.options[kind], member)]
+    kinds = tuple(kind for kind in monkey.plugin.needs.faults if affects(context.kinds.options[kind], member))
+    plan = MonkeyPlan(monkey.name, codes.ELIGIBLE, dry_run=context.is_dry_run(monkey), faults=kinds)
     first_denial = early_guards(context, monkey)
     if denial:  # the merged denial of several faults has no fix
         return _denied(plan, member, (first_denial(Fault(kinds[0], member)) if kinds else None) or denial)
@@ -127,8 +134,8 @@ def _plan(
 
 def _plans_through(
     context: CheckContext, monkey: ConfiguredMonkey, target: Target, plan: MonkeyPlan, only: str
-) -> Iterator[tuple[str, MonkeyPlan]]:
-    """Yield a plan for each workload that serves or calls the target, if its fault acts on traffic."""
+) -> Iterator[tuple[Target, MonkeyPlan]]:
+    """Yield a pod and a plan for each workload that serves or calls the target, if its fault acts on traffic."""
     kinds = [kind for kind in plan.faults if context.kinds.options[kind].affects_callers]
     if plan.code != codes.ELIGIBLE or not kinds:
         return
@@ -137,23 +144,27 @@ def _plans_through(
         return
 
     proposals = monkey.plugin.propose([target], Random(0))  # noqa: S311 - not used for security
-    fault = next(
-        (each for each in proposals if isinstance(each, Fault) and each.kind in kinds), Fault(kinds[0], target)
-    )
+    proposed = (each for each in proposals if isinstance(each, Fault) and each.kind in kinds)
+    fault = next(proposed, Fault(kinds[0], target))
     reach = find_reach(context, monkey, fault)
     callers = read_callers(context, monkey, fault, reach).members
     plan = replace(plan, faults=tuple(kinds), target=str(target))
     first_denial = early_guards(context, monkey)
-    for workload, pod in {pod.group: pod for pod in reach if pod.group not in ("", target.group)}.items():
+    for pod in {pod.group: pod for pod in reach if pod.group not in ("", target.group)}.values():
         served = replace(plan, role="affected")
         denial = None if allows_fault(context, monkey, fault, pod) else first_denial(replace(fault, target=pod))
-        yield workload, _denied(served, pod, denial) if denial else served
+        yield pod, _denied(served, pod, denial) if denial else served
 
     may_restart = monkey.measures.restart_callers and context.kinds.options[fault.kind].uses_proxy_pods
-    for caller, pods in callers.items():
-        if not has_opted_out(pods[0]):  # its opt-out denies the fault
-            agrees = not caller.evidence.restart_objection and allows_fault(context, monkey, fault, pods[0])
-            yield caller.group, replace(plan, role="caller", restarts=may_restart and agrees)
+    evicting = replace(monkey, use=RESTART_USE)
+    for caller, (pod, *_) in callers.items():
+        if has_opted_out(pod):  # that denies the fault
+            continue
+        is_restarted = may_restart and not caller.evidence.restart_objection
+        has_agreed = allows_fault(context, monkey, fault, pod) and allows_fault(
+            context, evicting, Fault(RESTART_FAULT, pod), pod
+        )
+        yield pod, replace(plan, role="caller", restarts=is_restarted and has_agreed)
 
 
 def _with_code(plan: MonkeyPlan, code: str) -> MonkeyPlan:
@@ -175,6 +186,19 @@ def _code_for_size(budget: ReplicaBudget, monkey: ConfiguredMonkey, members: Seq
         elif denial is None or not denial.key.endswith(".max_percent"):
             return codes.ELIGIBLE
     return code
+
+
+def _held_by_budgets(
+    context: CheckContext, monkey: ConfiguredMonkey, members: Mapping[str, Target]
+) -> Iterator[tuple[str, Decision]]:
+    """Yield a denial for each workload whose PodDisruptionBudget allows no eviction until someone changes it."""
+    pods = {workload: pod for workload, pod in members.items() if pod.kind == "pod" and pod.group}
+    if not pods or any(context.kinds.options[kind].unavailable != TARGET for kind in monkey.plugin.needs.faults):
+        return
+    for workload, health in health_of_groups(monkey, pods, floors=True).items():
+        for floor in health.floors:
+            if floor.room == 0 and floor.fix and floor.fix.change == "command":
+                yield workload, Decision(QUORUM, allowed=False, reason=floor.detail, fix=floor.fix)
 
 
 def _partly_selected(monkey: ConfiguredMonkey, members: Mapping[str, Sequence[Target]]) -> Iterator[str]:

@@ -103,6 +103,7 @@ class WorkloadHistory(Struct):
             pending=pending_approvals(context.ledger, now),
             pauses={name: str(pause) for pause in read_pauses(context) for name in paused_monkeys(settings, [pause])},
             next_runs=next_runs(context),
+            after_rollouts=[monkey.name for monkey in settings.monkeys if monkey.schedule.after],
         )
 
     @property

@@ -15,7 +15,7 @@ import typer
 from simian_army.actions.recovered_faults import with_health_check
 from simian_army.agent.announcements import Announcement, announced_runs, group_or_id
 from simian_army.agent.config_in_force import other_configuration
-from simian_army.app.cluster import KUBERNETES
+from simian_army.app.cluster import KUBERNETES, kubernetes_of
 from simian_army.app.context import open_context, read_config_for_reading
 from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.app.limits import paused_monkeys, read_pauses
@@ -24,9 +24,10 @@ from simian_army.app.resilience.weaknesses import find_weaknesses
 from simian_army.app.schedule_warnings import schedule_fixes
 from simian_army.app.tested_workloads import find_tested
 from simian_army.app.workload_views import read_workload_view
+from simian_army.app.workloads import search_cluster
 from simian_army.cli.common.denied import describe_denied, print_pauses
 from simian_army.cli.common.names import with_short_names
-from simian_army.cli.common.self_reports import SelfReports, find_by_self_report
+from simian_army.cli.common.self_reports import SelfReports
 from simian_army.cli.why_by_hand import check_by_hand, find_by_hand, print_by_hand
 from simian_army.core.attempts import Pause
 from simian_army.core.denial_keys import explain
@@ -187,14 +188,21 @@ def _resolve(report: WhyReport, name: str, fleet: Fleet, weaknesses: Sequence[Fi
                 return each.target
         if tested := _find_tested(fleet, name):
             return tested
-        if published := find_by_self_report(fleet, name):
-            return published
         if fleet.context.loaded.settings.safety.by_hand and (unselected := find_by_hand(fleet, name)):
             return unselected
+        if workload := _find_workload(fleet, name):  # it may be a caller, or have a self-reported result
+            return workload
         not_covered = describe_unsearched(fleet.context.loaded.settings)
         searched = f" ({not_covered})" if not_covered else ""
         advice = "if you meant a pod that has been deleted, specify its workload to see the most recent fault"
         raise UsageError(f"{error}{searched}; {advice}") from error
+
+
+def _find_workload(fleet: Fleet, name: str) -> Target | None:
+    cluster = kubernetes_of(fleet.platforms)
+    with suppress(PlatformError, UsageError):
+        return find_by_name(name, search_cluster(cluster)[0]) if cluster else None
+    return None
 
 
 def _find_tested(fleet: Fleet, name: str) -> Target | None:

@@ -16,6 +16,7 @@ from simian_army.core.values import replace
 from simian_army.results import summary_codes as codes
 from simian_army.results.affected_callers import affected_callers, call_path, indirect_callers
 from simian_army.results.explanation import Explanation
+from simian_army.results.faults import fault_result
 from simian_army.results.model import STUCK, Result, qualified
 from simian_army.results.namespace_summary import FaultResult, PastFault, Role
 from simian_army.results.outcome_explanations import explain_for_owner
@@ -130,7 +131,7 @@ def _with_texts(entry: WorkloadFault, view: RunView, fault: FaultRecord, workloa
 
     judged = fault.harm or fault.judged
     others = [each.result for name, each in workload_results(judged).items() if name != workload] if judged else []
-    shown = view.only(fault).own_verdict
+    shown = fault_result(fault)  # the run's explanation would mention its other targets
     is_own = entry.role == "target" and shown.kind == entry.result and "failed" not in others
     if judged and not is_own and shown.state != STUCK:
         return replace(entry, explanation=explain_for_owner(judged, [workload]))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 from enum import StrEnum
 from typing import Any
@@ -72,15 +72,17 @@ class MonkeyPlan(Plan):
     def text(self) -> str:
         """A sentence about the plan, without the time of its next run."""
         monkey = f"Monkey {self.monkey}" if self.monkey else "A monkey"
+        target = "" if self.role == "target" else describe_target(self.target, self.role)
+        faults = f"{' or '.join(self.faults) or 'faults'}{target}"
         if self.code == codes.READ_ONLY:
             return f"{monkey} inspects it, and injects no faults."
         if self.code != codes.ELIGIBLE:
-            return f"{monkey} skips it: {self.reason}."
-        target = "" if self.role == "target" else describe_target(self.target, self.role)
+            return f"{monkey} cannot inject {faults}: {self.reason}."
         clauses = (
-            f"{monkey} may inject {' or '.join(self.faults) or 'faults'}{target}",
+            f"{monkey} may inject {faults}",
             "and evict all its pods before and after the fault" if self.restarts else "",
-            "whenever it is rolled out" if self.after_rollouts else "",
+            "after a rollout" if self.after_rollouts else "",
+            "with no run scheduled" if self.faults and not (self.next_run or self.after_rollouts) else "",
             "subject to approval" if self.needs_approval else "",
             "but is in dry-run mode" if self.dry_run else "",
         )
@@ -111,6 +113,7 @@ class FleetRecords(Value):
     pending: Sequence[PendingApproval] = ()
     pauses: Mapping[str, str] = {}
     next_runs: Mapping[str, datetime] = {}
+    after_rollouts: Collection[str] = ()
     halts: Sequence[Halt] = ()
     unread: Sequence[str] = ()
 
@@ -216,7 +219,7 @@ def view_workload(workload: str, screened: ScreenedWorkload, records: FleetRecor
     halts = [f"Halted {describe_halt(halt)}" for halt in records.halts if halt.scope in ("", namespace)]
     faults = records.faults.get(workload, ())
     denial = records.denials.get(workload)
-    if denial and any(denial.monkey in ("", fault.monkey) and fault.at > denial.at for fault in faults):
+    if denial and any(_supersedes(fault, denial) for fault in faults):
         denial = None
     return WorkloadView(
         workload,
@@ -248,6 +251,10 @@ def describe_target(target: str, role: Role) -> str:
     return f" on {target or 'a target in another namespace'}{_ROLES[role]}"
 
 
+def _supersedes(fault: WorkloadFault, denial: Denial) -> bool:
+    return fault.run == denial.run or (denial.monkey in ("", fault.monkey) and fault.at > denial.at)
+
+
 def _with_records(plan: MonkeyPlan, workload: str, records: FleetRecords, *, is_halted: bool) -> MonkeyPlan:
     """Add the denials that come from the ledger and the halts to an eligible plan, or else its next run."""
     if plan.code != codes.ELIGIBLE:
@@ -267,7 +274,8 @@ def _with_records(plan: MonkeyPlan, workload: str, records: FleetRecords, *, is_
         return replace(plan, code=codes.HALTED, reason="fault injection is halted")
     if pause := records.pauses.get(plan.monkey):
         return replace(plan, code=codes.PAUSED, reason=f"fault injection is paused, because {pause}")
-    return replace(plan, next_run=records.next_runs.get(plan.monkey))
+    follows_rollouts = plan.monkey in records.after_rollouts
+    return replace(plan, next_run=records.next_runs.get(plan.monkey), after_rollouts=follows_rollouts)
 
 
 def _find_block(attempts: Sequence[Attempt], workload: str, kind: str) -> Attempt | None:

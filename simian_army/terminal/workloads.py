@@ -63,7 +63,8 @@ def _print_failures(view: WorkloadView) -> None:
         output.say(f"  {latest.headline}", hang=2)
         print_explanation(replace(latest, users=""), 2)
     if step := view.next_step:
-        output.say(f"{step.text}:" if step.command else sentence(step.text), "yellow")
+        reader = "For its owner: " if any(failure.analyse_command for failure in view.failures) else ""
+        output.say(f"{reader}{step.text}:" if step.command else sentence(step.text), "yellow")
         if step.command:
             output.command(step.command, 2)
     for note in ignored_notes(view.retest) if view.retest else ():

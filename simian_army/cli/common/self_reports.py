@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from contextlib import suppress
 from datetime import datetime
 
 from msgspec import to_builtins
 
-from simian_army.agent.resilience import namespace_in
 from simian_army.app.fleet import Fleet
 from simian_army.app.resilience.self_reports import find_self_reports
 from simian_army.core.errors import PlatformError
 from simian_army.core.model import Json, Target
-from simian_army.core.targets import NamedScope, is_called
+from simian_army.core.targets import NamedScope
 from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.kinds import PLATFORM
 from simian_army.results.resilience.self_reports import CAVEAT, TITLE, SelfReport
@@ -47,14 +45,6 @@ class SelfReports(Value):
             for group, report in new.items():
                 output.say(f"  {group}: {report.result}: {report.describe(self.now)}")
             output.say(CAVEAT, hang=0)
-
-
-def find_by_self_report(fleet: Fleet, name: str) -> Target | None:
-    """Return the workload with this name if it has a summary, for a workload that no monkey selects."""
-    with suppress(PlatformError):
-        reports = find_self_reports(fleet.platforms, fleet.engine_context, namespace_in(name))
-        return next((workload for workload, _ in reports if is_called(name, workload)), None)
-    return None
 
 
 def _read(fleet: Fleet, namespace: str) -> dict[str, SelfReport]:

@@ -112,7 +112,7 @@ def _explain_result(fault: PastFault) -> Explanation:
 
 def _worded_failure(workload: str, failure: Failure, faults: list[PastFault]) -> WorkloadFailure:
     code = next((fault.code for fault in faults if fault.run == failure.run and fault.result == "failed"), "")
-    headline = f"{failure.fault or 'the fault'} failed" + (f", because {code_text(code)}" if code else "")
+    headline = f"under {failure.fault or 'a fault'}, {code_text(code) if code else 'the workload failed'}"
     text = CAUSE_TEXTS.get(failure.cause, "")
     pod = f"{workload.partition('/')[0]}/{failure.pod}" if failure.pod else ""
     cause = FailureCause(workload, failure.cause, "", pod=pod, container=failure.container, is_caller=failure.is_caller)

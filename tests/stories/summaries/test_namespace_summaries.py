@@ -48,7 +48,7 @@ def test_each_workload_has_a_verdict_before_any_run(shop: Shop) -> None:
     assert entry(shop, "web").screenings == (Screening("pods", "eligible"),)
     assert entry(shop, "cart").screenings == (Screening("pods", "opted-out"),)
     assert entry(shop, "search").screenings == (Screening("pods", "not-opted-in", OPT_IN),)
-    assert summary(shop).texts.keys() == {"eligible", "opted-out", "not-opted-in"}
+    assert summary(shop).texts.keys() == {"eligible", "opted-out", "not-opted-in", "quorum"}
 
 
 @pytest.mark.slow
