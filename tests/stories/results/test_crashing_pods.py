@@ -329,15 +329,18 @@ def test_pod_that_is_still_terminating_passes(shop, monkeypatch):
 
 
 @pytest.mark.slow
-def test_shutdown_does_not_lose_a_waiting_verdict(shop, monkeypatch):
+@pytest.mark.parametrize(
+    ("has_successor", "outcomes"), [(False, ["inconclusive"]), (True, [])], ids=["command", "agent"]
+)
+def test_shutdown_passes_no_fault_whose_pod_is_still_terminating(shop, monkeypatch, has_successor, outcomes):
     monkeypatch.setattr(kubelet, "_leave", lambda *_: 0)
     with shop.app() as app:
         run = inject(app, "evict")
         until("the recovery", lambda: app.fault_holder.tick() or events(app, Phase.CLOSED, run=run))
 
-        app.fault_holder.close()
+        app.fault_holder.close(has_successor=has_successor)
 
-        assert [OutcomeData.of(event).outcome for event in events(app, Phase.JUDGED)] == ["clean"]
+        assert [OutcomeData.of(event).outcome for event in events(app, Phase.JUDGED)] == outcomes
 
 
 @pytest.mark.slow
