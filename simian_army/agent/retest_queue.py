@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Self
+from typing import Self, TypeAlias
 
 from msgspec import Struct, field
 
@@ -34,6 +34,9 @@ from simian_army.results.retest_status import RetestStage, RetestStatus
 from simian_army.scheduler import pacing
 from simian_army.scheduler.monkeys import Monkeys
 
+Key: TypeAlias = tuple[str, str]
+"""Identifies a request by its failed run and its workload."""
+
 HORIZON = timedelta(weeks=5)
 """How far ahead ``predict`` looks. Even a monthly schedule has a run by then."""
 
@@ -56,14 +59,14 @@ class RetestQueue(Struct):
 
     context: EngineContext
     monkeys: Monkeys
-    statuses: dict[tuple[str, str], RetestStatus] = field(default_factory=dict)
-    _ready: dict[tuple[str, str], OpenFailure] = field(default_factory=dict)
+    statuses: dict[Key, RetestStatus] = field(default_factory=dict)
+    _ready: dict[Key, RetestRequest] = field(default_factory=dict)
     _unsettled: frozenset[str] = frozenset()
     _announced: Sequence[Announcement] = ()
     _last_runs: dict[str, tuple[datetime, bool]] = field(default_factory=dict)
     _searched: dict[str, ConfiguredMonkey] = field(default_factory=dict)
-    _plans: dict[tuple[str, str], PlannedRetest] = field(default_factory=dict)
-    _denied_until: dict[tuple[str, str], datetime] = field(default_factory=dict)
+    _plans: dict[Key, PlannedRetest] = field(default_factory=dict)
+    _denied_until: dict[Key, datetime] = field(default_factory=dict)
 
     @classmethod
     def of(cls, context: EngineContext, monkeys: Monkeys, requests: Sequence[RetestRequest], after: datetime) -> Self:
@@ -89,7 +92,7 @@ class RetestQueue(Struct):
             elif request.failure.workload in queue._unsettled:
                 queue._update(request.key, stage=RetestStage.WAITS_FOR_ROLLOUT)
             else:
-                queue._ready[request.key] = request.failure
+                queue._ready[request.key] = request
         return queue
 
     def monkey_for(
@@ -110,7 +113,7 @@ class RetestQueue(Struct):
         self._last_runs[monkey.name] = at, monkey.retest is not None
         return monkey
 
-    def predict(self) -> Mapping[tuple[str, str], RetestStatus]:
+    def predict(self) -> Mapping[Key, RetestStatus]:
         """Return the ``statuses`` with each retest's earliest time, or why it has none. This ignores random faults.
 
         Raises:
@@ -146,7 +149,7 @@ class RetestQueue(Struct):
             simulation.simulated_ledger.advance(at)
             self.monkey_for(replace(simulation.context, clock=FrozenClock(at)), simulation.monkeys[name], at)
 
-    def _keys_of(self, monkey: str) -> list[tuple[str, str]]:
+    def _keys_of(self, monkey: str) -> list[Key]:
         return [key for key in self._ready if self.statuses[key].monkey == monkey]
 
     def _follows_retest(self, name: str, at: datetime) -> bool:
@@ -159,14 +162,12 @@ class RetestQueue(Struct):
         _, was_retest = max([self._last_runs[name], *announced])
         return was_retest
 
-    def _may_take(self, name: str, at: datetime, key: tuple[str, str]) -> bool:
+    def _may_take(self, name: str, at: datetime, key: Key) -> bool:
         """Return False if this run was announced as anything else, or another run was announced as this retest."""
         announced = {(each.entry, each.at): each.retest and each.retest.key for each in self._announced}
         return announced[name, at] == key if (name, at) in announced else key not in announced.values()
 
-    def _try(
-        self, context: EngineContext, usual: ConfiguredMonkey, key: tuple[str, str], at: datetime
-    ) -> ConfiguredMonkey | None:
+    def _try(self, context: EngineContext, usual: ConfiguredMonkey, key: Key, at: datetime) -> ConfiguredMonkey | None:
         """Return the monkey that retests a failure, if the guards allow all of its faults."""
         planned = self._plan(key)
         if planned is None:
@@ -185,14 +186,14 @@ class RetestQueue(Struct):
                 self._denied_until[key] = max((each.fix and each.fix.until) or at for each in denied)
                 return None
         if not context.is_dry_run(retest):
-            self._drop(key, stage=RetestStage.SCHEDULED, guard="", earliest=at)
+            self.statuses[key] = replace(self._ready.pop(key).status, earliest=at)
         return retest
 
-    def _plan(self, key: tuple[str, str]) -> PlannedRetest | None:
+    def _plan(self, key: Key) -> PlannedRetest | None:
         """Return the retest that `simian inject --retest` would run. If there is none, drop the request."""
         if key in self._plans:
             return self._plans[key]
-        failure = self._ready[key]
+        failure = self._ready[key].failure
         name = failure.judged.entry
         if name not in self._searched:  # a monkey's requests share one search
             monkey = self.monkeys.by_name[name]
@@ -217,7 +218,7 @@ class RetestQueue(Struct):
         is_only_one = set(self._intent_of(failure).reached) == {failure.workload}
         return is_only_one and not failure.dependency and fault.target.kind != "node"
 
-    def _give_up(self, key: tuple[str, str], failure: OpenFailure) -> None:
+    def _give_up(self, key: Key, failure: OpenFailure) -> None:
         """Drop a request that no scheduled run can satisfy. Only a GameDay object is limited to one namespace."""
         is_game_day_object = bool(self._intent_of(failure).only_in)
         self._drop(key, stage=RetestStage.NEEDS_GAME_DAY if is_game_day_object else RetestStage.NEEDS_OPERATOR)
@@ -237,11 +238,11 @@ class RetestQueue(Struct):
         is_ready = health.ready >= health.pod_count if health.whole is None else health.whole
         return is_ready and not health.moving
 
-    def _drop(self, key: tuple[str, str], **changes: object) -> None:
+    def _drop(self, key: Key, **changes: object) -> None:
         self._ready.pop(key, None)
         self._update(key, **changes)
 
-    def _update(self, key: tuple[str, str], **changes: object) -> None:
+    def _update(self, key: Key, **changes: object) -> None:
         self.statuses[key] = replace(self.statuses[key], **changes)
 
 

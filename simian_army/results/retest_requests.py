@@ -13,15 +13,16 @@ from simian_army.core.attempts import Attempt
 from simian_army.core.backends import Ledger
 from simian_army.core.events import AuditEvent, Phase, Run
 from simian_army.core.grouping import group_by
-from simian_army.core.payloads.results import AnalysisData
-from simian_army.core.payloads.runs import RunData
+from simian_army.core.payloads.faults import CheckedData
+from simian_army.core.payloads.results import AnalysisData, OutcomeData
+from simian_army.core.payloads.runs import RunData, SummaryData
 from simian_army.core.retest_requests import RETEST, RequestedRetest
 from simian_army.core.subjects import is_other_cluster
 from simian_army.core.values import Value, replace
 from simian_army.ledger.latest_outcomes import find_latest_outcomes
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.closures import why_left_open
-from simian_army.results.failures import FailureLog, OpenFailure
+from simian_army.results.failures import FailureLog, OpenFailure, dependency_of
 from simian_army.results.owner_annotations import OwnerAnnotation, can_be_annotated
 from simian_army.results.retest_status import RetestStage, RetestStatus, ValueProblem
 
@@ -95,12 +96,11 @@ def read_requests(
     for (_, workload), in_run in group_by(failures.still_open, lambda each: (each.judged.run, each.workload)).items():
         failure = in_run[-1]
         if workload in asked and asked[workload].seq > failure.judged.seq:
-            fired = {"phase": Phase.FIRED, "entry": failure.judged.entry}
-            runs = ledger.read(fired, after=asked[workload].seq, json=f'"{workload}"')
-            attempts = [each for each in runs if (retest := RunData.of(each).retest) and retest.workload == workload]
-            outcomes = ledger.read_runs({each.run for each in attempts if not each.dry_run}, Phase.JUDGED)
+            attempts = _read_attempts(ledger, failure, asked[workload].seq)
+            status = _read_status(ledger, failure, [each for each in attempts if not each.dry_run], unfinished)
             is_blocked = any((each.judged.run, each.judged.target) in blocked for each in in_run)
-            status = _find_status(failure, attempts, outcomes, unfinished, is_blocked=is_blocked)
+            if is_blocked and status.stage is RetestStage.SCHEDULED:
+                status = replace(status, stage=RetestStage.WAITS_FOR_OTHERS)
             requests.append(RetestRequest(failure, (asked[workload], *attempts)[-1].seq, status))
     # A workload's latest failure comes first, because its retest often closes the earlier ones too.
     return sorted(requests, key=lambda request: (request.queued, -request.failure.judged.seq))
@@ -168,23 +168,41 @@ def _most_urgent(
     return min(statuses, key=lambda status: list(RetestStage).index(status.stage))
 
 
-def _find_status(
-    failure: OpenFailure,
-    attempts: Sequence[AuditEvent],
-    outcomes: Sequence[AuditEvent],
-    unfinished: Collection[str],
-    *,
-    is_blocked: bool,
+def _read_attempts(ledger: Ledger, failure: OpenFailure, after: int) -> list[AuditEvent]:
+    """Return the FIRED events of the runs that the failed monkey has given to the workload since the row ``after``."""
+    fired = {"phase": Phase.FIRED, "entry": failure.judged.entry}
+    runs = ledger.read(fired, after=after, json=f'"{failure.workload}"')
+    return [event for event in runs if (retest := RunData.of(event).retest) and retest.workload == failure.workload]
+
+
+def _read_status(
+    ledger: Ledger, failure: OpenFailure, attempts: Sequence[AuditEvent], unfinished: Collection[str]
 ) -> RetestStatus:
-    """Return a request's status, given the FIRED events and the outcomes of the workload's retests since then."""
+    """Return what the ``attempts`` have made of a request. If the last one was denied, the status names its guard."""
     run = failure.judged.run
     status = RetestStatus(RetestStage.SCHEDULED, failed_run=run, monkey=failure.judged.entry)
-    judged = group_by(outcomes, lambda outcome: outcome.run)
+    judged = group_by(ledger.read_runs({attempt.run for attempt in attempts}, Phase.JUDGED), lambda each: each.run)
     for attempt in attempts:
         if attempt.run in unfinished:
             return replace(status, stage=RetestStage.RUNNING, retest_run=attempt.run)
-        retest = RunData.of(attempt).retest
-        if attempt.run in judged and retest and retest.run == run:
+        if attempt.run in judged and _has_retested(failure, attempt, judged[attempt.run]):
             left_open = why_left_open(run, failure.workload, judged[attempt.run]).state
             return replace(status, stage=RetestStage.LEFT_OPEN, retest_run=attempt.run, left_open=left_open)
-    return replace(status, stage=RetestStage.WAITS_FOR_OTHERS) if is_blocked else status
+
+    for denied in ledger.query(run=attempts[-1].run, phase=Phase.DENIED) if attempts else ():
+        after_approval = [row.guard for row in CheckedData.of(denied).decisions if not row.allowed]
+        if guards := [*SummaryData.of(denied).denied_by, *after_approval]:
+            return replace(status, retest_run=denied.run, guard=guards[0])
+    return status
+
+
+def _has_retested(failure: OpenFailure, attempt: AuditEvent, outcomes: Sequence[AuditEvent]) -> bool:
+    """Return True if a judged attempt was for this failure, or for another one whose fault was just as good a test."""
+    retest = RunData.of(attempt).retest
+    if retest and retest.run == failure.judged.run:
+        return True
+    failed = OutcomeData.of(failure.judged)
+    repeated = OutcomeData.of(outcomes[-1])
+    is_same_fault = (repeated.fault, dependency_of(repeated)) == (failed.fault, dependency_of(failed))
+    state = why_left_open(failure.judged.run, failure.workload, outcomes).state
+    return is_same_fault and state not in ("other experiment", "other pod")

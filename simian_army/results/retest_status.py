@@ -41,8 +41,9 @@ class RetestStatus(Value, omit_defaults=True):
 
     - ``run``: the latest failed run, which an annotation must name. ``failed_run``: the one that ``stage`` is about.
     - ``monkey``: the monkey that failed. ``earliest``: when it may retest, if the stage is ``SCHEDULED``.
-    - ``guard``: the guard that denies the retest.
-    - ``retest_run``: the run that is retesting the failure, or that left it open. ``left_open`` says why.
+    - ``guard``: the guard that denies the retest or, if it is ``SCHEDULED``, that denied its last attempt.
+    - ``retest_run``: the run of that attempt, or the one that is running or left the failure open.
+    - ``left_open``: why that run did not close the failure.
     - ``ignored``: the annotations whose values do nothing, with the reasons.
     """
 
@@ -79,6 +80,12 @@ _TEXTS: Mapping[RetestStage, str] = {
     RetestStage.AWAITS_ANALYSIS: "To unblock the workload, record the cause of its failure",
 }
 
+_WAS_DENIED = ". Its last attempt, in run {retest_run}, was denied by the {guard} check"
+_UNMEASURED = (
+    ". Its last attempt, in run {retest_run}, could not measure a route or probe that had failed. Restore it, or ask "
+    "an operator to write it off"
+)
+
 _LEFT_OPEN: Mapping[RetestState | None, str] = {
     "other experiment": "its fault or its limits were milder than those that failed",
     "not reached": "the fault did not reach the workload",
@@ -98,7 +105,10 @@ def retest_advice(workload: str, status: RetestStatus, cause: str = "TEXT") -> A
     """Return the owner's next step, or what the retest is waiting for. Its command needs only the ``edit`` role."""
     if status.stage is RetestStage.NO_FAILURE:
         return None
-    text = _TEXTS[status.stage].format(
+    template = _TEXTS[status.stage]
+    if status.stage is RetestStage.SCHEDULED and status.guard:
+        template += _UNMEASURED if status.guard == "retest" else _WAS_DENIED
+    text = template.format(
         failed_run=status.failed_run,
         monkey=status.monkey,
         earliest=status.earliest and format_time(status.earliest, TimeForm.WEEKDAY_MINUTE),

@@ -93,6 +93,6 @@ def test_owner_closes_a_failure_without_an_operator(release, tmp_path):
 
 def install_restricted(release: Release) -> None:
     values = release.values([monkey("pods", "pod-evict", "app=api", every="1m")]) | {"operators": {"restricted": True}}
-    values["config"]["safety"]["recovery_limit"] = "25s"
+    values["config"]["safety"] |= {"recovery_limit": "25s", "by_hand": {"faults": ["pod-evict"]}}
     values["config"]["observe"] = {"summaries": True}
     release.run("install", RELEASE, str(CHART), "-f", str(release.helm.values(values)), "--wait", "--timeout", "150s")

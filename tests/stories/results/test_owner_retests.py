@@ -168,6 +168,7 @@ def test_retest_needs_its_monkeys_approval(shop: Shop) -> None:
         assert leader.run_next() == ""
         leader.app.approval_watcher().run_once()
         assert leader.injected(unapproved) == []
+        assert leader.status().guard == "approval"
 
         approved = leader.start_next()  # the denial has not used the request up
         shop.annotate("Namespace", "shop", APPROVE, approved)
@@ -222,6 +223,7 @@ def test_request_waits_for_the_other_failed_workloads_analysis(shop: Shop) -> No
 def test_judged_retest_uses_the_request_up_and_a_changed_value_asks_again(shop: Shop) -> None:
     configure(shop)
     with leading(shop) as leader:
+        leader.record_failure("earlier", "web", callers=("cart",))
         leader.record_failure("failed", "web", callers=("cart",))  # in fact, cart does not call web
         leader.annotate("failed: fixed", "cart")
         retest = leader.start_next()
@@ -235,6 +237,17 @@ def test_judged_retest_uses_the_request_up_and_a_changed_value_asks_again(shop: 
 
         leader.annotate("failed: fixed again", "cart")
         assert leader.run_next() == "failed"
+
+
+@pytest.mark.slow
+def test_retest_that_cannot_measure_the_failed_route_injects_nothing(shop: Shop) -> None:
+    shop.configure(DELETE_WEB)
+    with leading(shop) as leader:
+        request(leader, route="GET /gone")
+        run = leader.start_next()
+        assert leader.retested_by(run) == "web-run"
+        assert leader.injected(run) == []
+        assert "write it off" in retest_advice(WEB, leader.status()).text
 
 
 @pytest.mark.slow
