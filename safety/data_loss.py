@@ -2,26 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from typing import ClassVar
 
 from msgspec import field
 
+from simian_army.core.fault_options import FaultOptions
 from simian_army.core.kubernetes.data_loss import ERASED_VOLUMES, would_erase_data
-from simian_army.core.model import Decision, Fault, Fix, Level, Target
+from simian_army.core.model import Decision, Fix, Level, Target
 from simian_army.core.printed_commands import kubectl
 from simian_army.core.protocols import Scene
 from simian_army.core.text import join_first
 from simian_army.core.values import Value, replace
 from simian_army.safety.blast_radius import LISTED, BlastRadiusGuard
-from simian_army.safety.opt_in import deciding_use, keep_scheduled_faults
+from simian_army.safety.opt_in import ScheduledFault, deciding_use, keep_scheduled_faults
 
 
 class DataLossGuard(Value):
     """Deny faults that would erase the emptyDir data of a StatefulSet without a volume claim.
 
-    A Deployment's emptyDir is usually scratch space, so it is not protected. ``removed_pods`` has each fault kind's
-    option of that name, and ``blast_radius`` has the fleet's opt-in rules.
+    A Deployment's emptyDir is usually scratch space, so it is not protected. ``options`` has each fault kind's
+    options, and ``blast_radius`` has the fleet's opt-in rules.
     """
 
     name: ClassVar[str] = "data-loss"
@@ -29,12 +30,12 @@ class DataLossGuard(Value):
     tenants_see_reason: ClassVar[bool] = True
     faults_only: ClassVar[bool] = True
     same_later: ClassVar[bool] = True
-    removed_pods: Mapping[str, Callable[[Fault], Sequence[Target]] | None] = field(default_factory=dict)
+    options: Mapping[str, FaultOptions] = field(default_factory=dict)
     blast_radius: BlastRadiusGuard = BlastRadiusGuard()
 
     def __call__(self, scene: Scene) -> Decision:
         """Check that each workload which would lose data has accepted that, with the label for this fault."""
-        find_removed = self.removed_pods.get(scene.fault.kind)
+        find_removed = self.options.get(scene.fault.kind, FaultOptions()).removed_pods
         removed = find_removed(replace(scene.fault, others=scene.blast_radius or ())) if find_removed else ()
         at_risk = {pod.group: pod for pod in removed if would_erase_data(pod) and not self._accepts_loss(scene, pod)}
         if not at_risk:
@@ -64,9 +65,19 @@ class DataLossGuard(Value):
         owner = next((level for level in pod.levels if level.kind == "StatefulSet"), None)
         place = (owner.kind, owner.name) if owner else (pod.kind, "")
         own_label = Fix("label", key=f"simian-army/{use}.{scene.fault.kind}", value="enabled", place=place)
-        fix = keep_scheduled_faults(own_label, use, pod, rules.also, rules.own, rules.faults)
+        # A workload's first per-fault label turns off all other faults, including those that are injected by hand.
+        possible = [*rules.faults.scheduled.get(pod.platform, ()), *self._faults_by_hand(pod.platform)]
+        faults = replace(rules.faults, scheduled={pod.platform: possible})
+        fix = keep_scheduled_faults(own_label, use, pod, rules.also, rules.own, faults)
 
         labels = [f"{key}=enabled" for key in (*fix.kept, fix.key)]
         command = kubectl("label statefulset {} --namespace {} {} --overwrite", place[1] or pod.name, pod.scope, labels)
-        text = fix.text or "add this fault's own label"
-        return Fix("command", f"if the data may be lost, {text}", value=command)
+        text = "if the data may be lost, add this fault's own label"
+        if fix.kept:
+            text += "; the other labels keep the workload's other faults enabled"
+        return Fix("command", text, value=command)
+
+    def _faults_by_hand(self, platform: str) -> Iterator[ScheduledFault]:
+        for kind, options in self.options.items():
+            if options.platform == platform and not options.is_test and options.target_kind != "job":
+                yield ScheduledFault(options.use, kind, ("*",))

@@ -202,8 +202,7 @@ def _blast_radius_guard(given: GuardInputs) -> BlastRadiusGuard:
 
 
 def _data_loss_guard(given: GuardInputs) -> DataLossGuard:
-    removed_pods = LazyMapping(given.kinds, lambda name: given.kinds.options[name].removed_pods)
-    return DataLossGuard(removed_pods, _blast_radius_guard(given))
+    return DataLossGuard(given.kinds.options, _blast_radius_guard(given))
 
 
 def _preemption_guard(given: GuardInputs) -> PreemptionGuard:

@@ -45,10 +45,11 @@ def test_printed_command_allows_this_fault_and_keeps_the_harmless_ones(shop: Sho
 
     assert exit_codes() == [REFUSED, REFUSED, DONE]
     printed = dry_run("pod-evict").stdout
-    words = shlex.split(printed[printed.index("label statefulset redis") :].splitlines()[0])
+    words = shlex.split(printed[printed.index("label statefulset redis") :].replace("\\\n", "").splitlines()[0])
     for label in (word for word in words if "=" in word):
         shop.label("StatefulSet", "redis", *label.split("="))
     assert exit_codes() == [DONE, REFUSED, DONE]
+    assert f"{OPT_IN}.container-kill=enabled" in words  # no monkey has this fault
 
 
 def test_partial_drain_leaves_the_pods_running(shop: Shop) -> None:
