@@ -131,12 +131,14 @@ class FailureWatcher(Struct):
 
     def _find_objects(self, workload: str) -> Iterator[Target]:
         """Yield the objects on which, or on whose owners, a workload's annotations can be."""
+        cluster = self.monkeys.platforms.get(PLATFORM)
+        if cluster is None:
+            return
         top = group_as_target(workload)
         selectors = [Selector(top.kind, (top.scope,), names=(top.name,))] if top.kind in KINDS else []
         if top.kind not in BENEATH:  # a custom resource can be read only as the owner of something else
             selectors += [Selector(kind, (top.scope,)) for kind in (*BENEATH, "pod")]
-        cluster = self.monkeys.platforms.get(PLATFORM)
-        for selector in selectors if cluster else ():
+        for selector in selectors:
             try:
                 yield from (target for target in cluster.find(selector) if target.group == workload)
             except PlatformError as error:

@@ -128,7 +128,8 @@ def _check_settled(monkey: ConfiguredMonkey, scene: Scene) -> tuple[Decision, ..
     if not monkey.unsettled or scene.fault.is_test:
         return ()
     harmed = (scene.fault.target, *filter(is_harmed, scene.blast_radius or ()))
-    unsettled = monkey.unsettled.intersection(each.group for each in (*harmed, *scene.callers.members))
+    groups = {target.group for target in harmed} | {caller.group for caller in scene.callers.members}
+    unsettled = monkey.unsettled & groups
     if not unsettled:
         return ()
     reason = f"{min(unsettled)} awaits a retest, and is spared until it has rolled out and all its pods are ready"

@@ -18,7 +18,7 @@ ValueProblem: TypeAlias = Literal["no cause", "no failure", "other run"]
 
 
 class RetestStage(StrEnum):
-    """What a failure is waiting for. If a workload has several, the first of these describes it."""
+    """The stage of a failure's retest. If a workload has several failures, the first of these stages describes it."""
 
     RECEIVED = "received"  # the leader has not recorded the annotation yet
     RUNNING = "running"
