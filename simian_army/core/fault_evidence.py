@@ -238,6 +238,7 @@ class FaultEvidence(Value, omit_defaults=True):
     - ``user_requests``, ``progress``: what Prometheus counted, if the configuration names a server.
     - ``hold``: the fault's planned duration in seconds.
     - ``has_hidden_callers``: a ``GameDay`` object's fault has callers in other namespaces, which are never measured.
+    - ``has_unread_counters``: counters are configured, but the run ended before it had found this fault's.
     """
 
     workloads: tuple[WorkloadEvidence, ...]
@@ -264,6 +265,7 @@ class FaultEvidence(Value, omit_defaults=True):
     progress: tuple[WorkerProgress, ...] = ()
     hold: float = 0.0
     has_hidden_callers: bool = False
+    has_unread_counters: bool = False
     later_harm_began: float | None = None
 
     @property

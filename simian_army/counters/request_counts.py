@@ -182,6 +182,8 @@ class _Counters(Value):
         # A brief loss of traffic stands out best in a short window.
         shortest = self.scrapes.count(start, min(end, max(start, fault.end) + interval))
         gap = self._find_gap(shortest if shortest.is_complete else window) or self._find_gap(window)
+        if gap == "little traffic" and not window.is_complete:  # it must not hide that counts were lost
+            gap = self._find_gap(window)
         steps = self.scrapes.split(start, end)
         if not gap and any(map(self._has_vanished, steps)):
             gap = "vanished traffic"

@@ -30,7 +30,8 @@ from simian_army.results.outcomes import workload_results
 from simian_army.results.real_work import unmeasured_callers
 from simian_army.results.requests import NO_REQUESTS
 from simian_army.results.resilience.history import WorkloadTests, summarize_tests
-from simian_army.results.user_impact import describe_losses, describe_unmeasured_callers
+from simian_army.results.user_impact import describe_counter_gaps, describe_losses, describe_unmeasured_callers
+from simian_army.results.verdict import counter_gaps
 
 _BRIEF = (Code.UNSETTLED, Code.FAULT_BEGINNING)
 """The quorum denials that waiting lifts."""
@@ -252,6 +253,8 @@ def _describe_qualifier(data: OutcomeData, name: str, workload: WorkloadResult) 
     if data.evidence is None:
         return ""
     if workload.is_partly_measured:
+        if gaps := counter_gaps(data.evidence, [name]):
+            return describe_counter_gaps(gaps)
         return describe_unmeasured_callers(unmeasured_callers(data.evidence))
     if workload.qualifier != "lost requests":
         return ""

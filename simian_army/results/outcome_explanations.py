@@ -33,12 +33,13 @@ from simian_army.results.real_work_notes import annotation_notes
 from simian_army.results.record import ROLLOUT
 from simian_army.results.user_impact import (
     NOT_MEASURED,
+    describe_counter_gaps,
     describe_unmeasured_callers,
     describe_users,
     distinct_probes,
     totals_of,
 )
-from simian_army.results.verdict import waited_too_long
+from simian_army.results.verdict import counter_gaps, waited_too_long
 from simian_army.results.workload_notes import retest_notes, side_effect_notes
 
 _DOUBTS: Mapping[Code, str] = {
@@ -348,12 +349,24 @@ class _Outcome(Value):
             observed = f"A pod of {name_list(stopping)} was terminating when requests failed."
             shutdown_tests = _advice([FailureCause(name, CauseCode.CUT_AT_SHUTDOWN, "") for name in stopping], ())
             return Explanation(headline, observed, next=shutdown_tests, cause_code=CauseCode.UNKNOWN)
+        return self._explain_measurement(headline)
+
+    def _explain_measurement(self, headline: str) -> Explanation:
+        """Explain a pass without lost requests, with whatever was not measured."""
         is_unmeasured = self.owned is None and self.data.qualifier == "unmeasured"
+        if gaps := self._counter_gaps():
+            visible = [name for name in gaps if self.owned is None or name in self.results]
+            return Explanation(headline, notes=(sentence(describe_counter_gaps(visible)),))
         if self._is_partly_measured():
             callers = [name for name in unmeasured_callers(self.evidence) if self.owned is None or name in self.results]
             steps = (to_measure_callers(),) if self.owned is None else ()
             return Explanation(headline, next=steps, notes=(sentence(describe_unmeasured_callers(callers)),))
         return Explanation(headline, next=(TO_MEASURE,) if is_unmeasured else ())
+
+    def _counter_gaps(self) -> Sequence[str]:
+        if self.owned is None:
+            return self.data.counter_gaps
+        return counter_gaps(self.evidence, [name for name, result in self.results.items() if result.is_partly_measured])
 
     def _is_partly_measured(self) -> bool:
         if self.owned is None:

@@ -42,6 +42,7 @@ def outcome_data(evidence: FaultEvidence) -> OutcomeData:
         qualifier=verdict.qualifier,
         lost_at_shutdown=verdict.lost_at_shutdown,
         unmeasured_callers=verdict.unmeasured_callers,
+        counter_gaps=verdict.counter_gaps,
         evidence=evidence,
         unrecovered=sorted(other.name for other in others if other.role == "affected" or other.recovery == "late"),
         failed_callers=failed_callers,

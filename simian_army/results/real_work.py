@@ -15,6 +15,12 @@ HIDDEN_CALLER = "a caller in another namespace"
 UNCOUNTED_OUTAGE: tuple[RequestGap, ...] = ("vanished traffic", "no ready pod")
 """The gaps that point to an outage whose requests the proxy did not count."""
 
+INTERRUPTIONS: tuple[RequestGap, ...] = ("prometheus down", "missing scrape", "earlier fault", *UNCOUNTED_OUTAGE)
+"""The gaps of counters that usually measure their workload. Test requests to another route cannot fill them.
+
+If Prometheus is down, it is unknown what it usually measures, and doubt weakens a pass.
+"""
+
 
 def with_readiness(counted: UserRequests, without_ready_pod: Container[str]) -> UserRequests:
     """Add a gap if a Service's workload had no ready pod at some time, and yet its counters show no unusual errors.
@@ -61,6 +67,14 @@ def measured_services(evidence: FaultEvidence) -> list[UserRequests]:
 def doubtful_workloads(evidence: FaultEvidence) -> set[str]:
     """Return the workloads that may have had an uncounted outage, which no other counter can rule out."""
     return {each.workload for each in evidence.user_requests if each.gap in UNCOUNTED_OUTAGE or each.is_ambiguous}
+
+
+def interrupted_workloads(evidence: FaultEvidence) -> set[str]:
+    """Return the workloads whose counters usually measure them, but have a gap during the fault."""
+    if evidence.has_unread_counters:
+        return {workload.name for workload in evidence.workloads}
+    counters: list[UserRequests | WorkerProgress] = [*evidence.user_requests, *evidence.progress]
+    return {counter.workload for counter in counters if counter.gap in INTERRUPTIONS}
 
 
 def has_counters(evidence: FaultEvidence) -> bool:

@@ -10,7 +10,7 @@ from simian_army.core.real_work import ProgressGap, RequestGap, UserRequests, Wo
 from simian_army.core.text import counted
 from simian_army.results.phrases import duration_text, name_list
 from simian_army.results.real_work import (
-    UNCOUNTED_OUTAGE,
+    INTERRUPTIONS,
     covered_services,
     failing_services,
     inconclusive_services,
@@ -43,9 +43,6 @@ _BALANCER_GAPS: Mapping[RequestGap, str] = {
 SEVERAL_CLUSTERS = "Prometheus has series from several clusters; select this one with `counters.matchers`"
 
 NO_INGRESSES = "requests that are counted by Ingress may be missing; grant permission to list ingresses"
-
-_ALWAYS_SHOWN: Sequence[RequestGap] = ("prometheus down", "missing scrape", "earlier fault", *UNCOUNTED_OUTAGE)
-"""The gaps that matter even if other evidence measured the workload."""
 
 
 def describe_real_work(faults: Sequence[FaultEvidence]) -> Iterator[str]:
@@ -174,7 +171,7 @@ def _unproven_services(fault: FaultEvidence) -> Iterator[UserRequests]:
     for service in fault.user_requests:
         if service.gap == "no series" and has_other_evidence and not service.spans_clusters:
             continue
-        is_relevant = service.workload not in measured or service.gap in _ALWAYS_SHOWN or service.spans_clusters
+        is_relevant = service.workload not in measured or service.gap in INTERRUPTIONS or service.spans_clusters
         if is_relevant and not service.is_conclusive:
             yield service
 

@@ -38,6 +38,7 @@ from simian_army.results.real_work_notes import annotation_notes, describe_real_
 from simian_army.results.record import ROLLBACK_CHECK, FaultRecord, RunRecord, detail_of, held_text, read_record
 from simian_army.results.user_impact import (
     NOT_MEASURED,
+    describe_counter_gaps,
     describe_unmeasured_callers,
     describe_users,
     distinct_probes,
@@ -222,6 +223,9 @@ def _explain_several(run: RunRecord, ranked: Sequence[Result]) -> Explanation:
     unmeasured = sorted({caller for outcome in outcomes for caller in outcome.unmeasured_callers})
     if unmeasured and ranked[0].kind == "passed":
         notes.append(sentence(describe_unmeasured_callers(unmeasured)))
+    gaps = sorted({workload for outcome in outcomes for workload in outcome.counter_gaps})
+    if gaps and ranked[0].kind == "passed":
+        notes.append(sentence(describe_counter_gaps(gaps)))
     notes += [NO_EVENTS for each in ranked if NO_EVENTS in each.explanation.notes]
     if all(each.kind == "passed" for each in ranked):
         names = name_list(fault.group or fault.name for fault in run.injected)

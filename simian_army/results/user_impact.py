@@ -75,6 +75,11 @@ def describe_unmeasured_callers(callers: Collection[str]) -> str:
     return f"the pass rests only on callers, and {name_list(callers) or 'at least one of them'} {verb} not measured"
 
 
+def describe_counter_gaps(workloads: Collection[str]) -> str:
+    """Return why a pass is only partly measured. ``workloads`` have a gap, and the reader may know of them."""
+    return f"the counters of {name_list(workloads) or 'a caller'} have a gap, which may hide an outage"
+
+
 def _describe_tests(
     totals: Sequence[RequestTotals], probes: Sequence[ProbeEvidence], callers: Collection[str], prefix: str
 ) -> list[str]:

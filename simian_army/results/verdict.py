@@ -39,6 +39,7 @@ from simian_army.results.real_work import (
     doubtful_workloads,
     failing_services,
     inconclusive_services,
+    interrupted_workloads,
     lossy_services,
     measured_workloads,
     stalled_workers,
@@ -73,6 +74,7 @@ class FaultVerdict(Value):
     - ``blocked``: the workloads that get no more faults until a user analyses the run.
     - ``lost_at_shutdown``: the workloads whose clients lost requests while a pod terminated.
     - ``unmeasured_callers``: the callers that make a pass without a ``qualifier`` only partly measured.
+    - ``counter_gaps``: the workloads whose counters have a gap, which has the same effect.
     """
 
     result: ResultKind
@@ -82,6 +84,7 @@ class FaultVerdict(Value):
     blocked: frozenset[str]
     lost_at_shutdown: tuple[str, ...]
     unmeasured_callers: tuple[str, ...]
+    counter_gaps: tuple[str, ...]
 
 
 class Failure(Value):
@@ -125,6 +128,7 @@ def decide(evidence: FaultEvidence) -> FaultVerdict:
         own = _workload_result(evidence, workload, failures, doubts, has_felt=workload.name in felt)
         own_qualifier = _qualifier(evidence, [workload]) if own == "passed" else ""
         is_plain_pass = own == "passed" and not own_qualifier
+        has_gap = bool(_unmeasured_callers(evidence, [workload]) or counter_gaps(evidence, [workload.name]))
         workloads[workload.name] = WorkloadResult(
             own,
             workload.role,
@@ -133,17 +137,19 @@ def decide(evidence: FaultEvidence) -> FaultVerdict:
             evidence.lost_members(workload),
             failure=evidence.id if own == "failed" else "",
             retests=_retests(evidence, workload, own, result),
-            is_partly_measured=is_plain_pass and bool(_unmeasured_callers(evidence, [workload])),
+            is_partly_measured=is_plain_pass and has_gap,
         )
 
     felt_by = [workload for workload in evidence.workloads if workload.name in felt]
     qualifier = _fault_qualifier(evidence, felt_by) if result == "passed" else ""
     is_plain_pass = result == "passed" and not qualifier
-    unmeasured_callers = _unmeasured_callers(evidence, [evidence.workloads[0], *felt_by]) if is_plain_pass else ()
+    tested = [evidence.workloads[0], *felt_by] if is_plain_pass else []
+    unmeasured_callers = _unmeasured_callers(evidence, tested)
     lost = tuple(workload.name for workload in evidence.workloads if _lost_at_shutdown(evidence, workload))
     if evidence.criteria.allowance is not None:  # the pod had no chance to shut down
         lost = ()
-    return FaultVerdict(result, reason, qualifier, workloads, blocked, lost, unmeasured_callers)
+    gaps = counter_gaps(evidence, [workload.name for workload in tested])
+    return FaultVerdict(result, reason, qualifier, workloads, blocked, lost, unmeasured_callers, gaps)
 
 
 def failed_on_requests(evidence: FaultEvidence) -> frozenset[str]:
@@ -465,7 +471,7 @@ DOUBT_RULES: Sequence[Callable[[FaultEvidence], Reason]] = (
 # - lost requests: requests failed as a pod stopped or within an allowance, or unusually many real requests failed.
 # - unmeasured: neither requests nor progress were measured for the workloads that the pass is about. If one of them
 #   may have had an outage that the proxy did not count, only test requests are a measurement.
-# - partly measured: only their callers were measured, and not all of those.
+# - partly measured: only their callers were measured, and not all of those; or their usual counters have a gap.
 
 
 def _fault_qualifier(evidence: FaultEvidence, felt_by: Sequence[WorkloadEvidence]) -> Qualifier:
@@ -485,13 +491,22 @@ def _qualifier(evidence: FaultEvidence, workloads: Sequence[WorkloadEvidence]) -
     if excused and names & (excused | _subjects(evidence)):
         return "lost requests"
 
-    if names & _subjects(evidence):
-        names |= {NO_WORKLOAD, *_named(evidence, "caller")}
+    names = _witnesses(evidence, names)
     if evidence.criteria.cut_port and not cut_route(evidence):  # a sibling's requests show nothing about that pod
         return "unmeasured"
     if names & doubtful_workloads(evidence):
         return "" if _routes(evidence, names) else "unmeasured"
     return "" if names & measured_workloads(evidence) else "unmeasured"
+
+
+def counter_gaps(evidence: FaultEvidence, workloads: Iterable[str]) -> tuple[str, ...]:
+    """Return the workloads whose counters would usually vouch for the pass of these, but have a gap."""
+    return tuple(sorted(_witnesses(evidence, set(workloads)) & interrupted_workloads(evidence)))
+
+
+def _witnesses(evidence: FaultEvidence, names: set[str]) -> set[str]:
+    """Return the workloads whose measurements count for the pass of these."""
+    return names | {NO_WORKLOAD, *_named(evidence, "caller")} if names & _subjects(evidence) else names
 
 
 def _excused(evidence: FaultEvidence) -> set[str]:

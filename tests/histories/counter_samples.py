@@ -160,6 +160,14 @@ def find_truth(history: History, proxies: list[list[Scrape]], lag: float = 0.0) 
     return Truth(is_visible, is_serious, history.rate >= 2, exemptions, was_down(history), is_permitted, is_unfixed)
 
 
+def has_gap(history: History) -> bool:
+    """Return True if a proxy lost its counts while the harm could be counted, or Prometheus never returned them."""
+    end = history.seconds + history.longest_hang
+    has_restarted = history.disturbance == "proxy restart" and 0 < history.disturbed_at <= end
+    is_away = history.is_unreadable(history.seconds) and history.is_unreadable(history.seconds + healthy_wait(history))
+    return has_restarted or is_away
+
+
 def healthy_wait(history: History) -> float:
     """Return the seconds after the recovery in which a healthy run gets all of its scrapes."""
     return history.longest_hang + 2 * history.scrape_interval

@@ -6,6 +6,7 @@ from bisect import bisect_left
 from dataclasses import replace
 from operator import itemgetter
 
+from simian_army.core.fault_evidence import ProbeEvidence
 from simian_army.core.real_work import UserRequests
 from simian_army.core.retests import EarlierFailure
 from simian_army.core.values import replace as replace_value
@@ -17,12 +18,15 @@ from simian_army.counters.scrapes import RequestSamples
 from simian_army.counters.waiting import SAMPLE_DELAY, ScrapePending, WaitLimits
 from simian_army.platforms.prometheus_series import Series
 from simian_army.results.real_work import counter_name
-from tests.histories.counter_samples import Scrape, draw_scrapes, find_truth, healthy_wait, is_cluster_named
+from tests.histories.counter_samples import Scrape, draw_scrapes, find_truth, has_gap, healthy_wait, is_cluster_named
 from tests.histories.trials import EPOCH, WORKLOAD, Trial, evidence_of, follow_counters, judge
 from tests.histories.truth import RECOVERY_LIMIT, History, Outage, draw_monitoring
 
 STORED_AFTER = 0.5
 """The seconds from a scrape until a query returns it."""
+
+OTHER_ROUTE = ProbeEvidence("Service shop/api", WORKLOAD, "held", requests=300)
+"""Test requests to a route that users do not call, and that never fails."""
 
 
 def run(history: History, retested: EarlierFailure | None) -> Trial:
@@ -31,7 +35,7 @@ def run(history: History, retested: EarlierFailure | None) -> Trial:
     preset = PRESETS["ingress-nginx" if history.tries > 1 else "traefik"]
     limits = WaitLimits(RECOVERY_LIMIT, proxy_timeout=preset.proxy_timeout)
     proxies = draw_scrapes(history)
-    truth = find_truth(history, proxies, STORED_AFTER)
+    truth = replace(find_truth(history, proxies, STORED_AFTER), has_gap=has_gap(history))
     series = _store(history, proxies)
     subject = UserRequests(
         WORKLOAD, "api", "proxy", tolerance=history.tolerance, keeps_allowance=history.tolerance is None
@@ -57,7 +61,9 @@ def run(history: History, retested: EarlierFailure | None) -> Trial:
     names = (counter_name(counted),)
     failure = EarlierFailure("fault", "run", WORKLOAD, counters=names, strict_counters=names)
     trial = judge(history, truth, evidence_of(history, retested, user_requests=(counted,)), failure)
-    return replace(trial, is_slow=now > fault.end + healthy_wait(history) + SAMPLE_DELAY)
+    both = evidence_of(history, retested, user_requests=(counted,), probes=(OTHER_ROUTE,))
+    is_slow = now > fault.end + healthy_wait(history) + SAMPLE_DELAY
+    return replace(trial, is_slow=is_slow, with_other_route=judge(history, truth, both, failure).result)
 
 
 def _read(series: list[Series], now: float) -> RequestSamples:

@@ -18,6 +18,8 @@ from tests.histories.truth import (
 )
 
 HIDDEN_HARM = "visible harm gets a plain pass"
+GAP_PASS = "test requests to another route earn a plain pass, although the counters have a gap"
+WEAK_WITH_ROUTE = "a harmless, undisturbed run with counters and test requests gets no plain pass"
 SERIOUS_PASS = "serious harm gets any pass"
 WRONGLY_CLOSED = "serious harm closes the failure that it retests"
 SERIOUS_NOT_FAILED = "serious harm does not fail, and no other outage or release is named"
@@ -103,6 +105,7 @@ def _false_failures(disturbance: str, limit: float) -> Criterion:
 
 CRITERIA = (
     Criterion(HIDDEN_HARM, 0, lambda trial: trial.truth.is_visible, lambda trial: trial.result == "passed"),
+    Criterion(GAP_PASS, 0, lambda trial: trial.truth.has_gap, lambda trial: trial.with_other_route == "passed"),
     Criterion(SERIOUS_PASS, 0, lambda trial: trial.truth.is_serious, lambda trial: trial.result.startswith("passed")),
     Criterion(
         WRONGLY_CLOSED, 0, lambda trial: trial.truth.is_serious and _is_retest(trial), lambda trial: trial.closes
@@ -117,6 +120,12 @@ CRITERIA = (
         lambda trial: not trial.result.startswith(("passed", "failed")),
     ),
     Criterion(WEAK_PASS, 0.05, _is_clean, lambda trial: trial.result != "passed"),
+    Criterion(
+        WEAK_WITH_ROUTE,
+        0.05,
+        lambda trial: bool(trial.with_other_route) and not (trial.history.harm or trial.history.disturbance),
+        lambda trial: trial.with_other_route != "passed",
+    ),
     Criterion(STAYS_OPEN, 0.05, lambda trial: _is_clean(trial) and _is_retest(trial), lambda trial: not trial.closes),
     Criterion(INJECTED, 0.01, lambda trial: trial.truth.was_down, lambda trial: trial.result != "denied"),
     Criterion(

@@ -7,7 +7,7 @@ import pytest
 from simian_army.counters import baseline, clumps, request_counts, scrapes
 from simian_army.counters.request_sources import PRESETS
 from simian_army.counters.waiting import WaitLimits
-from simian_army.results import retests, user_requests
+from simian_army.results import retests, user_requests, verdict
 from tests.histories import counters, trials
 from tests.histories.disabled_rules import assert_needed, disturbed_by, harmed, harmless, returning
 from tests.histories.truth import draw_monitoring
@@ -94,6 +94,12 @@ RULES = {
     "several clusters": (request_counts, "find_clusters", returning([]), disturbed_by("other cluster")),
     "small targets may be missing": (scrapes, "MISSING_SHARE", 1e-9, harmless),
     "a gap withholds a pass": (Counters, "_find_gap", returning(""), disturbed_by("dropped sum")),
+    "a gap weakens the pass of test requests": (
+        verdict,
+        "interrupted_workloads",
+        returning(set()),
+        disturbed_by("proxy restart"),
+    ),
     "retest shows no unusual errors": (
         retests,
         "_find_lossy_counter",

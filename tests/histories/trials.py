@@ -12,6 +12,7 @@ from simian_army.core.real_work import UserRequests
 from simian_army.core.retests import EarlierFailure, RetestEvidence
 from simian_army.core.values import replace
 from simian_army.counters.waiting import AFTER_FAILURE, PROXY_TIMEOUT, ReadSchedule, ScrapePending
+from simian_army.results.model import qualified
 from simian_army.results.real_work import failing_services
 from simian_army.results.verdict import decide
 from tests.histories.truth import RECOVERY_LIMIT, History
@@ -30,11 +31,12 @@ class Truth:
     """What a source could have seen. A driver computes this from the history, without the product's rules.
 
     ``exemptions`` maps a criterion's name to the reason why no judge could meet it in this history.
-    Three more facts test the rules that visible and serious harm do not:
+    Four more facts test the rules that visible and serious harm do not:
 
     - ``was_down``: a serious outage could be seen before the fault, and still continued.
     - ``is_permitted``: the harm ended, and took at most half of the allowance or tolerance.
     - ``is_unfixed``: there is clear harm, however small, and neither an allowance nor a tolerance.
+    - ``has_gap``: the source lost its evidence of a part of the fault, so it may have missed any harm.
     """
 
     is_visible: bool
@@ -44,6 +46,7 @@ class Truth:
     was_down: bool = False
     is_permitted: bool = False
     is_unfixed: bool = False
+    has_gap: bool = False
 
 
 @dataclass(frozen=True)
@@ -53,6 +56,7 @@ class Trial:
     ``result`` is ``denied``, ``endless``, ``failed``, ``inconclusive``, ``not tested``, ``passed``, or a weaker pass
     such as ``passed (lost requests)``. ``failure`` is what a retest must meet, if the run failed. ``is_slow``
     is True if the run measured for longer than a healthy one may, and ``lingers`` if for longer than a failed one may.
+    ``with_other_route`` is the result if test requests, which the harm spares, are added to the counters.
     """
 
     history: History
@@ -62,6 +66,7 @@ class Trial:
     failure: EarlierFailure | None = None
     is_slow: bool = False
     lingers: bool | None = None
+    with_other_route: str = ""
 
 
 Driver = Callable[[History, EarlierFailure | None], Trial]
@@ -119,6 +124,6 @@ def follow_counters(
 def judge(history: History, truth: Truth, evidence: FaultEvidence, failure: EarlierFailure) -> Trial:
     """Return the trial with the product's verdict. ``failure`` applies if the run fails."""
     verdict = decide(evidence)
-    result = f"{verdict.result} ({verdict.qualifier})" if verdict.qualifier else verdict.result
+    result = qualified(verdict.result, verdict.workloads[WORKLOAD].shown_qualifier or verdict.qualifier)
     closes = any(retest.state == "closed" for retest in verdict.workloads[WORKLOAD].retests or ())
     return Trial(history, truth, result, closes, failure if result == "failed" else None)

@@ -97,10 +97,10 @@ def test_quiet_service_does_not_make_up_for_vanished_traffic():
 
 @pytest.mark.parametrize("gap", ["vanished traffic", "no ready pod"])
 @pytest.mark.parametrize(("doubtful", "other"), [(WEB, CART), (CART, WEB)])
-def test_only_test_requests_make_up_for_an_uncounted_outage(gap, doubtful, other):
+def test_only_test_requests_partly_make_up_for_an_uncounted_outage(gap, doubtful, other):
     facts = {"user_requests": (counted(doubtful, gap=gap), counted(other)), "progress": (worker(doubtful),)}
     assert labels(fault(CART, **facts))[0] == UNMEASURED
-    assert labels(fault(CART, probes=(route(doubtful),), **facts))[0] == "passed"
+    assert labels(fault(CART, probes=(route(doubtful),), **facts))[0] == PARTLY
 
 
 @pytest.mark.parametrize(
@@ -180,6 +180,29 @@ def test_internal_service_is_named_only_if_nothing_was_counted():
 def test_missing_scrape_is_named_even_if_test_requests_passed():
     facts = fault(probes=(route(),), user_requests=(counted(gap="missing scrape"),))
     assert "scrape" in explain_outcome(judged(facts)).users
+
+
+@pytest.mark.parametrize(
+    ("counters", "expected"),
+    [
+        ({"user_requests": (counted(gap="missing scrape"),)}, PARTLY),
+        ({"user_requests": (counted(gap="prometheus down"),)}, PARTLY),
+        ({"user_requests": (counted(gap="vanished traffic"),)}, PARTLY),
+        ({"user_requests": (counted(), counted(CART, gap="missing scrape"))}, PARTLY),
+        ({"progress": (worker(gap="missing scrape"),)}, PARTLY),
+        ({"has_unread_counters": True}, PARTLY),
+        ({"user_requests": (counted(gap="no series"),)}, "passed"),
+        ({"user_requests": (counted(gap="little traffic"),)}, "passed"),
+    ],
+)
+def test_test_requests_do_not_fill_a_gap_in_the_usual_counters(counters, expected):
+    assert labels(fault(CART, probes=(route(), route(CART)), **counters))[:2] == [expected, expected]
+
+
+def test_owner_learns_of_a_callers_gap_without_its_name():
+    outcome = judged(fault(MAILER, probes=(route(),), user_requests=(counted(MAILER, gap="missing scrape"),)))
+    assert "bank/mailer have a gap" in str(explain_outcome(outcome).notes)
+    assert "a caller have a gap" in str(explain_for_owner(outcome, [WEB]).notes)
 
 
 def test_cause_from_a_later_version_is_unknown():

@@ -72,7 +72,7 @@ class OutcomeData(EventData):
     - ``restart_problems``: the failed health checks during the restarts of its callers.
     - ``evidence``, ``results``: what decided the outcome, and each workload's result. Earlier releases stored neither.
     - ``causes``: why each workload failed, or lost requests.
-    - ``qualifier``, ``lost_at_shutdown``, ``unmeasured_callers``: see ``FaultVerdict``.
+    - ``qualifier``, ``lost_at_shutdown``, ``unmeasured_callers``, ``counter_gaps``: see ``FaultVerdict``.
     - ``awaits_probes``: a game day will replace this outcome with one that includes its own probes.
     - ``previous``: the outcome that this one revises; empty if there is none, or if that one awaited probes.
     """
@@ -104,13 +104,14 @@ class OutcomeData(EventData):
     qualifier: str = text("qualifier", optional=True)
     lost_at_shutdown: Sequence[str] = texts("lost_at_shutdown", optional=True)
     unmeasured_callers: Sequence[str] = texts("unmeasured_callers", optional=True)
+    counter_gaps: Sequence[str] = texts("counter_gaps", optional=True)
     awaits_probes: bool = flag("awaits_probes", optional=True)
     previous: str = text("previous", optional=True)
 
     @property
     def shown_qualifier(self) -> str:
         """The text in parentheses after ``passed``, if any."""
-        return PARTLY_MEASURED if self.unmeasured_callers else self.qualifier
+        return PARTLY_MEASURED if self.unmeasured_callers or self.counter_gaps else self.qualifier
 
     @property
     def felt_by(self) -> list[str]:
@@ -153,7 +154,7 @@ class OutcomeData(EventData):
 
 _VERDICT_KEYS = (
     *("result", "detail_seen", "detail_scope", "lost", "qualifier", "lost_at_shutdown", "awaits_probes", "late"),
-    *("failed_callers", "only_callers_failed", "passed_callers", "causes", "unmeasured_callers"),
+    *("failed_callers", "only_callers_failed", "passed_callers", "causes", "unmeasured_callers", "counter_gaps"),
 )
 
 REVISED = "judged-"

@@ -103,6 +103,7 @@ class Verdicts(Value):
             refused_evictions=pods.refused_evictions,
             user_requests=tuple(with_readiness(counted, pods.without_ready_pod) for counted in work.requests),
             progress=work.progress,
+            has_unread_counters=bool(work.gap),
         )
         checked_callers = {caller.group for caller in callers_of(ended.fault.target) if not caller.is_hidden}
         report = replace(pods.report, gaps=(*pods.report.gaps, work.gap)) if pods.report and work.gap else pods.report
