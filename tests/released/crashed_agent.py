@@ -39,12 +39,12 @@ def cluster_after_the_crash(folder: Path) -> Iterator[KubeServer]:
         yield server
 
 
-def put_ledger(folder: Path, name: str = "ledger.sql") -> None:
+def put_ledger(folder: Path, name: str = "ledger.sql", dumps: Path = SAVED) -> None:
     """Make the ledger's database of its dump."""
     with closing(sqlite3.connect(folder / "simian.db")) as ledger:
-        ledger.executescript((SAVED / name).read_text(encoding="utf-8"))
+        ledger.executescript((dumps / name).read_text(encoding="utf-8"))
     (folder / "simian.db.head").write_text(
-        (SAVED / name).with_suffix(".head").read_text(encoding="utf-8"), encoding="utf-8"
+        (dumps / name).with_suffix(".head").read_text(encoding="utf-8"), encoding="utf-8"
     )
 
 

@@ -1,0 +1,61 @@
+BEGIN TRANSACTION;
+CREATE TABLE alembic_version (
+        version_num VARCHAR(32) NOT NULL,
+        CONSTRAINT alembic_version_pkc PRIMARY KEY (version_num)
+    );
+INSERT INTO "alembic_version" VALUES('0002');
+CREATE TABLE events (
+        seq INTEGER NOT NULL,
+        at VARCHAR(32) NOT NULL,
+        phase VARCHAR(16) NOT NULL,
+        run TEXT NOT NULL,
+        actor TEXT NOT NULL,
+        entry TEXT NOT NULL,
+        target TEXT NOT NULL,
+        name TEXT NOT NULL,
+        scope TEXT NOT NULL,
+        config TEXT NOT NULL,
+        data TEXT NOT NULL,
+        leashed SMALLINT NOT NULL,
+        embedded SMALLINT NOT NULL,
+        "key" TEXT,
+        previous VARCHAR(64) NOT NULL,
+        hash VARCHAR(64) NOT NULL,
+        PRIMARY KEY (seq)
+    );
+INSERT INTO "events" VALUES(1,'2026-12-02T10:00:02.649844+00:00','requested','','ada (kubectl, verified)','pods','','','','c411902d09bdfd355330c482b929681b6558d5dc5a3520fbb5896cf98f5409a6','{"day":"","verb":"once"}',0,0,NULL,'0000000000000000000000000000000000000000000000000000000000000000','6977bbf3231df766efcdaa4f879c54279bb1c44ca4ff748e96a10fe9fa63072b');
+INSERT INTO "events" VALUES(2,'2026-12-02T10:00:02.685559+00:00','fired','u2geftpinl','root@vm','pods','','','','c411902d09bdfd355330c482b929681b6558d5dc5a3520fbb5896cf98f5409a6','{"announced":[],"at":"2026-11-23T12:00:00+00:00","candidates":4,"digest":"e913304522f112b6452cf7c5db42d104de3f428715888d5aad7000c1d4cbd9ab","due":[],"eligible":4,"exposure":null,"gaps":[],"rehearsal":false,"reports":false,"request":1,"seed":"fixed","single":false,"spared":[],"want":1}',0,0,'test/pods/2026-11-23T12:00:00+00:00','6977bbf3231df766efcdaa4f879c54279bb1c44ca4ff748e96a10fe9fa63072b','824660112d4a1faff42db852a88ff7a1d0b5204befbafcb40522715c91e9ec7f');
+INSERT INTO "events" VALUES(3,'2026-12-02T10:00:02.792299+00:00','pending','u2geftpinl','root@vm','pods','39136308-1216-46dc-bf11-ee19d49dca71','web-d7e32f5e44-lhvnc','shop','c411902d09bdfd355330c482b929681b6558d5dc5a3520fbb5896cf98f5409a6','{"approve":"simian approve u2geftpinl -c /srv/approval/test_second_operator_approves_0/simian.yaml","at":"2026-11-23T12:00:00+00:00","digest":"e913304522f112b6452cf7c5db42d104de3f428715888d5aad7000c1d4cbd9ab","group":"shop/Deployment/web","hold":0.0,"kind":"pod-evict","location":{"embedded":false,"id":"2c63888f-28f0-4481-be6d-dce7a7ace732","name":"here","platform":"kubernetes"},"name":"web-d7e32f5e44-lhvnc","needs_operator":true,"params":{},"platform":"kubernetes","scope":"shop","seed":"fixed","strikes":"pod","target":{"kind":"pod","name":"pod shop/web-d7e32f5e44-lhvnc","platform":"kubernetes"},"until":"2026-12-02T14:00:02.791469+00:00","verdicts":[{"allowed":true,"guard":"opt-in","reason":"simian-army/chaos=enabled on the pod itself"},{"allowed":true,"guard":"by-hand","reason":"not applicable: the fault has a configured monkey"},{"allowed":true,"guard":"spare-on","reason":"simian-army/spare-on is not set on any affected target"},{"allowed":true,"guard":"protected","reason":"namespace shop is not protected (safety.protected: kube-system, kube-public, kube-node-lease)"},{"allowed":true,"guard":"min-age","reason":"not applicable: safety.min_age is 0 s"},{"allowed":true,"guard":"myself","reason":"the target is not part of Simian Army"},{"allowed":true,"guard":"controlled","reason":"a controller owns the pod and will replace it"},{"allowed":true,"guard":"irreversible","reason":"not applicable: anything that pod-evict destroys is replaced automatically"},{"allowed":true,"guard":"blackout","reason":"not applicable: no blackouts are configured"},{"allowed":true,"guard":"budget","reason":"0 faults are active, and the limit is 3 (concurrent); 0 faults started in the last 24 h, and the limit is 20 (per_day); 0 faults are active in shop/Deployment/web, and the limit is 1 (per_group); the limit is 4 faults at a time (100% of 4 pods in shop/Deployment/web), and 0 other faults are active (max_percent)"},{"allowed":true,"guard":"blast-radius","reason":"not applicable: the fault affects no other targets"},{"allowed":true,"guard":"preemption","reason":"not applicable: no replacement could preempt a pod"},{"allowed":true,"guard":"callers","reason":"not applicable: not a latency, route or partition fault"},{"allowed":true,"guard":"identity","reason":"http://127.0.0.1:37225 has ID 2c63888f-28f0-4481-be6d-dce7a7ace732, which matches platforms.kubernetes.cluster_uid"},{"allowed":true,"guard":"skew","reason":"this machine''s clock (2026-12-02 10:00:02.747+00:00) is 0.2 s ahead of that of http://127.0.0.1:37225 (2026-12-02 10:00:02.507+00:00); the limit is 5 s"},{"allowed":true,"guard":"webhooks","reason":"the target does not belong to a Service that the API server calls"},{"allowed":true,"guard":"stuck","reason":"there are no stuck faults (faults that could not be reverted)"},{"allowed":true,"guard":"halt","reason":"no halt is in effect"},{"allowed":true,"guard":"quorum","reason":"4 of 4 pods of shop/Deployment/web are ready and 1 must stay ready"},{"allowed":true,"guard":"nodes","reason":"not applicable: the target is not a node"},{"allowed":true,"guard":"recovery","reason":"no failed run is waiting for analysis"}]}',0,0,NULL,'824660112d4a1faff42db852a88ff7a1d0b5204befbafcb40522715c91e9ec7f','5e340b436ad22464f3a64f044a5164f7d6d25aca377c36819e47547895fdc214');
+INSERT INTO "events" VALUES(4,'2026-12-02T10:00:02.801189+00:00','found','','root@vm','pods','','','','c411902d09bdfd355330c482b929681b6558d5dc5a3520fbb5896cf98f5409a6','{"detail":"shop/Deployment/web opted in","group":"shop/Deployment/web","rule":"opted-in","severity":"info"}',0,0,'opted-in/shop/Deployment/web','5e340b436ad22464f3a64f044a5164f7d6d25aca377c36819e47547895fdc214','432f6121182ed37793069369fcfb837aef01a17a392d5e7bf3fd3df5afa59b13');
+INSERT INTO "events" VALUES(5,'2026-12-02T10:00:02.894403+00:00','approved','u2geftpinl','bob (kubectl, verified)','pods','','','','c411902d09bdfd355330c482b929681b6558d5dc5a3520fbb5896cf98f5409a6','{"reason":""}',0,0,NULL,'432f6121182ed37793069369fcfb837aef01a17a392d5e7bf3fd3df5afa59b13','a4d0399ec23f2df23acdb5865fcac5eec6d9c53b261d60acd17840e66e3d4ece');
+INSERT INTO "events" VALUES(6,'2026-12-02T10:00:03.037445+00:00','intended','u2geftpinl','root@vm','pods','39136308-1216-46dc-bf11-ee19d49dca71','web-d7e32f5e44-lhvnc','shop','c411902d09bdfd355330c482b929681b6558d5dc5a3520fbb5896cf98f5409a6','{"approved":"bob (kubectl, verified)","born":"2026-12-02T10:00:01+00:00","criteria":{"callers":["measured"],"target":["effect"]},"deadline":"2026-12-02T10:00:03.036397+00:00","effect_source":"injection","group":"shop/Deployment/web","hold":0.0,"kind":"pod-evict","location":{"embedded":false,"id":"2c63888f-28f0-4481-be6d-dce7a7ace732","name":"here","platform":"kubernetes"},"name":"web-d7e32f5e44-lhvnc","origin":{"ca":"","id":"2c63888f-28f0-4481-be6d-dce7a7ace732","name":"here","server":"http://127.0.0.1:37225"},"params":{},"places":{"node":["node-a"]},"platform":"kubernetes","recovery_limit":300.0,"scope":"shop","spare":"kubectl annotate deployment web -n shop simian-army/spare-on=2026-12-02 --overwrite","strikes":"pod","target":{"kind":"pod","name":"pod shop/web-d7e32f5e44-lhvnc","platform":"kubernetes"},"tested":[{"images":{"web":"example.invalid/web:1"},"name":"shop/Deployment/web","revision":"1"}],"undo":null,"verdicts":[{"allowed":true,"guard":"opt-in","reason":"simian-army/chaos=enabled on the pod itself"},{"allowed":true,"guard":"by-hand","reason":"not applicable: the fault has a configured monkey"},{"allowed":true,"guard":"spare-on","reason":"simian-army/spare-on is not set on any affected target"},{"allowed":true,"guard":"protected","reason":"namespace shop is not protected (safety.protected: kube-system, kube-public, kube-node-lease)"},{"allowed":true,"guard":"min-age","reason":"not applicable: safety.min_age is 0 s"},{"allowed":true,"guard":"myself","reason":"the target is not part of Simian Army"},{"allowed":true,"guard":"controlled","reason":"a controller owns the pod and will replace it"},{"allowed":true,"guard":"irreversible","reason":"not applicable: anything that pod-evict destroys is replaced automatically"},{"allowed":true,"guard":"blackout","reason":"not applicable: no blackouts are configured"},{"allowed":true,"guard":"budget","reason":"0 faults are active, and the limit is 3 (concurrent); 0 faults started in the last 24 h, and the limit is 20 (per_day); 0 faults are active in shop/Deployment/web, and the limit is 1 (per_group); the limit is 4 faults at a time (100% of 4 pods in shop/Deployment/web), and 0 other faults are active (max_percent)"},{"allowed":true,"guard":"blast-radius","reason":"not applicable: the fault affects no other targets"},{"allowed":true,"guard":"preemption","reason":"not applicable: no replacement could preempt a pod"},{"allowed":true,"guard":"callers","reason":"not applicable: not a latency, route or partition fault"},{"allowed":true,"guard":"identity","reason":"http://127.0.0.1:37225 has ID 2c63888f-28f0-4481-be6d-dce7a7ace732, which matches platforms.kubernetes.cluster_uid"},{"allowed":true,"guard":"skew","reason":"this machine''s clock (2026-12-02 10:00:02.998+00:00) is 0.5 s ahead of that of http://127.0.0.1:37225 (2026-12-02 10:00:02.504+00:00); the limit is 5 s"},{"allowed":true,"guard":"webhooks","reason":"the target does not belong to a Service that the API server calls"},{"allowed":true,"guard":"stuck","reason":"there are no stuck faults (faults that could not be reverted)"},{"allowed":true,"guard":"halt","reason":"no halt is in effect"},{"allowed":true,"guard":"quorum","reason":"4 of 4 pods of shop/Deployment/web are ready and 1 must stay ready"},{"allowed":true,"guard":"nodes","reason":"not applicable: the target is not a node"},{"allowed":true,"guard":"recovery","reason":"no failed run is waiting for analysis"}],"workloads":[["apps/v1","Deployment","shop","web","0b80a255-53a1-4945-a932-58ef7777682c"]]}',0,0,'once/f4c5dda8af3afbfcfd59697cb04731e9','a4d0399ec23f2df23acdb5865fcac5eec6d9c53b261d60acd17840e66e3d4ece','7010750265092a9f22279283272cb5a0b9a696613786ebf262df9b248895b553');
+INSERT INTO "events" VALUES(7,'2026-12-02T10:00:03.069247+00:00','injected','u2geftpinl','root@vm','pods','39136308-1216-46dc-bf11-ee19d49dca71','','','c411902d09bdfd355330c482b929681b6558d5dc5a3520fbb5896cf98f5409a6','{"kind":"pod-evict","target":{"kind":"pod","name":"pod shop/web-d7e32f5e44-lhvnc","platform":"kubernetes"}}',0,0,NULL,'7010750265092a9f22279283272cb5a0b9a696613786ebf262df9b248895b553','2423e25e70e7cd520bfc6ed8bbf81cec6803dafe11cc9dbb63e379b5a8f65f31');
+INSERT INTO "events" VALUES(8,'2026-12-02T10:00:03.084619+00:00','observed','u2geftpinl','root@vm','pods','39136308-1216-46dc-bf11-ee19d49dca71','','','c411902d09bdfd355330c482b929681b6558d5dc5a3520fbb5896cf98f5409a6','{"detail":"being deleted","kind":"pod-evict","target":{"kind":"pod","name":"pod shop/web-d7e32f5e44-lhvnc","platform":"kubernetes"}}',0,0,NULL,'2423e25e70e7cd520bfc6ed8bbf81cec6803dafe11cc9dbb63e379b5a8f65f31','fbcbf4fefa40d841187f83d1c869dc0f64c485ce3d5814437034867a275c2e6b');
+CREATE TABLE lines (
+        run TEXT NOT NULL,
+        target TEXT NOT NULL,
+        seq INTEGER NOT NULL,
+        judged INTEGER NOT NULL,
+        PRIMARY KEY (run, target)
+    );
+INSERT INTO "lines" VALUES('u2geftpinl','39136308-1216-46dc-bf11-ee19d49dca71',6,0);
+CREATE TABLE open_faults (
+        run TEXT NOT NULL,
+        target TEXT NOT NULL,
+        seq INTEGER NOT NULL,
+        phase VARCHAR(16) NOT NULL,
+        PRIMARY KEY (run, target)
+    );
+INSERT INTO "open_faults" VALUES('u2geftpinl','39136308-1216-46dc-bf11-ee19d49dca71',6,'observed');
+CREATE UNIQUE INDEX ix_events_key ON events ("key");
+CREATE INDEX ix_events_attempt ON events (run, target, seq);
+CREATE INDEX ix_events_phase ON events (phase, seq);
+CREATE INDEX ix_events_phase_at ON events (phase, at);
+CREATE INDEX ix_events_at ON events (at);
+CREATE INDEX ix_events_entry ON events (entry, seq);
+CREATE INDEX ix_events_target ON events (target, seq);
+CREATE INDEX ix_events_name ON events (name);
+CREATE UNIQUE INDEX ix_open_faults_target ON open_faults (target);
+CREATE TRIGGER events_no_update BEFORE update ON events BEGIN SELECT RAISE(ABORT, 'the ledger is append-only'); END;
+CREATE TRIGGER events_no_delete BEFORE delete ON events BEGIN SELECT RAISE(ABORT, 'the ledger is append-only'); END;
+COMMIT;
