@@ -197,6 +197,22 @@ def test_workload_is_spared_until_its_fix_has_rolled_out(shop: Shop) -> None:
         assert leader.run_next() == "web-run"
 
 
+@pytest.mark.slow
+def test_workload_is_spared_as_a_caller_too(shop: Shop) -> None:
+    front = workload("Deployment", "front", {}, replicas=2)
+    front["spec"]["template"]["spec"]["containers"][0]["args"] = ["--backend=http://web:80"]
+    shop.create(front)
+    assert shop.server.settle(BUSY)
+    shop.label("Namespace", "shop", "simian-army/latency", "enabled")
+    slow = monkey("slow", "service-latency, latency: 1s", use="latency", select="{names: [web]}")
+    shop.configure(DELETE_WEB, slow, cluster="proxy_pods: {sidecar: 'simian-army:1'}")
+    with leading(shop) as leader:
+        request(leader, "front")
+        shop.change("Deployment", "front", {"spec": {"template": {"spec": {"nodeSelector": {"pool": "none"}}}}})
+        assert shop.server.settle(BUSY)
+        assert "retest-wait" in denying_guards(leader, leader.start_next("slow"))
+
+
 def test_retest_waits_for_a_rollout_even_if_all_pods_are_ready(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     shop.configure(DELETE_WEB)
     with leading(shop) as leader:
