@@ -38,10 +38,11 @@ PARTS = 4
 SCENES_PER_CONFIG = 250
 
 
-WITHOUT_RULE = {"select", "conformity", "policies", "overlap", "callers", "preemption", "by-hand"}
+WITHOUT_RULE = {"select", "conformity", "policies", "overlap", "callers", "preemption", "by-hand", "data-loss"}
 """Guards that only pass on what a query, our own rules, a simulated scheduler or another tool found.
 
-``by-hand`` applies only to faults without a monkey, and every generated fault has one.
+``by-hand`` applies only to faults without a monkey, and every generated fault has one. No generated pod has
+volumes, so ``data-loss`` has a table of its own in ``tests/stories/guards/test_data_loss.py``.
 """
 
 

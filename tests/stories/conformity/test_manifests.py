@@ -88,7 +88,7 @@ def rules(folder: Path, *objects: dict[str, Any]) -> list[str]:
         ((deployment(replicas=0),), []),
         ((deployment(replicas=3), budget(), autoscaler()), ["replicas"]),
         ((deployment(), budget(), autoscaler(minReplicas=4)), []),
-        ((deployment(replicas=1), autoscaler(minReplicas=4)), ["disruption-budget"]),
+        ((deployment(replicas=1), autoscaler(minReplicas=4)), ["fixed-replicas", "disruption-budget"]),
         ((deployment(replicas=0), autoscaler(minReplicas=4)), []),
         ((deployment(), budget(), scaled_object(minReplicaCount=2)), []),
         ((deployment(), budget(), scaled_object(minReplicaCount=1)), ["replicas"]),
