@@ -22,6 +22,8 @@ from simian_army.agent.compared_settings import ComparedSettings
 from simian_army.agent.failure_watcher import FailureWatcher
 from simian_army.agent.fault_request import FaultRequest
 from simian_army.agent.force_close import ForceClose
+from simian_army.agent.ledger_keeper import INTERVAL as KEEPER_INTERVAL
+from simian_army.agent.ledger_keeper import LedgerKeeper
 from simian_army.agent.once_options import for_one_fault, with_shorter_hold
 from simian_army.agent.request_handler import POLL_INTERVAL, RequestHandler, RequestReader
 from simian_army.agent.resilience import monkey_for_test
@@ -120,11 +122,12 @@ class Agent(Struct):
     engine: Engine
     recovery: Recovery
     force_close: ForceClose
+    ledger_keeper: LedgerKeeper
     make_trigger: Callable[[Agent], Trigger]
     make_approval_watcher: Callable[[], ApprovalWatcher]
     monkey_for_step: Callable[[Json], ConfiguredMonkey]
     monkey_for_injection: Callable[[FaultRequest], tuple[ConfiguredMonkey, str]]
-    is_attended: Callable[[RequestData], bool]
+    is_attended: Callable[[RequestData], bool | None]
     settings: ComparedSettings
     search_ahead: SearchAhead
     failures: FailureWatcher
@@ -196,7 +199,7 @@ class Agent(Struct):
             return "another agent"
 
     def _lead(self, leader_since: datetime) -> None:
-        """Run as the leader until ``stopping`` is set or the lease is lost."""
+        """Run as the leader until ``stopping`` is set, the lease is lost, or the ledger loses rows."""
         clock = self.context.clock
         lease = self.context.lease
         with ExitStack() as closing:
@@ -213,6 +216,8 @@ class Agent(Struct):
                 task.start()
             closing.callback(lease.stop_injections)  # runs first, so that runs in progress inject nothing more
             while not clock.wait(self.stopping, POLL_INTERVAL) and lease.seconds_left() > 0:
+                if self.ledger_keeper.has_new_loss.is_set():
+                    return  # a new term reads the ledger afresh, and recovers the faults that it no longer shows
                 requests.run_once()
         if not self.stopping.is_set():
             info("lost the lease", why=lease.error or "the lease was taken by another agent or not renewed in time")
@@ -221,6 +226,7 @@ class Agent(Struct):
         clock = self.context.clock
         tasks = [
             PeriodicTask(self.recovery, clock),
+            PeriodicTask(self.ledger_keeper, clock, KEEPER_INTERVAL),
             PeriodicTask(self.make_approval_watcher(), clock, APPROVALS_INTERVAL, GRACE),
             PeriodicTask(AttendedRuns(self.engine, self.is_attended), clock, ATTENDANCE_INTERVAL),
             PeriodicTask(self.failures, clock, FAILURES_INTERVAL),
@@ -239,6 +245,7 @@ class Agent(Struct):
         logged = False
         while True:
             try:
+                self.ledger_keeper.take_over()
                 self.recovery.recover()
                 end_abandoned_steps(self.engine)
                 requests.answer_earlier(leader_since)
