@@ -50,6 +50,8 @@ def describe_users(
     """Describe the real work during these ``faults``, the test requests, and what the counters cannot show."""
     real_work = list(describe_real_work(faults))
     gaps = list(describe_request_gaps(faults))
+    if any(probe.workload and not (probe.requests or probe.connections) for probe in probes):
+        gaps.append("The counts of the test requests were lost when another process took over.")
     tests = _describe_tests(totals, probes, callers, prefix="test " if real_work or gaps else "")
     if gaps and not (real_work or tests):
         return " ".join(("Not measured.", *gaps))

@@ -70,7 +70,7 @@ class Verdicts(Value):
         """Return the outcome of a fault whose last step keeps raising. This uses only the record, and no plug-in."""
         ended = tracked.ended
         # The error's text could name another tenant's objects, or quote what a workload wrote.
-        gap = f"the evidence could not be judged because of a {type(error).__name__}, which is in the log"
+        gap = f"an error ({type(error).__name__}) prevented the evidence from being judged; the log has the details"
         evidence = replace(ended.evidence, id=fault_id(*ended.key), recovery_limit=ended.limit, measurement_gap=gap)
         measured = tracked.probes.evidence.get(ended.fault.target.id) if tracked.probes else None
         has_outage = measured is not None and any(probe.state == "broken" for probe in measured.probes)

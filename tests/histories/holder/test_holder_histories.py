@@ -1,8 +1,12 @@
 """The real fault holder meets the criteria on generated histories. `make soak` runs a hundred times as many."""
 
+from math import inf
+from unittest.mock import Mock
+
 import pytest
 
 from simian_army.core.events import Phase
+from simian_army.engine.evidence.verdicts import Verdicts
 from simian_army.results.outcomes import outcome_kind
 from tests.histories.holder.comparison import Comparison
 from tests.histories.holder.criteria import find_violations
@@ -71,3 +75,56 @@ def test_halt_ends_the_wait_for_counters_after_a_last_read(harm_in, result):
     simulation = simulate(history)
     assert results(simulation) == [result]
     assert judged_at(simulation) <= 20 + 4
+
+
+CRASH = PlannedFault("a", hold=10, recovers=30, harm_in="pods", harm_at=15)
+EARLY_CRASH = PlannedFault("a", recovers=30, harm_in="pods", harm_at=1)
+
+
+@pytest.mark.parametrize("interruption", ["shutdown", "kill", "former leader"])
+@pytest.mark.parametrize("interrupted_at", [12, 20], ids=["before the crash", "after the crash"])
+@pytest.mark.parametrize("downtime", [5, 400])
+def test_crash_during_the_recovery_fails_after_a_restart(interruption, interrupted_at, downtime):
+    history = History((CRASH,), interruption=interruption, interrupted_at=interrupted_at, downtime=downtime)
+    assert simulate(history).result("a") == "failed"
+
+
+@pytest.mark.parametrize(
+    ("interruption", "result"), [("shutdown", "failed"), ("former leader", "failed"), ("kill", "inconclusive")]
+)
+def test_only_a_kill_loses_a_crash_that_no_other_process_can_date(interruption, result):
+    history = History((EARLY_CRASH,), interruption=interruption, interrupted_at=10)
+    assert simulate(history).result("a") == result
+
+
+@pytest.mark.parametrize(("interruption", "result"), [("shutdown", "failed"), ("interrupted command", "inconclusive")])
+def test_unread_counters_earn_no_pass(interruption, result):
+    fault = PlannedFault("a", harm_in="counters", harm_at=30)
+    history = History((fault,), has_counters=True, scrapes_after=45, interruption=interruption, interrupted_at=20)
+    assert simulate(history).result("a") == result
+
+
+@pytest.mark.parametrize(("recovers", "result"), [(20, "inconclusive"), (inf, "failed")])
+def test_new_leader_follows_an_eviction_whose_measurements_were_lost(recovers, result):
+    fault = PlannedFault("a", recovers=recovers)
+    simulation = simulate(History((fault,), has_probes=True, can_resume=False, interruption="kill", interrupted_at=5))
+    assert simulation.result("a") == result
+    assert Phase.UNKNOWN not in {event.phase for event in simulation.world.events}
+
+
+@pytest.mark.parametrize(
+    ("harm_in", "result"), [("", "inconclusive"), ("pods", "failed"), ("probes", "failed"), ("counters", "failed")]
+)
+def test_last_step_that_keeps_raising_stores_an_outcome(monkeypatch, harm_in, result):
+    monkeypatch.setattr(Verdicts, "judge", Mock(side_effect=TypeError))
+    fault = PlannedFault("a", harm_in=harm_in, harm_at=1)
+    assert results(simulate(History((fault,), has_probes=True, has_counters=True))) == [result]
+
+
+def test_last_step_that_raises_once_is_retried(monkeypatch):
+    def fail_once(*_):
+        monkeypatch.undo()
+        raise TypeError
+
+    monkeypatch.setattr(Verdicts, "judge", fail_once)
+    assert results(simulate(History((PlannedFault("a"),)))) == ["passed"]

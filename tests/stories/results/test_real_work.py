@@ -39,6 +39,7 @@ from tests.stories.shop import (
     meanwhile,
     monkey,
     run_monkey,
+    running_agent,
     skip_time,
     workload,
 )
@@ -747,3 +748,19 @@ def test_series_are_found_before_any_fault(shop, prometheus):
         MAILER: KnownSeries((), has_progress=True),
     }
     assert not any("sum(" in query for query in prometheus.queries)
+
+
+def test_stopped_agent_leaves_unread_counters_to_the_next_one(shop, prometheus):
+    with shop.app() as app, running_agent(app):
+        prometheus.interval = 600
+        prometheus.last_scrape = shop.clock.now().timestamp()
+        run, injected = inject(app)
+        until("the wait for a scrape", lambda: "missing scrape" in interim_gaps(app))
+
+    prometheus.interval = 1
+    prometheus.last_scrape = math.inf
+    prometheus.outages.append(("front", injected))
+    with shop.app() as app:
+        assert not events(app, Phase.JUDGED)
+        app.recovery.recover()
+        assert outcome_of(app, run).failed_callers == (FRONT,)

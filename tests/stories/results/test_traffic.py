@@ -25,9 +25,21 @@ from simian_army.results.record import read_record
 from simian_army.results.runs import run_result
 from simian_army.results.user_impact import NOT_MEASURED
 from simian_army.safety.probes import traffic
-from tests.stories.shop import DONE, FAILED, NOON, OPT_OUT, agent_if, denials, events, monkey, run_monkey
+from tests.stories.shop import (
+    DONE,
+    FAILED,
+    NOON,
+    OPT_OUT,
+    agent_if,
+    denials,
+    events,
+    finish,
+    monkey,
+    result,
+    run_monkey,
+)
 from tests.stub_server import Reply, serving
-from tools.cluster.waiting import BUSY, pause
+from tools.cluster.waiting import BUSY, pause, until
 
 WEB = "shop/Deployment/web"
 CHECKOUT = "shop/Deployment/checkout"
@@ -306,3 +318,44 @@ def test_service_that_must_go_down_gets_requests_only_on_demand(shop, serve, rep
         measurements = app.fault_holder.evidence.measurements
         routes = measurements.find_routes(app.engine.new_run(fewer, NOON), Fault("scale-down", web, {"to": replicas}))
     assert any(isinstance(route, RequestSource) for route in routes) is is_measured
+
+
+@pytest.mark.slow
+def test_new_leader_follows_an_eviction_whose_requests_were_lost(shop, serve):
+    serve("web")
+    shop.configure(EVICT_WEB)
+    with shop.app() as killed:
+        run = run_monkey(killed, "pods").run.id
+        killed.fault_holder.evidence.measurements.runs()[0].record.close()
+
+    with shop.app() as app:
+        app.recovery.recover()
+        outcome = result(app, run)
+        assert not events(app, Phase.UNKNOWN)
+        assert not app.context.ledger.stopped_groups()
+
+    assert outcome["outcome"] == "inconclusive"
+    assert "lost when another process took over" in run_result(last_run(shop)).explanation.users
+
+
+@pytest.mark.slow
+def test_new_leader_blames_a_recorded_outage_on_its_own_workload(shop, serve):
+    serve("web")
+    serve("checkout", during=500)
+    shop.configure(
+        monkey("pods", "pod-evict", select="{labels: 'app in (web, checkout)'}", count="2"),
+        budget="concurrent: 2, max_percent: 100",
+    )
+    with shop.app() as killed:
+        run = run_monkey(killed, "pods").run.id
+        (measured,) = killed.fault_holder.evidence.measurements.runs()
+        until("the outage", lambda: killed.fault_holder.tick() or measured.record.broken_at())
+        measured.record.close()
+        assert not events(killed, Phase.JUDGED)
+
+    with shop.app() as app:
+        app.recovery.recover()
+        finish(app)
+        outcomes = [OutcomeData.of(event) for event in events(app, Phase.JUDGED, run=run)]
+
+    assert {each.group: each.outcome for each in outcomes} == {WEB: "inconclusive", CHECKOUT: "bad"}
