@@ -109,7 +109,8 @@ class Process:
         holder = self.holder
         clock = self.world.clock
         target = self.world.workloads[plan.name].member()
-        fault = Fault("held" if plan.hold else "momentary", target, undo={}, hold=timedelta(seconds=plan.hold))
+        held_fault = Fault("held", target, undo={}, hold=timedelta(seconds=plan.hold))
+        fault = held_fault if plan.hold else Fault("momentary", target)
         with (
             holder.evidence.measurements.begin(run, fault) as problem,
             self.recovery.in_flight.under_way(run.id, target.id),

@@ -343,7 +343,7 @@ def test_new_leader_blames_a_recorded_outage_on_its_own_workload(shop, serve):
     serve("web")
     serve("checkout", during=500)
     shop.configure(
-        monkey("pods", "pod-evict", select="{labels: 'app in (web, checkout)'}", count="2"),
+        monkey("pods", "pod-evict, mode: one-per-group", select="{labels: 'app in (web, checkout)'}"),
         budget="concurrent: 2, max_percent: 100",
     )
     with shop.app() as killed:
