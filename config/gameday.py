@@ -11,7 +11,7 @@ from typing import Annotated, Any, Literal
 from msgspec import field
 
 from simian_army.agent.game_day_steps import GameDayPlan, Step
-from simian_army.config.gameday_probes import FOR_ADMINISTRATORS, KEY, with_named_probes
+from simian_army.config.gameday_probes import FOR_ADMINISTRATORS, KEY, GameDayProbe, with_named_probes
 from simian_army.config.key_types import Duration
 from simian_army.config.load import insert_secrets
 from simian_army.config.mistakes import line_of, read_model
@@ -84,7 +84,7 @@ class StepSection(Section):
     traffic: bool | None = None
     restart_callers: bool = False
     expect: Literal["injected", "denied", "any"] = "injected"
-    steady_state: tuple[SteadyStateSection, ...] = ()
+    steady_state: tuple[GameDayProbe, ...] = ()
 
     @model_validator(mode="after")
     def _check_keys(self) -> StepSection:
@@ -111,7 +111,7 @@ class GameDay(Section):
 
     name: Text
     steps: tuple[StepSection, ...]
-    steady_state: tuple[SteadyStateSection, ...] = ()
+    steady_state: tuple[GameDayProbe, ...] = ()
 
     @field_validator("steps")
     @classmethod
@@ -153,6 +153,11 @@ def load_gameday(path: Path, known: KnownNames) -> GameDayPlan:
         problems += _check_step(f"steps[{number}]", step, known)
     for probes in _probes(game_day).values():
         problems += _check_probes(probes)
+    for where, probe in keyed(KEY, game_day.steady_state).items():
+        if probe.fires_within:
+            problems.append(
+                (f"{where}.fires_within", "applies only to a step's own probes", "move the probe to a step")
+            )
     if problems:
         raise _error(str(file.path), lines, problems)
     steps = tuple(_step(step, game_day, known) for step in game_day.steps)
@@ -160,9 +165,7 @@ def load_gameday(path: Path, known: KnownNames) -> GameDayPlan:
     return GameDayPlan(game_day.name, str(file.path), digest, steps, text=text)
 
 
-def steady_states_of(
-    plan: GameDayPlan, named: Mapping[str, SteadyStateSection]
-) -> dict[int, dict[str, SteadyStateSection]]:
+def steady_states_of(plan: GameDayPlan, named: Mapping[str, SteadyStateSection]) -> dict[int, dict[str, GameDayProbe]]:
     """Parse a game day's text again, this time with its secrets, and return its probes by step number.
 
     Steps start at 1, and key 0 holds the top-level probes. Steps without probes are left out. ``named`` has the probes
@@ -214,7 +217,7 @@ def _file_of(plan: GameDayPlan) -> InputFile:
     return InputFile(Path(plan.file), plan.text)
 
 
-def _probes(game_day: GameDay) -> dict[int, dict[str, SteadyStateSection]]:
+def _probes(game_day: GameDay) -> dict[int, dict[str, GameDayProbe]]:
     """Return a game day's probes as ``{step number: {key path: probe}}``.
 
     Steps are numbered from 1. The probes that apply to the whole game day are stored under 0.
@@ -250,7 +253,7 @@ def _check_step(where: str, step: StepSection, known: KnownNames) -> Iterator[tu
     if is_restricted_session():
         hint = "remove it, or use a configured monkey that sets it"
         yield from ((f"{where}.{key}", FOR_ADMINISTRATORS, hint) for key in _administrators_keys(step))
-    for key, text, hint in _check_settings(step, known):
+    for key, text, hint in (*_check_settings(step, known), *_check_alerts(step, known)):
         yield f"{where}.{key}", text, hint
     if step.fault and step.fault not in known.faults:
         yield (
@@ -283,8 +286,25 @@ def _check_settings(step: StepSection, known: KnownNames) -> Iterator[tuple[str,
         yield from restart_mistakes(known.faults_of(step.monkey))
 
 
+def _check_alerts(step: StepSection, known: KnownNames) -> Iterator[tuple[str, str, str]]:
+    """Yield an error for each expected alert whose time the step's faults would not outlast."""
+    if step.monkey not in known.monkeys and step.fault not in known.faults:
+        return
+    faults = known.faults_of(step.monkey) if step.monkey else [step.fault or ""]
+    momentary = [fault for fault in faults if known.lasts("", fault, step.hold) == timedelta(0)]
+    hold = known.lasts(step.monkey or "", step.fault or "", step.hold)
+    for number, probe in enumerate(step.steady_state):
+        key = f"{KEY}[{number}].fires_within"
+        if probe.fires_within and momentary:
+            yield key, f"{momentary[0]} is over in a moment", "use a fault that has a `hold`, such as scale-down"
+        elif probe.fires_within and hold is not None and hold <= probe.fires_within:
+            yield key, f"must be shorter than the fault's `hold`, which is {span(hold)}", "set a longer `hold`"
+
+
 def _step(step: StepSection, game_day: GameDay, known: KnownNames) -> Step:
     has_probe = has_http_probe((*game_day.steady_state, *step.steady_state))
+    # Failing test requests would end the fault before its alert could fire.
+    is_silent = any(probe.fires_within for probe in step.steady_state) and not step.traffic
     return Step(
         name=step.name or "",
         monkey=step.monkey or "",
@@ -298,8 +318,11 @@ def _step(step: StepSection, game_day: GameDay, known: KnownNames) -> Step:
         lasts=known.lasts(step.monkey or "", step.fault or "", step.hold),
         overlap=step.overlap,
         measures=MeasureOptions(
-            traffic=bool(step.traffic), restart_callers=step.restart_callers, game_day_probe=has_probe
+            traffic=bool(step.traffic),
+            restart_callers=step.restart_callers,
+            game_day_probe=has_probe,
+            is_silent=is_silent,
         ),
-        is_measured=bool(step.fault) and step.traffic is not False,
+        is_measured=bool(step.fault) and step.traffic is not False and not is_silent,
         expect=REFUSED if step.expect == "denied" else step.expect,
     )

@@ -1,11 +1,13 @@
-"""Look up the probes that a game day file names, and refuse those that an operator may not write."""
+"""The probes of a game day file: their extra key, the lookup of named ones, and those that operators may not write."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Any
+from datetime import timedelta
+from typing import Any, ClassVar
 
-from simian_army.config.model import Found, LocatedError
+from simian_army.config.key_types import Duration
+from simian_army.config.model import Field, Found, LocatedError
 from simian_army.config.steady_state import SteadyStateSection
 from simian_army.core.remote_user import is_restricted_session
 from simian_army.core.text import quoted, suggest_or_list
@@ -15,6 +17,32 @@ FOR_ADMINISTRATORS = "operators may not use this key, so only an administrator c
 
 _OPERATORS_KEYS = {"workload", *SteadyStateSection.KEYS["workload"], *SteadyStateSection.FOR_ALL}
 """The keys of a ``workload`` probe. Those of the other kinds name hosts, files and secrets."""
+
+_ALERTING = ("alertmanager", "prometheus", "cloudwatch")
+
+
+class GameDayProbe(SteadyStateSection):
+    """A game day's probe. With ``fires_within``, it is an alert that its step's fault must trigger."""
+
+    KEYS: ClassVar[Mapping[str, frozenset[str]]] = {
+        **SteadyStateSection.KEYS,
+        **{kind: SteadyStateSection.KEYS[kind] | {"fires_within"} for kind in _ALERTING},
+    }
+
+    fires_within: Duration | None = Field(default=None, gt=timedelta(0))
+
+    @classmethod
+    def of(cls, named: SteadyStateSection) -> GameDayProbe:
+        """Return a probe from the configuration, which is never an expected alert."""
+        probe = cls(named.model_fields_set)
+        vars(probe).update(vars(named), fires_within=None)
+        return probe
+
+    def _missing_keys(self, kind: str) -> Iterator[tuple[str, str, str]]:
+        yield from super()._missing_keys(kind)
+        if self.fires_within:
+            for key in sorted({"tolerated", "lag"} & self.model_fields_set):
+                yield key, f"`{key}` cannot be used with `fires_within`", "remove it"
 
 
 def with_named_probes(game_day: dict[str, Any], named: Mapping[str, SteadyStateSection]) -> dict[str, Any]:
@@ -26,13 +54,14 @@ def with_named_probes(game_day: dict[str, Any], named: Mapping[str, SteadyStateS
         LocatedError: a name cannot be used, or an operator has written a probe that is for administrators.
     """
     mistakes = list[Found]()
+    probes = {name: GameDayProbe.of(probe) for name, probe in named.items()}
 
     def look_up(section: Any, where: str) -> Any:
         if not isinstance(section, dict) or not isinstance(section.get(KEY), list):
             return section
         for number, probe in enumerate(section[KEY]):
             mistakes.extend(_check_probe(probe, f"{where}[{number}]", named))
-        return section | {KEY: [named.get(probe) if isinstance(probe, str) else probe for probe in section[KEY]]}
+        return section | {KEY: [probes.get(probe) if isinstance(probe, str) else probe for probe in section[KEY]]}
 
     game_day = look_up(game_day, KEY)
     if isinstance(game_day.get("steps"), list):

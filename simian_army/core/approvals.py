@@ -160,6 +160,7 @@ def to_event_data(pending: PendingApproval) -> PendingData:
         measures_callers=run.measures.callers,
         restart_callers=run.measures.restart_callers,
         game_day_probe=run.measures.game_day_probe,
+        is_silent=run.measures.is_silent,
         restarts=pending.restarts,
         reached=fault.groups,
         required_probes=[probe for target_id, probe in run.required_probes if target_id == target.id],
@@ -184,6 +185,7 @@ def from_event(event: AuditEvent) -> PendingApproval:
         callers=data.measures_callers,
         restart_callers=data.restart_callers,
         game_day_probe=data.game_day_probe,
+        is_silent=data.is_silent,
     )
     run = Run(event.run, event.entry, data.at, data.seed, data.digest, only_in=data.only_in, measures=measures)
     run = replace(run, waiver=EventData.of(event).waiver, required_limits=tuple(data.required_limits))

@@ -6,7 +6,7 @@ from operator import or_
 
 from msgspec.structs import astuple
 
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
 
 REQUEST_TIMEOUT = 2.0
 """The seconds after which a test request counts as failed, so that a hang is noticed quickly."""
@@ -22,6 +22,7 @@ class MeasureOptions(Value):
     - ``restart_callers``: restart the callers of a latency fault, and measure them.
     - ``monkey_probe``, ``game_day_probe``: the steady state of the monkey, or of the game day or its step, has an
       ``http`` probe whose failure ends the fault.
+    - ``is_silent``: the step expects an alert, so its monkey's ``traffic`` and ``callers`` do not apply.
     """
 
     traffic: bool = False
@@ -30,6 +31,7 @@ class MeasureOptions(Value):
     monkey_probe: bool = False
     game_day_probe: bool = False
     usual_traffic: bool = False
+    is_silent: bool = False
 
     @property
     def has_http_probe(self) -> bool:
@@ -52,4 +54,5 @@ class MeasureOptions(Value):
         return self.includes_targets or self.includes_callers
 
     def __or__(self, other: MeasureOptions) -> MeasureOptions:
-        return MeasureOptions(*map(or_, astuple(self), astuple(other)))
+        both = MeasureOptions(*map(or_, astuple(self), astuple(other)))
+        return replace(both, traffic=False, usual_traffic=False, callers=False) if both.is_silent else both

@@ -11,6 +11,7 @@ from itertools import takewhile
 
 from msgspec import Struct, field
 
+from simian_army.core.alerts import AlertResult
 from simian_army.core.backends import Ledger
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.payloads.fleet import RequestData
@@ -101,6 +102,7 @@ class StepProgress(Struct):
     - ``other_tries``: finished attempts that no longer count, because a user asked to repeat the step.
     - ``row``: the ledger row of the command that started this attempt, or 0 for the first attempt.
     - ``halts``: the namespaces in which a halt ended or blocked the step's faults. An empty name means the whole fleet.
+    - ``alerts``: the result of each probe with ``fires_within``.
     """
 
     number: int
@@ -114,6 +116,7 @@ class StepProgress(Struct):
     other_tries: list[StepProgress] = field(default_factory=list)
     row: int = 0
     halts: tuple[str, ...] = ()
+    alerts: Sequence[AlertResult] = ()
 
     @property
     def run(self) -> str:
@@ -397,6 +400,7 @@ def _end_step(day: GameDayProgress, event: AuditEvent) -> None:
     step.state = state_of(data.state)
     step.why = data.why
     step.is_due = data.is_due
+    step.alerts = data.alerts
     step.halts = tuple(data.halts or [why.scope]) if why.code is Code.HALTED else ()
     if step.is_due:
         day.held_because = f"step {step.number} has no result yet"

@@ -13,6 +13,7 @@ from simian_army.core.printed_commands import simian
 from simian_army.core.reasons import Code, Reason
 from simian_army.core.text import join_first
 from simian_army.core.values import replace
+from simian_army.results.alerts import ALERT_FAILED, with_alerts
 from simian_army.results.denials import NAMED, refusals, was_refused
 from simian_army.results.explanation import Advice, Explanation
 from simian_army.results.model import (
@@ -63,6 +64,7 @@ RESULT_KINDS: Mapping[str, ResultKind] = {
     "bad": "failed",
     BROKEN: "failed",
     STUCK: "failed",
+    ALERT_FAILED: "failed",
     "no effect": "inconclusive",
     CUT_SHORT: "inconclusive",
     "unknown": "inconclusive",
@@ -82,7 +84,7 @@ _WANTED = {REFUSED: "expected to be denied", ANY: "expected to be either injecte
 
 def step_result(run: RunRecord, expect: str) -> Result:
     """Return a step's result, given its run's events and the outcome that the step expects."""
-    found = run_result(run)
+    found = with_alerts(run_result(run), run.alerts)
     went_ahead = _went_ahead(run)
     if found.kind in ("failed", "inconclusive"):
         return found
@@ -104,13 +106,13 @@ def step_result(run: RunRecord, expect: str) -> Result:
 
 
 def is_untested(state: str, run: RunRecord, expect: str) -> bool:
-    """Return True if a step went as expected, but proved neither a guard nor a recovery.
+    """Return True if a step went as expected, but proved no guard, recovery or alert.
 
     Either its fault was denied under ``expect: any``, or no workload felt it.
     """
     was_denied = expect == ANY and not _went_ahead(run)
     was_unfelt = bool(run.injected) and all(fault.judgement.tested_nothing for fault in run.injected)
-    return state == DONE and (was_denied or was_unfelt)
+    return state == DONE and (was_denied or was_unfelt) and not run.alerts
 
 
 def _went_ahead(run: RunRecord) -> bool:
@@ -167,7 +169,7 @@ def _halts(run: RunRecord) -> list[Reason]:
 
 def ended_step_result(state: str, reason: str, run: RunRecord, expect: str) -> Result:
     """Return the stored result of a game day step, with notes on later events such as a delayed recovery."""
-    found = run_result(run)
+    found = with_alerts(run_result(run), run.alerts)
     if not state:  # the step has not ended
         return found
     is_revised = any(fault.harm or fault.judgement.previous for fault in run.injected)

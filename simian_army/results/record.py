@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
 from msgspec import Struct, field
 
+from simian_army.core.alerts import AlertResult
 from simian_army.core.analyses import is_analysis
 from simian_army.core.events import ENDS, AuditEvent, Phase, target_name
 from simian_army.core.fault_evidence import FaultEvidence
@@ -242,6 +243,7 @@ class RunRecord(Struct):
     - ``last_measured``: when the latest of those was stored. ``last_event``: when any event last was.
     - ``unmeasured``: why no test requests were sent to some workloads, even though the ``traffic`` setting is on.
     - ``is_part``: true if the run is a step of a game day that counts test requests across all of its steps.
+    - ``alerts``: the checks of the alerts that its step expected. The game day stores them, and not the run.
     - ``reports``: true if the monkey is read-only. ``findings``: the findings reported by the monkey or by rollout
       monitoring.
     - ``restarts``: each completed round of evictions from a caller of a latency fault.
@@ -268,6 +270,7 @@ class RunRecord(Struct):
     measured: list[Json] = field(default_factory=list)
     unmeasured: list[Reason] = field(default_factory=list)
     is_part: bool = False
+    alerts: Sequence[AlertResult] = ()
     planned_tests: list[ResilienceReport] = field(default_factory=list)
     conclusions: list[Conclusion] = field(default_factory=list)
     restarts: list[RestartData] = field(default_factory=list)

@@ -10,6 +10,8 @@ from datetime import datetime
 from enum import StrEnum
 from functools import cached_property
 
+from msgspec import structs
+
 from simian_army.core.analyses import is_analysis
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.payloads.faults import IntentData
@@ -120,7 +122,8 @@ class RunView(Value, dict=True):
         step = self.related.step
         if not (step and step.progress.state):
             return self.own_verdict
-        found = ended_step_result(step.progress.state, step.progress.why, self.record, step.expect)
+        record = structs.replace(self.record, alerts=step.progress.alerts)
+        found = ended_step_result(step.progress.state, step.progress.why, record, step.expect)
         return self._amend(found) if step.progress.state == DONE or found.kind == "failed" else found
 
     @cached_property

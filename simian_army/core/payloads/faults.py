@@ -85,6 +85,7 @@ class PendingData(FaultData):
     measures_callers: bool = flag("measures_callers", optional=True)
     restart_callers: bool = flag("restart_callers", optional=True)
     game_day_probe: bool = flag("game_day_probe", optional=True)
+    is_silent: bool = flag("silent", optional=True)
     restarts: Sequence[str] = texts("restarts", optional=True)
     reached: Sequence[str] = texts("reached", optional=True)
     required_probes: Sequence[str] = texts("required_probes", optional=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import datetime
 
+from simian_army.core.alerts import AlertResult
 from simian_army.core.payloads.base import EventData
 from simian_army.core.payloads.fields import (
     Payload,
@@ -16,6 +17,7 @@ from simian_army.core.payloads.fields import (
     text,
     texts,
     time,
+    values,
 )
 from simian_army.core.reasons import Reason
 
@@ -74,6 +76,7 @@ class StepEndData(GameDayData):
     coded_why: Reason = coded("why", "step")
     halts: Sequence[str] = texts("halts", optional=True)
     is_due: bool = flag("due", optional=True)
+    alerts: Sequence[AlertResult] = values("alerts", tuple[AlertResult, ...], ())
 
 
 class WaitData(GameDayData):

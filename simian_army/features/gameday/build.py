@@ -21,15 +21,20 @@ from simian_army.core.params import ParamProblem
 from simian_army.core.payloads.results import SteadyStateData
 from simian_army.core.plugins import installed
 from simian_army.engine.outbox import Outbox
+from simian_army.features.gameday.alert_watch import AlertWatch
 from simian_army.features.gameday.monitor import SteadyStateMonitor
-from simian_army.features.gameday.running_steps import SteadyStates
+from simian_army.features.gameday.running_steps import AlertWatches, SteadyStates
 from simian_army.measuring.sampling import SteadyStateRecord
+from simian_army.results.alerts import ExpectedAlert
 from simian_army.results.measurements import Measure
 from simian_army.safety.probes.runner import ProbeRunner
 
 if TYPE_CHECKING:
     from simian_army.app.context import Context
     from simian_army.config.load import LoadedConfig
+
+ALERT_CLEARS_WITHIN = timedelta(minutes=5)
+"""The default time for an expected alert to clear. Rules commonly look at the last five minutes."""
 
 
 def known_names(loaded: LoadedConfig) -> KnownNames:
@@ -62,8 +67,8 @@ def known_names(loaded: LoadedConfig) -> KnownNames:
 @contextmanager
 def open_steady_states(
     context: Context, plan: GameDayPlan, connected: ConnectedPlatforms | None = None
-) -> Iterator[SteadyStates]:
-    """Set up the steady-state probes from a game day file, and yield a function that creates each step's monitor.
+) -> Iterator[tuple[SteadyStates, AlertWatches]]:
+    """Set up the probes of a game day file, and yield the functions that create each step's monitor and alert watches.
 
     ``connected`` provides existing platform connections. If it is omitted, new connections are opened only if a probe
     needs them.
@@ -83,10 +88,23 @@ def open_steady_states(
         factory = ProbeFactory(SecretReader(loaded), clock, connected or ConnectedPlatforms(), lambda _: sections)
 
         def measures(runner: ProbeRunner) -> Mapping[int, Measure]:
-            return {number: factory.steady_state(probes, runner) for number, probes in found.items()}
+            steady = {
+                number: {key: probe for key, probe in probes.items() if not probe.fires_within}
+                for number, probes in found.items()
+            }
+            return {number: factory.steady_state(probes, runner) for number, probes in steady.items() if probes}
 
-        with open_monitors(context, measures) as monitors:
-            yield monitors
+        def alert_watches(number: int) -> list[AlertWatch]:
+            watches = list[AlertWatch]()
+            for key, probe in found.get(number, {}).items():
+                if probe.fires_within:
+                    clears_within = probe.recovers_within or ALERT_CLEARS_WITHIN
+                    expected = ExpectedAlert(probe.fires_within.total_seconds(), clears_within.total_seconds())
+                    watches.append(AlertWatch(expected, factory.steady_state({key: probe}, alert_runner), clock))
+            return watches
+
+        with open_monitors(context, measures) as monitors, closing(ProbeRunner(clock)) as alert_runner:
+            yield monitors, alert_watches
 
 
 @contextmanager

@@ -25,7 +25,13 @@ from simian_army.core.waivers import Waiver
 from simian_army.features.gameday.halts import HaltHistory
 from simian_army.features.gameday.log import AlreadyLed, GameDayLog
 from simian_army.features.gameday.runner import GameDayRunner
-from simian_army.features.gameday.running_steps import POLL_INTERVAL, RunningSteps, SteadyStates, StepExecutor
+from simian_army.features.gameday.running_steps import (
+    POLL_INTERVAL,
+    AlertWatches,
+    RunningSteps,
+    SteadyStates,
+    StepExecutor,
+)
 from simian_army.features.gameday.waits import DEFAULT_PATIENCE
 from simian_army.results.game_day_progress import GameDayProgress, read_progress
 from simian_army.results.model import Result, with_left
@@ -57,7 +63,7 @@ class DayOptions(Value):
 
 
 class RunnerDependencies(Value):
-    """The factories that create a game day's step executor and steady-state monitors.
+    """The factories that create a game day's step executor, steady-state monitors and alert watches.
 
     ``not_reverted`` returns the number of faults that are still active when the game day ends. It must work even after
     these dependencies have been closed (see ``OpenDependencies``).
@@ -66,6 +72,7 @@ class RunnerDependencies(Value):
     executor: Callable[[GameDayLog], StepExecutor]
     steady_states: SteadyStates = lambda _day, _number: None
     not_reverted: Callable[[], int] = lambda: 0
+    alert_watches: AlertWatches = lambda _number: ()
 
 
 OpenDependencies: TypeAlias = Callable[[int | None], AbstractContextManager[RunnerDependencies]]
@@ -214,8 +221,10 @@ def _steps(
 ) -> RunningSteps:
     clock = log.event_factory.clock
     log = replace(log, led_since=day.led_since)
+    executor = dependencies.executor(log)
+    halts = HaltHistory(log.ledger)
     return RunningSteps(
-        plan, log, dependencies.executor(log), dependencies.steady_states, clock, stop, day, HaltHistory(log.ledger)
+        plan, log, executor, dependencies.steady_states, clock, stop, day, halts, dependencies.alert_watches
     )
 
 

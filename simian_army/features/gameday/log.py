@@ -14,6 +14,7 @@ from datetime import datetime, timedelta
 from hashlib import sha256
 
 from simian_army.agent.game_day_steps import GameDayPlan, Step
+from simian_army.core.alerts import AlertResult
 from simian_army.core.approvals import deny_pending
 from simian_army.core.backends import Ledger
 from simian_army.core.errors import AlreadyThere, SimianError
@@ -182,6 +183,7 @@ class GameDayLog(Value):
         *,
         is_due: bool = False,
         halts: Sequence[str] = (),
+        alerts: Sequence[AlertResult] = (),
     ) -> None:
         """Record a step's result.
 
@@ -190,7 +192,7 @@ class GameDayLog(Value):
         """
         reason = Reason(Code.HALTED if halts else Code.OTHER, why)
         ended = StepEndData(what=STEP_ENDED, number=number, state=state, coded_why=reason, halts=halts, is_due=is_due)
-        self._write(day, ended)
+        self._write(day, ended | StepEndData(alerts=tuple(alerts)))
 
     def record_wait(self, day: GameDayProgress, what: str, why: str, until: datetime, code: Code = Code.OTHER) -> None:
         """Record that the game day is waiting to start its next step, and why.

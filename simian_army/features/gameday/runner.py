@@ -57,6 +57,8 @@ class GameDayRunner(Struct):
             # Stop the threads even after an error, because the process may keep running.
             for monitor in steps.monitors.values():
                 monitor.close()
+            for number in list(steps.alerts):
+                steps.close_alerts(number)
         passes = [run_result(steps.record(step)) for step in steps.day.steps.values() if step.state == DONE]
         is_done = result in (DONE, PARTLY_DONE)
         tested_nothing = is_done and not _tested(steps)

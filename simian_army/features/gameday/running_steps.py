@@ -13,6 +13,7 @@ from typing import Protocol, TypeAlias
 from msgspec import Struct, field
 
 from simian_army.agent.game_day_steps import GameDayPlan, Step
+from simian_army.core.alerts import AlertResult
 from simian_army.core.clock import Clock
 from simian_army.core.errors import LedgerError, SimianError
 from simian_army.core.events import Phase
@@ -20,11 +21,13 @@ from simian_army.core.printed_commands import simian
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.severity import BAD
 from simian_army.core.threads import in_background
+from simian_army.features.gameday.alert_watch import AlertWatch
 from simian_army.features.gameday.halts import HaltHistory
 from simian_army.features.gameday.log import AlreadyLed, GameDayLog, NewOrder
 from simian_army.features.gameday.monitor import SteadyStateMonitor
 from simian_army.features.gameday.probe_evidence import revise_outcomes, withdraw_passes
 from simian_army.measuring import sampling
+from simian_army.results.alerts import judge_alert
 from simian_army.results.callers import traffic_caveats
 from simian_army.results.game_day_progress import GameDayProgress, StepProgress
 from simian_army.results.game_days import (
@@ -63,6 +66,9 @@ SteadyStates: TypeAlias = Callable[[str, int], SteadyStateMonitor | None]
 The function takes the game day's ID and a step number. To monitor the whole game day, pass the constant ``DAY`` as the
 step number.
 """
+
+AlertWatches: TypeAlias = Callable[[int], Sequence[AlertWatch]]
+"""A function that creates a watch for each alert that the step with this number expects."""
 
 
 class StepExecutor(Protocol):
@@ -107,6 +113,7 @@ class RunningSteps(Struct):
       that command.
     - ``running``: the steps that have started and not ended. There are several if steps overlap.
     - ``monitors``: the active steady-state monitors. ``broken``: why a steady state was violated.
+    - ``alerts``: the watches of each running step that expects alerts.
     - ``is_still_failing``: True if a probe was failing when its measurement ended.
     - ``_deadline``: once the game day has failed, the monotonic time at which all measuring ends.
     """
@@ -119,10 +126,12 @@ class RunningSteps(Struct):
     stop: threading.Event
     day: GameDayProgress
     halts: HaltHistory
+    alert_watches: AlertWatches = lambda _number: ()
     is_attended: bool = False
     stopped_by: str = ""
     running: list[int] = field(default_factory=list)
     monitors: dict[int, SteadyStateMonitor] = field(default_factory=dict)
+    alerts: dict[int, Sequence[AlertWatch]] = field(default_factory=dict)
     broken: str = ""
     is_still_failing: bool = False
     _broken_at: float | None = None
@@ -171,7 +180,7 @@ class RunningSteps(Struct):
         If the game day cannot continue, return its final state and the reason. Otherwise, return None.
         """
         try:
-            if problem := self.begin_steady_state(number) or self._check_health():
+            if problem := self.begin_steady_state(number) or self._check_health() or self._begin_alerts(number):
                 return self._end(number, *problem)
             self.is_still_failing = False
             if self.stop.is_set():  # measuring takes seconds, and an eviction cannot be reverted
@@ -198,9 +207,10 @@ class RunningSteps(Struct):
         """
         progress = self.day.step(number)
         has_steady_state = DAY in self.monitors or self.steady_states(self.day.id, number) is not None
+        has_probes = has_steady_state or self.alert_watches(number)
         if progress.started is None:
             return self.start(number)
-        if self.day.skipped_by(number) or not (self.record(progress).cut_short or has_steady_state):
+        if self.day.skipped_by(number) or not (self.record(progress).cut_short or has_probes):
             self.log.note(
                 self.day,
                 f"step {number} was still in progress when the game day resumed; waiting for the step to finish",
@@ -231,11 +241,14 @@ class RunningSteps(Struct):
                 return self._end(number, *problem)
             self.executor.inject_approved()
         record = self._with_probes(number, record, halt)
+        if problem := self._await_alerts(number, record):
+            return self._end(number, *problem)
+        record.alerts = self._judge_alerts(number, record)
         found = step_result(record, self.plan.steps[number - 1].expect)
         skipped_by = self.day.skipped_by(number)
         state = self._excuse(found, record, skipped_by, halt)
         why = f"Skipped by {skipped_by}. {found.reason}" if state == SKIPPED else found.reason
-        return self._end(number, state or found.state, why, halted_scopes(record))
+        return self._end(number, state or found.state, why, halted_scopes(record), record.alerts)
 
     def end_those_over(self) -> Ending | None:
         """End every running step that a user has skipped, or whose faults have ended."""
@@ -264,6 +277,7 @@ class RunningSteps(Struct):
         events = self.log.ledger.query(run=progress.run) if progress.run else ()
         record = read_record(events, all_injected=progress.all_injected)
         record.is_part = DAY in self.monitors and bool(self.monitors[DAY].record.streams)
+        record.alerts = progress.alerts
         return record
 
     def day_requests(self) -> list[RequestTotals]:
@@ -354,6 +368,37 @@ class RunningSteps(Struct):
             if step.state == BROKEN:
                 self.log.end_step(self.day, number, "inconclusive", sentence(reasons[0].text))
         return reasons[0].text
+
+    def close_alerts(self, number: int) -> None:
+        """Stop reading the alerts that a step expects, if any."""
+        for watch in self.alerts.pop(number, ()):
+            watch.close()
+
+    def _begin_alerts(self, number: int) -> Ending | None:
+        """Start reading the alerts that a step expects. Refuse the step if one is unreadable, or already firing."""
+        self.alerts[number] = () if self.day.dry_run else self.alert_watches(number)
+        return next(((REFUSED, problem) for watch in self.alerts[number] if (problem := watch.begin())), None)
+
+    def _judge_alerts(self, number: int, record: RunRecord) -> list[AlertResult]:
+        watches = self.alerts.get(number, ()) if record.injected else ()
+        return [judge_alert(watch.expected, list(watch.reads), record.injected) for watch in watches]
+
+    def _await_alerts(self, number: int, record: RunRecord) -> Ending | None:
+        """Wait until an ended step's alerts have cleared, or their time is up. Return any interruption."""
+
+        def is_pending() -> bool:
+            states = [alert.last_change.state for alert in self._judge_alerts(number, record)]
+            return "pending" in states and all(watch.is_polling for watch in self.alerts[number])
+
+        # A step that ends the game day must first revert the other steps.
+        if not is_pending() or step_result(record, self.plan.steps[number - 1].expect).state != DONE:
+            return None
+        self.log.note(self.day, "waiting for the alert to clear")
+        while is_pending() and not (self._is_halted() or self.day.skipped_by(number)):
+            self.clock.wait(self.stop, POLL_INTERVAL)
+            if problem := self._interruption(number):
+                return problem
+        return None
 
     def _suspects(self) -> list[tuple[str, FaultRecord]]:
         """Return the most recent fault and any earlier faults that overlapped with it, each with its run."""
@@ -482,6 +527,7 @@ class RunningSteps(Struct):
         If the steady state was violated, the game day must end, so return its final state and the reason. If the probes
         passed or were inconclusive, return None.
         """
+        self.close_alerts(number)
         problem = self.end_steady_state(number)
         return problem if self.broken else None
 
@@ -518,7 +564,9 @@ class RunningSteps(Struct):
         is_overtaken = is_cut_short and self.halts.since(self.day.released_at)
         return HALTED if self.is_attended and (halt or was_halted(record) or is_overtaken) else ""
 
-    def _end(self, number: int, state: str, why: str, halts: Sequence[str] = ()) -> Ending | None:
+    def _end(
+        self, number: int, state: str, why: str, halts: Sequence[str] = (), alerts: Sequence[AlertResult] = ()
+    ) -> Ending | None:
         """Record a step's end, and return an `Ending` if the game day cannot continue.
 
         If a user asked to repeat the step and the rerun was denied, for example by the cooldown, the game day does not
@@ -527,7 +575,8 @@ class RunningSteps(Struct):
         step = self.day.step(number)
         is_due = state == HALTED or (state in (REFUSED, NOT_STARTED) and bool(step.other_tries))
         reason = INTERRUPTED if state == STOPPED else sentence(why)  # the game day's result says who stopped it
-        self.log.end_step(self.day, number, state, reason, is_due=is_due, halts=halts)
+        self.log.end_step(self.day, number, state, reason, is_due=is_due, halts=halts, alerts=alerts)
+        self.close_alerts(number)
         if number in self.running:
             self.running.remove(number)
         self.refresh()

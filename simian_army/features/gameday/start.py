@@ -54,10 +54,14 @@ def _open_dependencies(
     with ExitStack() as closing:
 
         def ask_agent(agent: AgentClient) -> RunnerDependencies:
-            steady_states = closing.enter_context(open_steady_states(context, plan))
+            steady_states, alert_watches = closing.enter_context(open_steady_states(context, plan))
             watch = AgentWatch(context.lease, context.clock)
             attendance = closing.enter_context(_attending_steps(context))
-            return RunnerDependencies(lambda log: AgentExecutor(context, agent, log, watch, attendance), steady_states)
+            return RunnerDependencies(
+                lambda log: AgentExecutor(context, agent, log, watch, attendance),
+                steady_states,
+                alert_watches=alert_watches,
+            )
 
         def run_here() -> RunnerDependencies:
             return closing.enter_context(_lead_here(context, plan, log, stop, first))
@@ -90,7 +94,7 @@ def _lead_here(
 ) -> Iterator[RunnerDependencies]:
     with (
         build_app(context, dry_run=log.dry_run, stopping=stop) as app,
-        open_steady_states(context, plan, app.connected) as steady_states,
+        open_steady_states(context, plan, app.connected) as (steady_states, alert_watches),
     ):
         check_identities(app)
         if first:  # otherwise finished steps may have removed their targets
@@ -103,7 +107,7 @@ def _lead_here(
             def executor(log: GameDayLog) -> StepExecutor:
                 return LocalExecutor(app.engine, app.fault_holder, context.clock, log, monkey_of, approve)
 
-            yield RunnerDependencies(executor, steady_states, lambda: leadership.not_reverted)
+            yield RunnerDependencies(executor, steady_states, lambda: leadership.not_reverted, alert_watches)
 
 
 def check_targets(monkeys: Monkeys, plan: GameDayPlan, first: int = 1) -> None:

@@ -217,6 +217,7 @@ class Screen(Struct):
         if state == DONE and run.injected and self._defer(number, run.run):
             return
         run.dry_run = follower.day.dry_run or bool(run.would_be_injected)
+        run.alerts = data.alerts
         result = ended_step_result(state, data.why, run, expect)
         self.print_result(without_reasons(result, run), f"step {number}: ")
 

@@ -1,0 +1,205 @@
+"""A step's probe with ``fires_within`` checks that an alert fires during the fault, and clears after it."""
+
+import json
+from contextlib import ExitStack
+from urllib.request import Request, urlopen
+
+import pytest
+
+from simian_army.agent.temporary_monkeys import monkey_for_request
+from simian_army.config.gameday import load_gameday
+from simian_army.core.errors import ConfigError
+from simian_army.core.events import Phase
+from simian_army.core.payloads.game_days import StepEndData
+from simian_army.core.payloads.results import OutcomeData
+from simian_army.engine.active_faults import ActiveFaults
+from simian_army.features.gameday.build import known_names
+from simian_army.measuring import sampling
+from simian_army.results import alerts
+from tests.safety.probes.monitoring import running
+from tests.stories.game_days import GameDays, states, write_steps
+from tests.stories.shop import DONE, FAILED, INCONCLUSIVE, REFUSED, agent_if, events, monkey, run_monkey
+from tests.stub_server import Reply, serving
+from tools.cluster.waiting import BUSY, until
+
+FIRING = Reply(200, [{"labels": {"alertname": "TooFewPods"}}])
+QUIET = Reply(200, [])
+FEWER = "fault: scale-down, target: shop/web, params: {to: 3}"
+
+
+@pytest.fixture(autouse=True)
+def short_intervals(monkeypatch):
+    monkeypatch.setattr(sampling, "EVERY", 0.05)
+    monkeypatch.setattr(alerts, "LATEST_READ", BUSY)
+
+
+def is_scaled_down(shop):
+    return shop.get("Deployment", "web")["spec"]["replicas"] == 3
+
+
+@pytest.fixture
+def alert(shop, monkeypatch):
+    """Serve one response during the fault and another after it. The hold ends once the fault has been read twice."""
+    reads = []
+    monkeypatch.setattr(ActiveFaults, "is_past_deadline", lambda *_: len(reads) >= 2)
+
+    def serve(during, after):
+        def respond(_request):
+            if is_scaled_down(shop):
+                reads.append(during)
+                return during
+            return after if reads else QUIET
+
+        return stack.enter_context(serving(respond)).url
+
+    with ExitStack() as stack:
+        yield serve
+
+
+def probe(url, limits="fires_within: 1s", name="TooFewPods"):
+    return f"{{alertmanager: '{url}', matchers: ['alertname=\"{name}\"'], timeout: 10s, {limits}}}"
+
+
+def step(*probes, what=FEWER, hold="2s"):
+    return f"{{{what}, hold: {hold}, steady_state: [{', '.join(probes)}]}}"
+
+
+def explanation(report):
+    return report["steps"][0]["verdict"]["explanation"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_agent", [False, True])
+def test_working_alert_passes(shop, alert, has_agent):
+    shop.configure()
+    with agent_if(shop, has_agent):
+        code, report = GameDays(shop).run(step(probe(alert(FIRING, QUIET), "fires_within: 5m"), hold="10m"))
+    assert (code, states(report)) == (DONE, ["done"])
+    assert explanation(report)["headline"].startswith("The alert fired ")
+    assert "after the revert" in explanation(report)["headline"]
+
+
+@pytest.mark.slow
+def test_silent_alert_fails_the_step_but_not_the_workload(shop):
+    shop.configure(monkey("pods", "pod-evict", select="{labels: app=web}"))
+    with serving(lambda _: QUIET) as server:
+        code, report = GameDays(shop).run(step(probe(server.url)))
+    assert (code, states(report)) == (FAILED, ["alert failed"])
+    assert explanation(report)["headline"] == "The alert did not fire within 1 s of the injection."
+    with shop.app() as app:
+        assert {OutcomeData.of(judged).outcome for judged in events(app, Phase.JUDGED)} == {"clean"}
+        assert run_monkey(app, "pods").taken
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("after", "code"), [(FIRING, FAILED), (Reply(503), INCONCLUSIVE)])
+def test_alert_that_is_not_seen_to_clear_is_no_pass(shop, alert, after, code):
+    shop.configure()
+    expected = probe(alert(FIRING, after), "fires_within: 5m, recovers_within: 1s")
+    assert GameDays(shop).run(step(expected, hold="10m"))[0] == code
+
+
+@pytest.mark.parametrize("before", [FIRING, Reply(503)])
+def test_alert_must_be_healthy_beforehand(shop, before):
+    shop.configure()
+    with serving(lambda _: before) as server:
+        assert GameDays(shop).run(step(probe(server.url)))[0] == REFUSED
+    assert shop.writes() == []
+
+
+@pytest.mark.parametrize(
+    ("what", "sends_requests"), [(FEWER, False), ("monkey: fewer", False), ("monkey: fewer, traffic: true", True)]
+)
+def test_step_sends_test_requests_only_on_demand(shop, what, sends_requests):
+    shop.configure(monkey("fewer", "scale-down, params: {to: 3}", callers="true"))
+    with shop.app() as app:
+        file = write_steps(shop, step(probe("http://127.0.0.1:9"), what=what))
+        (loaded,) = load_gameday(file, known_names(app.context.loaded)).steps
+        assert monkey_for_request(app.monkeys, loaded.json()).measures.sends_requests is sends_requests
+
+
+@pytest.mark.parametrize(
+    ("steps", "steady_state", "problem"),
+    [
+        (step(probe("http://a"), what="fault: pod-evict, target: shop/web"), "[]", "pod-evict is over in a moment"),
+        (step(probe("http://a"), hold="1s"), "[]", "must be shorter than the fault's `hold`, which is 1 s"),
+        (step(probe("http://a", "fires_within: 1s, tolerated: true")), "[]", "`tolerated` cannot be used"),
+        (step("{http: 'http://a', fires_within: 1s}"), "[]", "cannot be used with `http`"),
+        (step(), f"[{probe('http://a')}]", "only to a step's own probes"),
+    ],
+)
+def test_alert_that_cannot_be_checked_is_refused(shop, steps, steady_state, problem):
+    shop.configure()
+    with pytest.raises(ConfigError, match=problem):
+        GameDays(shop).run(steps, steady_state=steady_state)
+
+
+RULES = """\
+groups:
+  - name: shop
+    rules:
+      - {alert: TooFewPods, expr: 'replicas{deployment="web"} < 4'}
+      - {alert: Misspelt, expr: 'replicas{deployment="wbe"} < 4'}
+      - {alert: Silenced, expr: 'replicas{deployment="web"} < 4'}
+      - {alert: Watchdog, expr: 'replicas{deployment="web"} > 0'}
+"""
+
+
+@pytest.fixture
+def alertmanager(shop, tmp_path_factory):
+    """The URL of a real Alertmanager, which gets its alerts from a real Prometheus that scrapes the shop."""
+
+    def metrics(_request):
+        replicas = shop.get("Deployment", "web")["spec"]["replicas"]
+        return Reply(200, f'replicas{{deployment="web"}} {replicas}\n', {"Content-Type": "text/plain"})
+
+    with ExitStack() as stack:
+        exporter = stack.enter_context(serving(metrics))
+        folder = tmp_path_factory.mktemp("alertmanager")
+        routes = "{route: {receiver: nobody}, receivers: [{name: nobody}]}"
+        options = (f"--storage.path={folder}/data", "--cluster.listen-address=")
+        url = stack.enter_context(running("prometheus-alertmanager", folder, routes, *options))
+
+        folder = tmp_path_factory.mktemp("prometheus")
+        (folder / "rules.yaml").write_text(RULES)
+        config = {
+            "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
+            "rule_files": ["rules.yaml"],
+            "alerting": {"alertmanagers": [{"static_configs": [{"targets": [url.removeprefix("http://")]}]}]},
+            "scrape_configs": [
+                {"job_name": "shop", "static_configs": [{"targets": [exporter.url.removeprefix("http://")]}]}
+            ],
+        }
+        options = (f"--storage.tsdb.path={folder}/data", "--rules.alert.resend-delay=1s")
+        stack.enter_context(running("prometheus", folder, json.dumps(config), *options))
+
+        silence = {
+            "matchers": [{"name": "alertname", "value": "Silenced", "isRegex": False}],
+            "startsAt": "2020-01-01T00:00:00Z",
+            "endsAt": "2100-01-01T00:00:00Z",
+            "createdBy": "ann",
+            "comment": "forgotten",
+        }
+        call(f"{url}/api/v2/silences", json.dumps(silence).encode())
+        until("the first alert to arrive", lambda: b"Watchdog" in call(f"{url}/api/v2/alerts"), BUSY)
+        yield url
+
+
+def call(url, body=None):
+    with urlopen(Request(url, body, {"Content-Type": "application/json"}), timeout=BUSY) as response:
+        return response.read()
+
+
+@pytest.mark.real
+def test_real_alerts(shop, alertmanager, monkeypatch):
+    monkeypatch.setattr(sampling, "EVERY", 0.5)
+    shop.configure()
+    probes = [probe(alertmanager, "fires_within: 15s", name) for name in ("TooFewPods", "Misspelt", "Silenced")]
+    code, _ = GameDays(shop).run(step(*probes, hold="16s"))
+    with shop.app() as app:
+        (ended,) = (event for event in events(app, Phase.GAMEDAY) if StepEndData.of(event).alerts)
+    working, misspelt, silenced = StepEndData.of(ended).alerts
+    assert code == FAILED
+    assert (working.fired.state, working.cleared.state) == ("seen", "seen")
+    assert misspelt.fired.state == "missed"
+    assert silenced.fired.state == "missed"
