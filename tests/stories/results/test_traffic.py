@@ -340,12 +340,12 @@ def test_new_leader_follows_an_eviction_whose_requests_were_lost(shop, serve):
 
 @pytest.mark.slow
 def test_new_leader_blames_a_recorded_outage_on_its_own_workload(shop, serve):
+    shop.change("Deployment", "checkout", {"spec": {"replicas": 3}})  # its budget needs two
     serve("web")
-    serve("checkout", during=500)
-    shop.configure(
-        monkey("pods", "pod-evict, mode: one-per-group", select="{labels: 'app in (web, checkout)'}"),
-        budget="concurrent: 2, max_percent: 100",
-    )
+    serve("checkout", during=503)
+    shop.server.writes.clear()
+    select = "{namespaces: [shop], labels: 'app in (web, checkout)'}"
+    shop.configure(monkey("pods", "pod-evict, mode: one-per-group", select=select))
     with shop.app() as killed:
         run = run_monkey(killed, "pods").run.id
         (measured,) = killed.fault_holder.evidence.measurements.runs()
