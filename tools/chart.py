@@ -40,8 +40,8 @@ RIGHTS, SCHEMA, DEFAULTS = (CHART / name for name in ("files/rights.json", "valu
 GAME_DAYS = CHART / "files/gamedays.json"
 IMAGES = CHART / "files/images.json"
 WIDTH = 150
-NOT_IN_CONFIG = ("key", "ledger", "personal")
-"""The chart has its own values for the first two. ``personal`` marks a configuration without a fleet to halt."""
+NOT_IN_CONFIG = ("key", "earlier_keys", "ledger", "personal")
+"""The chart has its own values for the first three. ``personal`` marks a configuration without a fleet to halt."""
 
 
 def rights() -> str:

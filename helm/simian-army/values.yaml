@@ -17,7 +17,7 @@ fullnameOverride: ""
 commonLabels: {}
 commonAnnotations: {}
 
-# The contents of simian.yaml, except `key` and `ledger`, which the chart sets. See docs/reference/configuration.md.
+# The contents of simian.yaml, except `key`, `earlier_keys` and `ledger`, which the chart sets. See docs/reference/configuration.md.
 # Do not put secrets here: write ${env:NAME}, and define NAME under env.
 config:
   fleet: ""                    # must be unique in the cluster; defaults to the release name
@@ -42,6 +42,7 @@ key:
   value: ""                    # openssl rand -hex 32
   existingSecret: ""
   secretKey: key
+  earlier: []                  # the keys that it replaced, each as {value: KEY} or {existingSecret: NAME, secretKey: key}
 
 # The ledger is an SQLite file on a volume, or a PostgreSQL database if url is set.
 # Without a default StorageClass it uses an emptyDir, which allows only dry runs.

@@ -10,6 +10,9 @@
 {{/* simian.yaml as the agent reads it. */}}
 {{- define "simian-army.config" -}}
 {{- $written := dict "key" "${env:SIMIAN_KEY}" "ledger" (default "sqlite:////var/lib/simian-army/simian.db" .Values.ledger.url) -}}
+{{- range $number, $earlier := .Values.key.earlier -}}
+  {{- $_ := set $written "earlier_keys" (append ($written.earlier_keys | default list) (printf "${env:SIMIAN_EARLIER_KEY_%d}" $number)) -}}
+{{- end -}}
 {{- $config := deepCopy .Values.config | mustMerge $written -}}
 {{- include "simian-army.restoreOn" $config -}}
 {{- $namedProbes := pick ($config.game_day_objects | default dict) "probes" -}}
@@ -103,6 +106,15 @@ env:
         {{- if .withoutKey }}
         optional: true
         {{- end }}
+  {{- if contains "${env:SIMIAN_EARLIER_KEY_0}" .config }}
+  {{- range $number, $earlier := .root.Values.key.earlier }}
+  - name: SIMIAN_EARLIER_KEY_{{ $number }}
+    valueFrom:
+      secretKeyRef:
+        name: {{ $earlier.existingSecret | default (printf "%s-earlier-keys" (include "simian-army.fullname" $.root)) | quote }}
+        key: {{ ternary (printf "key-%d" $number) ($earlier.secretKey | default "key") (hasKey $earlier "value") | quote }}
+  {{- end }}
+  {{- end }}
   - name: SIMIAN_NAMESPACE
     valueFrom:
       fieldRef:

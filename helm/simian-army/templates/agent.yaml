@@ -30,7 +30,7 @@ spec:
       app.kubernetes.io/component: agent
   template:
     metadata:
-      {{- $notes := dict "simian-army/config" (printf "%s\n%s" $config .Values.key.value | sha256sum) }}
+      {{- $notes := dict "simian-army/config" (printf "%s\n%s" $config (toJson .Values.key) | sha256sum) }}
       {{- $_ := set $notes "cluster-autoscaler.kubernetes.io/safe-to-evict" "true" }}
       {{- include "simian-army.about" (dict "root" . "component" "agent" "labels" .Values.agent.labels "annotations" (merge dict .Values.agent.annotations $notes)) | nindent 6 }}
     spec:

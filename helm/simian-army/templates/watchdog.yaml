@@ -17,7 +17,7 @@ spec:
       app.kubernetes.io/component: watchdog
   template:
     metadata:
-      {{- $notes := dict "simian-army/config" (printf "%s\n%s" $config .Values.key.value | sha256sum) }}
+      {{- $notes := dict "simian-army/config" (printf "%s\n%s" $config (toJson .Values.key) | sha256sum) }}
       {{- $_ := set $notes "cluster-autoscaler.kubernetes.io/safe-to-evict" "true" }}
       {{- include "simian-army.about" (dict "root" . "component" "watchdog" "labels" .Values.watchdog.labels "annotations" (merge dict .Values.watchdog.annotations $notes)) | nindent 6 }}
     spec:
