@@ -45,7 +45,8 @@ def new_run(context: SelectContext, monkey: ConfiguredMonkey, at: datetime, requ
     run = replace(
         run, required_probes=monkey.required_probes, required_limits=monkey.required_limits, reason=monkey.reason
     )
-    return replace(run, only_in=monkey.only_in, measures=monkey.measures, waiver=monkey.waiver, retest=monkey.retest)
+    run = replace(run, retest=monkey.retest, must_close=monkey.must_close)
+    return replace(run, only_in=monkey.only_in, measures=monkey.measures, waiver=monkey.waiver)
 
 
 def run_id(context: SelectContext, name: str, at: datetime) -> str:

@@ -25,6 +25,7 @@ from simian_army.core.reasons import Code, Reason
 from simian_army.core.values import replace
 from simian_army.core.waivers import Waiver
 from simian_army.report.remedies import causes_in
+from simian_army.results import retests
 from simian_army.results.runs import result_of
 from tests.stories.failures import (
     DELETE_WEB,
@@ -36,6 +37,7 @@ from tests.stories.failures import (
     simian,
 )
 from tests.stories.shop import (
+    INCONCLUSIVE,
     NOON,
     OPT_IN,
     REFUSED,
@@ -285,3 +287,17 @@ def test_retest_of_a_scale_down_closes_its_failure(shop: Shop) -> None:
     shop.clock.passed = 0
     retested = run_printed_retest(shop.folder, run)
     assert "This run closes the failure" in retested.stdout, retested
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_agent", [False, True])
+def test_retest_that_leaves_its_failure_open_is_inconclusive(shop: Shop, has_agent: bool, monkeypatch) -> None:
+    shop.configure(DELETE_WEB)
+    with shop.app() as app:
+        run = record_failure(app, "pods", Fault("pod-delete", find_targets(app, "pod", "web-*")[0]))
+    monkeypatch.setattr(retests, "_describe_gap", lambda *_: "its pods failed then, and were not watched")
+    with agent_if(shop, has_agent):
+        retested = simian(shop, "inject", "--retest", run)
+    assert retested.returncode == INCONCLUSIVE
+    assert "INCONCLUSIVE  The failure of shop/web stays open." in retested.stdout
+    assert "were not watched" in " ".join(retested.stdout.split())
