@@ -45,7 +45,7 @@ class CallerTraffic(Value):
         """Yield a ``RequestSource`` for each route of these workloads, or the reason why a workload gets none."""
         for group, sources in self._sources_by_caller(callers):
             if isinstance(sources, Reason):
-                yield replace(sources, text=f"{group}: {sources}")
+                yield replace(sources, text=f"{group}: {sources}", seen=sources.text)
             else:
                 yield from sources
 

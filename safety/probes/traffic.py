@@ -167,7 +167,7 @@ def find_traffic(
         workload, found = find_workload_address(cluster, target, pod)
         address = reachable(found, cluster)
         if isinstance(address, Reason):
-            yield replace(address, text=f"{group}: {address}")
+            yield replace(address, text=f"{group}: {address}", seen=address.text)
         elif address.blocking_server and not address.path:
             text = f"no connections are opened, because {address.blocking_server} may block clients that do not log in"
             yield Reason(Code.NO_SERVICE, f"{group}: {text}")

@@ -272,8 +272,16 @@ def _users(run: RunRecord, found: Result, outcomes: Sequence[OutcomeData]) -> st
 
 
 def _why_unmeasured(runs: Sequence[RunRecord]) -> str:
-    reasons = dict.fromkeys(reason.text for run in runs for reason in run.unmeasured)
-    return short_names(join_first(list(reasons), NAMED, "; "))
+    """Return each obstacle once, after the workloads that it applies to."""
+    subjects = dict[str, list[str]]()
+    for reason in dict.fromkeys(reason for run in runs for reason in run.unmeasured):
+        subject = reason.text.removesuffix(f": {reason.seen}")
+        if subject == reason.text:
+            subjects[reason.text] = []
+        else:
+            subjects.setdefault(reason.seen, []).append(subject)
+    reasons = [f"{name_list(names)}: {obstacle}" if names else obstacle for obstacle, names in subjects.items()]
+    return short_names(join_first(reasons, NAMED, "; "))
 
 
 def _is_covered_by_counters(outcome: OutcomeData) -> bool:

@@ -263,3 +263,9 @@ def test_retest_passes_only_if_it_closes_its_failure(members, lost, label):
     run = run_of(*(judged(evidence(workload(members=(pod,)), retest=retest)) for pod in lost))
     run.fired = RunData(must_close=((WEB, "r0/uid"),))
     assert run_result(run).kind == label
+
+
+def test_obstacle_to_test_requests_is_named_once():
+    run = run_of(judged(evidence(workload(), probes=())))
+    run.unmeasured = [Reason(Code.NO_SERVICE, f"{name}: no Service", seen="no Service") for name in (WEB, CART)]
+    assert run_result(run).explanation.users == "Not measured. shop/web and shop/cart: no Service."

@@ -139,15 +139,6 @@ def test_eviction_waits_until_a_slow_server_has_many_requests(shop, serve, monke
 
 
 @pytest.mark.slow
-def test_traffic_is_off_by_default(shop, serve):
-    server = serve("web")
-    shop.configure(monkey("pods", "pod-evict", select="{labels: app=web}"))
-    assert once("pods", config=shop.config) == DONE
-    assert run_result(last_run(shop)).explanation.users == NOT_MEASURED
-    assert (server.requests, history(shop, WEB).requests) == ([], 0)
-
-
-@pytest.mark.slow
 def test_step_with_traffic_false_sends_no_requests(shop, serve):
     server = serve("web")
     shop.configure()
@@ -228,7 +219,7 @@ def test_the_requests_of_a_game_day_count_for_its_runs(shop, page, capsys):
 def test_the_fault_goes_ahead_if_clients_cannot_be_measured(shop, serve, server, refused, code):
     if server is not None:
         serve("web", **server)
-    shop.configure(EVICT_WEB)
+    shop.configure(monkey("pods", "pod-evict", select="{labels: app=web}", callers="false"))
     with shop.refusing(refused):
         assert once("pods", config=shop.config) == DONE
     run = last_run(shop)
@@ -304,6 +295,7 @@ def test_traffic_can_be_turned_off(shop, serve):
     shop.configure(monkey("pods", "pod-evict", select="{labels: app=web}", traffic="false"))
     assert once("pods", config=shop.config) == DONE
     assert server.requests == []
+    assert run_result(last_run(shop)).explanation.users == NOT_MEASURED
 
 
 @pytest.mark.parametrize(
