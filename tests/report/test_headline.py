@@ -86,7 +86,7 @@ def show(request, capsys):
         (ran(STARTS, unused_paths=("/cart",)), "incomplete", (0, 1), False),
         (ran(STARTS, selected=("startup", "dependency")), "incomplete", (0, 1), False),
         (ran(STARTS, NAMED, is_attended=True), "inconclusive", (4, 1), False),
-        (ran(NAMED, is_attended=True), "inconclusive", (4, 1), False),
+        (ran(NAMED, is_attended=True), "not tested", (3, 1), False),
         (ran(STARTS, unused_paths=("/cart",), is_attended=True), "inconclusive", (4, 1), False),
         (ran(STARTS, selected=("startup", "dependency"), is_attended=True), "inconclusive", (4, 1), False),
         (ran(STARTS, replace(NAMED, source=ANNOTATION), is_attended=True), "incomplete", (0, 1), False),

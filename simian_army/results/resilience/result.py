@@ -16,21 +16,25 @@ from simian_army.results.resilience.untested import misses_command_line, not_cov
 def report_result(report: ResilienceReport) -> Result:
     """Return the overall result of one workload's tests.
 
-    Tests that could not run count as neither passed nor failed. If an option named them, a run without a weakness is
-    inconclusive. If an annotation or a monkey did, its pass is incomplete.
+    Tests that could not run count as neither passed nor failed. If an option named them, the run is inconclusive
+    instead of passed. If an annotation or a monkey did, its pass is incomplete.
     """
     missing = tuple(untested_named(report))
     headings = {test.title: test.heading for test in report.tests}
     untested = [headings.get(each, each) for each in missing]
-    not_tested = f"Not tested: {', '.join(untested)}. " if untested else ""
     if found := [weakness.id for test in report.tests for weakness in test.weaknesses if not weakness.exempt]:
         outcome = result("failed", _describe_failure(report, found, untested))
     elif report.inconclusive:
         outcome = result("inconclusive", report.inconclusive, "inconclusive")
+    elif report.no_request_succeeded:
+        remedy = f"name a route that works with {report.nouns.path_setting}"
+        outcome = result("not tested", f"no request to the service succeeded; {remedy}")
+    elif not any(test.result == "passed" for test in report.tests):
+        outcome = result("not tested", ": ".join(filter(None, ("no test could be completed", report.overlap))))
     elif misses_command_line(report):
-        outcome = result("inconclusive", f"{not_tested}{_result_without_weakness(report).reason}", INCOMPLETE)
+        outcome = result("inconclusive", " ".join(_describe_pass(report, untested)), INCOMPLETE)
     else:
-        outcome = _result_without_weakness(report, not_tested)
+        outcome = result("passed", " ".join(_describe_pass(report, untested)))
     return replace(outcome, missing=missing)
 
 
@@ -50,16 +54,6 @@ def annotate_command(workload: str, annotations: Mapping[str, str]) -> str:
     return kubectl("-n {} annotate --overwrite {} {}" + " {}" * len(pairs), namespace, resource, name, *pairs)
 
 
-def _result_without_weakness(report: ResilienceReport, opening: str = "") -> Result:
-    """Return ``passed``, with the ``opening`` before its description, or ``not tested``."""
-    if report.no_request_succeeded:
-        remedy = f"name a route that works with {report.nouns.path_setting}"
-        return result("not tested", f"no request to the service succeeded; {remedy}")
-    if any(test.result == "passed" for test in report.tests):
-        return result("passed", opening + " ".join(_describe_pass(report)))
-    return result("not tested", ": ".join(filter(None, ("no test could be completed", report.overlap))))
-
-
 def _describe_failure(report: ResilienceReport, found: Sequence[str], missing: Sequence[str]) -> str:
     amount = "1 weakness" if len(found) == 1 else f"{len(found)} weaknesses"
     untested = [*missing, *untested_unnamed(report)]
@@ -68,7 +62,9 @@ def _describe_failure(report: ResilienceReport, found: Sequence[str], missing: S
     return f"found {amount}: {', '.join(dict.fromkeys(found))}{early}{rest}"
 
 
-def _describe_pass(report: ResilienceReport) -> Iterator[str]:
+def _describe_pass(report: ResilienceReport, missing: Sequence[str]) -> Iterator[str]:
+    if missing:
+        yield f"Not tested: {', '.join(missing)}."
     passed = [test for test in report.tests if test.result == "passed"]
     rest = "" if any(test.dependency for test in passed) else "; no dependency was tested"
     names = ", ".join(map(_describe_scope, passed))

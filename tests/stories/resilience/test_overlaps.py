@@ -135,7 +135,7 @@ def test_attended_test_warns_of_a_fault_in_another_ledger(shop):
         run = inject(app, "scale")
     shop.lose_ledger()
     done = run_simian("test", "shop/search", "--only", "shutdown", cwd=shop.folder)
-    assert (done.returncode, run in done.stdout) == (4, True), done
+    assert (done.returncode, run in done.stdout) == (3, True), done
 
 
 @pytest.mark.parametrize(("overlaps", "first"), [(0, "search"), (1, "web"), (2, "search")])

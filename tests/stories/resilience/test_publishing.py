@@ -81,7 +81,7 @@ def test_publishing_can_be_turned_off(shop, options, setting):
 
 def test_run_without_a_result_publishes_nothing(shop, measures):
     measures.append(ResilienceTest("shutdown", evidence="the baseline fails"))
-    assert (simian_test(shop).returncode, summary(shop)) == (4, None)
+    assert (simian_test(shop).returncode, summary(shop)) == (3, None)
 
 
 def test_result_stays_local_without_the_permission(shop, measures):

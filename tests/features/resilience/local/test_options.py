@@ -41,7 +41,7 @@ def test_dry_run_names_what_is_replaced_without_credentials(simian):
 @pytest.mark.slow
 def test_an_address_that_is_not_found_is_not_tested(simian):
     done = simian("--dependency", "cache.invalid:6379", "--only", "dependency", *COMMAND)
-    assert done.returncode == 4
+    assert done.returncode == 3
     assert "pass it to the service in a variable or an argument" in done.stdout
 
 

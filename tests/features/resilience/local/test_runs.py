@@ -175,7 +175,7 @@ def test_requests_that_fail_through_the_healthy_proxy_are_not_tested(laptop):
         words = ("--request", "/products", "--dependency", address, "--only", "dependency", "--", *FIXED)
         document, _ = laptop.run(*words, PRICES_URL=prices.url)
     assert seen
-    assert (document["verdict"]["exit_code"], document["weaknesses"]) == (4, [])
+    assert (document["verdict"]["exit_code"], document["weaknesses"]) == (3, [])
     assert "--compose" in document["tests"][0]["evidence"]
 
 
