@@ -24,6 +24,9 @@ CHARACTERS_PER_VALUE = 100
 class TooLargeError(yaml.MarkedYAMLError):
     """The file exceeds ``DEEPEST`` or ``MOST_VALUES``."""
 
+    def __init__(self, problem: str, mark: Any) -> None:
+        super().__init__(problem=problem, problem_mark=mark)
+
 
 class Section(dict[str, Any]):
     """A YAML mapping in a manifest, with the line number of each key."""
@@ -159,10 +162,10 @@ class _Expansion(Struct):
             parent.depth = max(parent.depth, depth)
         if len(self.parents) + depth > DEEPEST:
             problem = f"lists or mappings are nested more than {DEEPEST} levels deep"
-            raise TooLargeError(problem=problem, problem_mark=event.start_mark)
+            raise TooLargeError(problem, event.start_mark)
         if self.total > MOST_VALUES:
             problem = f"the file expands to more than {MOST_VALUES:,} keys and values"
-            raise TooLargeError(problem=problem, problem_mark=event.start_mark)
+            raise TooLargeError(problem, event.start_mark)
 
 
 _NUMBER = re.compile(r"\[(\d+)\]")
