@@ -22,7 +22,7 @@ from statistics import median
 
 from simian_army.core.text import decimal_text
 from simian_army.core.values import replace
-from simian_army.judge.conclusions import MetricConclusion, conclude_metric
+from simian_army.judge.conclusions import OVERCONFIDENCE, MetricConclusion, conclude_metric
 from simian_army.judge.differences import describe_change, difference, differences_in, is_number, margin
 from simian_army.judge.episodes import find_episode
 from simian_army.judge.judge import judgement
@@ -78,7 +78,7 @@ def judge_so_far(
     for metric, new_series, old_series in zip(metrics, new, old, strict=True):
         conclusion = conclude_metric(metric, new_series, old_series, rules, 1)
         result = _decide(metric, new_series, old_series, conclusion, threshold)
-        if metric.fails_if_certain and conclusion.chance * threshold <= 1:
+        if metric.fails_if_certain and conclusion.chance * threshold * OVERCONFIDENCE <= 1:
             suspects.append(result)
             if result.status == "harmed" and samples >= SETTLED:
                 result = replace(result, is_fatal=True)
