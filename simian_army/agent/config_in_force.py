@@ -60,6 +60,17 @@ def publish_config(fleet: FleetAccess, settings: ComparedSettings, *, by_command
     _publish(fleet, ConfigData(settings=settings.digests, by_command=by_command, protocol=PROTOCOL))
 
 
+def republish_lost_config(fleet: FleetAccess, settings: ComparedSettings) -> None:
+    """Publish this agent's settings again if the ledger has lost them. No command could request a run without them.
+
+    Raises:
+        LedgerError: the ledger cannot be read.
+    """
+    published = config_in_force(fleet, {"actor": fleet.event_factory.actor, "pid": os.getpid()})
+    if published is None or published.by_command:
+        publish_config(fleet, settings)
+
+
 def publish_refusal(fleet: FleetAccess, error: SimianError) -> None:
     """Log why a changed configuration file was rejected, and publish the reason for ``simian status``."""
     warn("rejected the new configuration; the previous configuration remains in effect", why=str(error))

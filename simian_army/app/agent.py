@@ -9,6 +9,7 @@ from typing import TypeAlias
 from simian_army.agent.after_rollouts import AfterRollouts
 from simian_army.agent.agent import Agent, LeaderTask, Trigger
 from simian_army.agent.announcer import Announcer
+from simian_army.agent.config_in_force import republish_lost_config
 from simian_army.agent.ledger_keeper import LedgerKeeper
 from simian_army.agent.requested_fault import find_monkey
 from simian_army.agent.revisions import OPTIONAL, RevisionReader
@@ -34,18 +35,20 @@ def build_agent(app: App, feature_tasks: FeatureTasks = lambda _app, _workloads:
     monkeys = app.monkeys
     workloads = revision_reader(app)
     announces = any(monkey.announce for monkey in app.monkeys_by_name.values())
+    settings = compared_settings(loaded, dry_run=app.engine.context.dry_run)
+    republish = partial(republish_lost_config, app.context.fleet_access, settings)
     return Agent(
         monkeys=app.monkeys_by_name,
         engine=app.engine,
         recovery=app.recovery,
         force_close=app.force_close,
-        ledger_keeper=LedgerKeeper(app.context.ledger, app.context.event_factory, app.engine.context.halts),
+        ledger_keeper=LedgerKeeper(app.context.ledger, app.context.event_factory, app.engine.context.halts, republish),
         make_trigger=partial(_trigger, monkeys),
         make_approval_watcher=app.approval_watcher,
         monkey_for_step=partial(monkey_for_request, monkeys),
         monkey_for_injection=partial(find_monkey, app.engine.context, monkeys),
         is_attended=app.context.day_locks.is_attended,
-        settings=compared_settings(loaded, dry_run=app.engine.context.dry_run),
+        settings=settings,
         search_ahead=search_ahead(app.monkeys_by_name, app.engine.context),
         failures=failure_watcher(app),
         make_rollout_watcher=_runs_after_rollouts(loaded.settings, monkeys, workloads),
