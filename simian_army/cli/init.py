@@ -24,7 +24,7 @@ from simian_army.terminal.output import command, note, say
 if TYPE_CHECKING:
     from simian_army.core.ports.kubernetes import SecretsPort
 
-PRIVATE_FILES = (b"simian.key", b"simian.db*")
+PRIVATE_FILES = (b"simian.key*", b"simian.db*")
 """The key can forge the fleet's records, and the ledger's files hold the values that faults have replaced."""
 
 

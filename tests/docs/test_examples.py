@@ -51,7 +51,7 @@ def test_an_example_loads(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, examp
         monkeypatch.setenv(name, "json://127.0.0.1")
     for name in ("SERVE_TOKEN", "WEB_SECRET", "SIMIAN_KEY"):
         monkeypatch.setenv(name, "0123456789abcdef")
-    for name in ("simian.key", "simian.token"):
+    for name in ("simian.key", "simian.token", "db-password"):
         (tmp_path / name).write_text("0123456789abcdef0123456789abcdef")
     shown, _ = parse(tmp_path, example)
     given = shown.get("config", shown)  # in the values of the chart

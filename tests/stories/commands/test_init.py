@@ -45,7 +45,7 @@ def test_git_ignores_the_key_and_the_ledger(folder):
     run_simian("halt", "--reason", "a trial", cwd=folder)
     run_simian("resume", "--reason", "a trial", cwd=folder)
     patterns = (folder / ".gitignore").read_text().splitlines()
-    assert patterns == ["build", "simian.key", "simian.db*"]
+    assert patterns == ["build", "simian.key*", "simian.db*"]
     assert (folder / "simian.db").exists()
     unignored = {file.name for file in folder.iterdir() if not any(map(file.match, patterns))}
     assert unignored == {".gitignore", "simian.yaml"}
