@@ -86,7 +86,6 @@ def show(request, capsys):
         (ran(STARTS, unused_paths=("/cart",)), "incomplete", (0, 1), False),
         (ran(STARTS, selected=("startup", "dependency")), "incomplete", (0, 1), False),
         (ran(STARTS, NAMED, is_attended=True), "inconclusive", (4, 1), False),
-        (ran(NAMED, is_attended=True), "not tested", (3, 1), False),
         (ran(STARTS, unused_paths=("/cart",), is_attended=True), "inconclusive", (4, 1), False),
         (ran(STARTS, selected=("startup", "dependency"), is_attended=True), "inconclusive", (4, 1), False),
         (ran(STARTS, replace(NAMED, source=ANNOTATION), is_attended=True), "incomplete", (0, 1), False),
@@ -115,6 +114,10 @@ def test_incomplete_run_names_what_is_missing(show):
 def test_command_leads_with_what_it_could_not_test():
     found = report_result(ran(STARTS, NAMED, is_attended=True))
     assert found.reason.startswith("Not tested: dependency cache. 1 test passed")
+
+
+def test_command_that_could_test_nothing_is_not_tested():
+    assert report_result(ran(NAMED, is_attended=True)).exit_code == 3
 
 
 def test_interrupted_command_is_not_blamed_on_its_options():
