@@ -8,7 +8,7 @@ from simian_army.core.values import Value
 
 
 class AlertChange(Value, omit_defaults=True):
-    """Whether an alert changed its state within ``limit`` seconds of the injection or the revert.
+    """The check that an alert changed its state within ``limit`` seconds of the injection or the revert.
 
     - ``state``: ``pending`` while its time is not up. In a stored result, that means that the check was interrupted.
     - ``seconds``: how long it took, even if that was too long; None if no change was seen.
@@ -22,7 +22,7 @@ class AlertChange(Value, omit_defaults=True):
 
 
 class AlertResult(Value, omit_defaults=True):
-    """What one ``probe`` with ``fires_within`` showed. ``cleared`` is None unless it ``fired`` in time."""
+    """The result of one ``probe`` with ``fires_within``. ``cleared`` is None unless it ``fired`` in time."""
 
     probe: str
     fired: AlertChange

@@ -194,8 +194,11 @@ def _with_open_failures(run: RunRecord, found: Result) -> Result:
     headline = f"The failure of {name_list(dict.fromkeys(still_open))} stays open."
     explanation = replace(found.explanation, headline=headline, notes=())
     explanation = explanation.with_notes(*found.explanation.notes, found.explanation.headline)
-    state = found.state if found.kind == "inconclusive" else "inconclusive"
-    inconclusive = result("inconclusive", explanation, state)
+    if found.kind == "inconclusive":
+        return replace(found, explanation=explanation)
+    # The advice of a pass is about other matters.
+    again = Advice("Address the reason above, and then repeat the retest")
+    inconclusive = result("inconclusive", replace(explanation, next=(again,)), "inconclusive")
     return replace(inconclusive, later=found.later, callers=found.callers, workloads=found.workloads)
 
 
