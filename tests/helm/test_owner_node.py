@@ -39,7 +39,7 @@ class Owner:
         def search() -> re.Match[str] | None:
             done = self.user.kubectl(*words)
             output = done.stdout + done.stderr
-            (self.user.folder / "latest.txt").write_text(output)
+            (self.user.folder / "latest.txt").write_text(output)  # shows why a wait timed out
             match = re.search(pattern, " ".join(output.replace("\\\n", "").split()))
             if match:
                 self._note(words, output)
@@ -81,18 +81,21 @@ def test_owner_closes_a_failure_without_an_operator(release, tmp_path):
     owner.run(*shlex.split(command))
     owner.wait_for("retest waits until the workload has rolled out", *why)
     owner.run(*create_settings)
-    owner.wait_for(f"closes the failure .* {failed_run}", "-n", SHOP, "events", "--for=deployment/api")
-    owner.wait_for("is eligible.*passed", *why)
+    owner.wait_for("at the earliest|is retesting", *why)
+    owner.wait_for("^(?!.*Failing since).*: passed", *why)
 
     events = [json.loads(line) for line in release.simian("audit", "--json", "--last", "1000").splitlines()]
     assert [event for event in events if event["event"] == "requested"] == []
     assert [event["data"]["author"] for event in events if event["event"] == "analysed"] == ["an unnamed editor"]
+    retests = [event["data"]["retest"]["run"] for event in events if "retest" in event["data"]]
+    assert retests == [failed_run]
     workloads = json.loads(release.simian("coverage", "--json"))["workloads"]
     assert [workload["id"] for workload in workloads if workload["state"] == "failed"] == []
 
 
 def install_restricted(release: Release) -> None:
-    values = release.values([monkey("pods", "pod-evict", "app=api", every="1m")]) | {"operators": {"restricted": True}}
+    pods = monkey("pods", "pod-evict", "app=api", every="1m", traffic=True, callers=True)
+    values = release.values([pods]) | {"operators": {"restricted": True}}
     values["config"]["safety"] |= {"recovery_limit": "25s", "by_hand": {"faults": ["pod-evict"]}}
     values["config"]["observe"] = {"summaries": True}
     release.run("install", RELEASE, str(CHART), "-f", str(release.helm.values(values)), "--wait", "--timeout", "150s")

@@ -10,7 +10,7 @@ import pytest
 from simian_army.core.events import Phase
 from simian_army.core.retest_requests import ANALYSED, RETEST
 from simian_army.results.closures import closed_by
-from simian_army.results.owner_annotations import LONGEST_CAUSE, annotate_command
+from simian_army.results.owner_annotations import LONGEST_CAUSE, annotate_command, find_annotations
 from simian_army.results.retest_status import RetestStage, ignored_notes, retest_advice
 from tests.stories.failures import DELETE_WEB, find_targets, simian
 from tests.stories.owners import WEB, Leader, leading
@@ -46,6 +46,7 @@ def test_only_a_kubernetes_workload_has_a_command(name: str) -> None:
     assert annotate_command(name, "failed") == ""
 
 
+@pytest.mark.slow
 def test_analysed_unblocks_the_release_but_requests_no_retest(leader: Leader) -> None:
     leader.record_failure("failed")
     assert simian(leader.shop, "ready", "shop/web").returncode == 3
@@ -133,6 +134,7 @@ def test_annotation_never_counts_on_a_replica_set_or_pod(leader: Leader, kind: s
     name = find_targets(leader.app, kind.lower(), "web-*")[0].name
     leader.annotate("failed: wrong tag", name, kind=kind)
     assert leader.blocked() == {WEB}
+    assert find_annotations(find_targets(leader.app, kind.lower(), name)) == []
 
 
 @pytest.mark.parametrize(("kind", "name"), [("Rollout", "db"), ("StatefulSet", "db-main")])

@@ -132,6 +132,7 @@ def test_retest_waits_for_the_cooldown_as_predicted(shop: Shop) -> None:
         assert leader.run_next() == "web-run"
 
 
+@pytest.mark.slow
 def test_monkeys_present_select_applies(shop: Shop) -> None:
     configure(shop, select="{names: [api-*]}")
     with leading(shop) as leader:
@@ -221,6 +222,7 @@ def test_retest_waits_for_a_rollout_even_if_all_pods_are_ready(shop: Shop, monke
         assert leader.status().stage is RetestStage.WAITS_FOR_ROLLOUT
 
 
+@pytest.mark.slow
 def test_request_waits_for_the_other_failed_workloads_analysis(shop: Shop) -> None:
     configure(shop, select="{names: [web-*]}")
     with leading(shop) as leader:
@@ -289,6 +291,7 @@ def test_retest_that_fails_blocks_the_workload_until_a_value_names_it(shop: Shop
         assert leader.open_runs() == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("about", "stage"),
     [
