@@ -108,7 +108,8 @@ def lacks_replacement(history: WorkloadHistory, removed: Sequence[PodHistory], i
     for uid, pod in history.pods.items():
         # Without the guards' list, a replacement seems older than the fault if the cluster's clock is behind.
         has_just_started = pod.is_serving and not pod.first.is_ready and uid not in injection.checked
-        arrived += has_just_started or (injection.precedes(pod) and pod.has_served)
+        is_restarted_survivor = bool(pod.restarts) and injection.is_clearly_after(pod.created)
+        arrived += (has_just_started and not is_restarted_survivor) or (injection.precedes(pod) and pod.has_served)
     return arrived < len(removed)
 
 

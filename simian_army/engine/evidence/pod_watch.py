@@ -333,7 +333,7 @@ class PodWatch(Struct):
     def find_scale_ins(self, key: Key, read_health: GroupsHealth) -> None:
         """Record which of a fault's recovered workloads never replaced a removed pod."""
         watched = self._faults.get(key)
-        if watched is None or watched.is_taken_over:
+        if watched is None:
             return
         with self._lock:
             short = [group for group in watched.groups & watched.histories.keys() if watched.lacks_replacement(group)]

@@ -11,6 +11,7 @@ from simian_army.core.events import Phase
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.results.outcomes import REVISED, outcome_kind
 from tests.histories.holder.driver import HORIZON, Simulation
+from tests.histories.holder.truth import UNRELATED_AFTER
 from tests.histories.holder.world import Workload, Write
 
 
@@ -26,7 +27,7 @@ def harm_never_passes(simulation: Simulation) -> Iterator[str]:
             is_relevant = seen.workload is workload or (seen.source == "probes" and is_same_run)
             is_last_read = seen.workload is workload and write.began <= seen.requested <= seen.received < write.time
             is_in_time = seen.received < write.began or is_last_read
-            if is_relevant and is_in_time:
+            if is_relevant and is_in_time and seen.workload.plan.harm_at < UNRELATED_AFTER:
                 yield f"{write.event.target} passed at {write.time:.1f}, but {seen.source} saw harm at {seen.received:.1f}"
                 break
 

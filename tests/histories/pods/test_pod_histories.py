@@ -89,6 +89,10 @@ def test_verdicts_meet_the_criteria():
             History(15018259, "evict", "never ready", False, "new image", ("broken watch", "slow restarts")),
             id="new image arrives just as a container restarts",
         ),
+        pytest.param(
+            History(20366, "evict", "dying replacement", False, "clean exit", ("scale-in", "takeover")),
+            id="survivor restarts just as another process takes over",
+        ),
     ],
 )
 def test_rare_history_misses_nothing(history):

@@ -274,8 +274,6 @@ def draw_history(seed: int) -> History:
     disturbances = sorted(draw.sample(DISTURBANCES, draw.choice((0, 0, 1, 1, 2))))
     harm = draw.choice(HARMS) if draw.random() < 0.5 else ""
     fault = "evict" if harm in OF_REPLACEMENT else draw.choice(FAULTS)
-    if fault != "delay" and "takeover" in disturbances:  # only a held fault is taken over
-        disturbances.remove("takeover")
     background = draw.choice(BACKGROUNDS) if draw.random() < 0.6 else ""
     harms_caller = harm not in ("", *OF_REPLACEMENT) and draw.random() < 0.4
     return History(seed, fault, harm, harms_caller, background, tuple(disturbances))
@@ -459,7 +457,7 @@ def _disturb(world: World, disturbance: str) -> None:  # noqa: C901, PLR0912, PL
             world.listed[API] += draw.uniform(0, 8)
             world.listed[CALLER] = world.listed[API] + draw.uniform(0, 8)
         case "takeover":
-            world.taken_over = draw.uniform(5, world.hold)
+            world.taken_over = draw.uniform(5, world.hold + 15)
         case "earlier crash":
             for pod in world.survivors(CALLER):
                 if not (pod.containers[0].exits or pod.containers[0].loop):
