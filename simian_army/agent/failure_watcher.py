@@ -21,7 +21,7 @@ from simian_army.engine.context import EngineContext
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.platforms.kubernetes.kinds import KINDS, PLATFORM
 from simian_army.results.analyses import analysis_event, unblock_closed
-from simian_army.results.failures import WRITTEN_OFF, OpenFailure, read_analyses
+from simian_army.results.failures import WRITTEN_OFF, OpenFailure, read_analyses, read_open_failures
 from simian_army.results.outcomes import workload_results
 from simian_army.results.owner_annotations import BENEATH, OwnerAnnotation, find_annotations
 from simian_army.results.retest_requests import (
@@ -29,7 +29,6 @@ from simian_army.results.retest_requests import (
     find_problem,
     find_statuses,
     is_request,
-    read_open_failures,
     read_requests,
 )
 from simian_army.results.retest_status import RetestStatus

@@ -33,8 +33,7 @@ def find_monkey(context: EngineContext, monkeys: Monkeys, request: FaultRequest)
 
     retest = plan_retest(context, monkeys, request.retest, request.target)
     # Any pass closes an inherited failure.
-    must_close = tuple((failure.workload, failure.fault) for failure in retest.failures if not failure.is_inherited)
-    return replace(retest.monkey, waiver=request.waiver, is_attended=True, must_close=must_close), ""
+    return replace(retest.monkey, waiver=request.waiver, is_attended=True), ""
 
 
 def _aim(monkey: ConfiguredMonkey, request: FaultRequest) -> tuple[ConfiguredMonkey, str]:

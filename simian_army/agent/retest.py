@@ -147,7 +147,8 @@ def plan_retest(context: EngineContext, monkeys: Monkeys, run: str, target: str 
         raise Refused("\n".join(obstacles))
     if retest.monkey.dry_run:
         obstacles.append(f"a retest closes no failure while `dry_run` applies to monkey {retest.monkey.name}")
-    return replace(retest, monkey=replace(retest.monkey, warnings=tuple(obstacles)))
+    must_close = tuple((failure.workload, failure.fault) for failure in retest.failures if not failure.is_inherited)
+    return replace(retest, monkey=replace(retest.monkey, warnings=tuple(obstacles), must_close=must_close))
 
 
 def _add_failure(

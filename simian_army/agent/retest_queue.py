@@ -119,16 +119,18 @@ class RetestQueue(Struct):
         Raises:
             LedgerError: the ledger cannot be read.
         """
-        for key in list(self._ready):
-            name = self.statuses[key].monkey
+        for key, request in list(self._ready.items()):
+            name = request.status.monkey
             if not self._plan(key):
                 continue
             if self.context.is_dry_run(self.monkeys.by_name[name]):
                 self._drop(key, stage=RetestStage.DRY_RUN)
-            elif name in self.monkeys.after_rollouts:
+            elif name not in self.monkeys.after_rollouts:
+                self._update(key, stage=RetestStage.DENIED, guard="schedule")  # unless a run is found below
+            elif any(target.group == request.failure.workload for target in self._searched[name].find()):
                 self._drop(key, stage=RetestStage.AFTER_ROLLOUT)
-            else:
-                self._update(key, stage=RetestStage.DENIED, guard="schedule")
+            else:  # the rollout of a mere caller starts no run
+                self._give_up(key, request.failure)
         for name in {self.statuses[key].monkey for key in self._ready}:
             self._predict_runs(self._searched[name])
         return self.statuses

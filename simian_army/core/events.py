@@ -113,7 +113,7 @@ class Run(Value):
     - ``reason``: why a person started the run, unless its request records that.
     - ``is_scheduled``: True if the monkey's schedule started the run.
     - ``retest``: the failure that the run repeats at its owner's request, if any.
-    - ``must_close``: for `simian inject --retest`, pairs of a workload and the ID of the fault that it failed.
+    - ``must_close``: for a retest, pairs of a workload and the ID of the fault that it failed.
     """
 
     id: str

@@ -211,8 +211,7 @@ def read_failures(ledger: SqlLedger, now: datetime, cluster: str, *, embedded: b
     if not (blocks or analyses):  # every failure has one or the other, and the search for retests is slow
         return []
 
-    latest = find_latest_outcomes(ledger.database, embedded=embedded)
-    log = FailureLog.of(ledger, (judged for judged, intent in latest if not is_other_cluster(intent.cluster, cluster)))
+    log = read_open_failures(ledger, cluster, embedded=embedded)
     still_open = {(failure.judged.run, failure.workload) for failure in log}
     waiting = {(block.run, workload) for block in blocks for workload in block.to_analyse}
     listed = still_open | waiting
@@ -222,6 +221,17 @@ def read_failures(ledger: SqlLedger, now: datetime, cluster: str, *, embedded: b
         if (block.run, block.to_analyse[0]) not in found:
             found[block.run, block.to_analyse[0]] = failure_of_block(ledger, block)
     return sorted(found.values(), key=attrgetter("at", "workload"))
+
+
+def read_open_failures(ledger: SqlLedger, cluster: str, *, embedded: bool) -> list[OpenFailure]:
+    """Return all open failures in a cluster. This searches every outcome in the ledger.
+
+    Raises:
+        LedgerError: the ledger cannot be read.
+    """
+    latest = find_latest_outcomes(ledger.database, embedded=embedded)
+    local = (judged for judged, intent in latest if not is_other_cluster(intent.cluster, cluster))
+    return list(FailureLog.of(ledger, local))
 
 
 def failures_in(

@@ -17,12 +17,9 @@ from simian_army.core.payloads.faults import CheckedData
 from simian_army.core.payloads.results import AnalysisData, OutcomeData
 from simian_army.core.payloads.runs import RunData, SummaryData
 from simian_army.core.retest_requests import RETEST, RequestedRetest
-from simian_army.core.subjects import is_other_cluster
 from simian_army.core.values import Value, replace
-from simian_army.ledger.latest_outcomes import find_latest_outcomes
-from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.closures import why_left_open
-from simian_army.results.failures import FailureLog, OpenFailure, dependency_of
+from simian_army.results.failures import OpenFailure, dependency_of
 from simian_army.results.owner_annotations import OwnerAnnotation, can_be_annotated
 from simian_army.results.retest_status import RetestStage, RetestStatus, ValueProblem
 
@@ -64,17 +61,6 @@ class OwnersFailures(Value):
     def is_blocking(self, workload: str, run: str = "") -> bool:
         """Return True if the workload awaits an analysis, of one run or of any."""
         return any(workload in block.to_analyse and run in ("", block.run) for block in self.blocks)
-
-
-def read_open_failures(ledger: SqlLedger, cluster: str, *, embedded: bool) -> list[OpenFailure]:
-    """Return all open failures in a cluster. This searches every outcome in the ledger.
-
-    Raises:
-        LedgerError: the ledger cannot be read.
-    """
-    latest = find_latest_outcomes(ledger.database, embedded=embedded)
-    local = (judged for judged, intent in latest if not is_other_cluster(intent.cluster, cluster))
-    return list(FailureLog.of(ledger, local))
 
 
 def read_requests(

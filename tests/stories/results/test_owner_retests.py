@@ -16,6 +16,7 @@ from simian_army.core.payloads.runs import SummaryData
 from simian_army.core.retest_requests import ANALYSED, RETEST
 from simian_army.platforms.kubernetes import health
 from simian_army.results.retest_status import RetestStage, retest_advice
+from simian_army.results.runs import result_of
 from tests.monitoring.notifications.receiver import Receiver, receiver
 from tests.stories.announcing import announcing
 from tests.stories.failures import DELETE_WEB, run_that_fails, simian
@@ -248,6 +249,8 @@ def test_judged_retest_uses_the_request_up_and_a_changed_value_asks_again(shop: 
         assert leader.status("cart").stage is RetestStage.RUNNING
         finish(leader.app)
 
+        assert result_of(events(leader.app, run=retest)).kind == "inconclusive"
+
         status = leader.status("cart")
         assert (status.stage, status.retest_run, status.left_open) == (RetestStage.LEFT_OPEN, retest, "not reached")
         assert "failed: TEXT" in retest_advice("shop/Deployment/cart", status).command
@@ -329,6 +332,10 @@ def test_run_after_a_rollout_retests_only_its_own_workload(shop: Shop) -> None:
         shop.annotate("Deployment", "api", RETEST, "api-run: committed with the fix")
         assert shop.server.settle(BUSY)
         assert run_after_rollout(API) == "api-run"
+
+        leader.record_failure("caller-run", "api", callers=("cart",))
+        leader.annotate("caller-run: the monkey does not select this workload", "cart")
+        assert leader.status("cart").stage is RetestStage.NEEDS_OPERATOR
 
 
 @pytest.mark.slow
