@@ -68,7 +68,8 @@ class Leader:
         (judged,) = events(self.app, Phase.JUDGED, run=failed)
         retest = Retest(f"{failed}/{judged.target}", failed, "closed")
         results = {f"shop/Deployment/{caller}": WorkloadResult("passed", "caller", retests=(retest,))}
-        outcome = OutcomeData(outcome="clean", fault="pod-delete", group=WEB, results=results)
+        evidence = FaultEvidence(tuple(WorkloadEvidence(name, "caller") for name in results))
+        outcome = OutcomeData(outcome="clean", fault="pod-delete", group=WEB, results=results, evidence=evidence)
         target = find_targets(self.app, "pod", "web-*")[0]
         later = Run("later", "pods", self.shop.clock.now(), "")
         self.app.context.ledger.append(self.app.context.event_factory.create(Phase.JUDGED, later, target, outcome))
