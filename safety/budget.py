@@ -100,7 +100,8 @@ class BudgetGuard(Value):
         only_cooldowns = {count.name for count in reached} == {"cooldown"}
         lifted_by = COOLDOWN if self.is_waivable and only_cooldowns else ""
         code = next((count.code for count in reached if count.code), None)
-        return replace(decision, code=code, lifted_by=lifted_by, waived=waived)
+        covers_group = any(_covers_group(scene, count) for count in reached)
+        return replace(decision, code=code, lifted_by=lifted_by, waived=waived, covers_group=covers_group)
 
     def looks_back_to(self, now: datetime) -> datetime:
         """Return how far back the fault history must go for this guard to check its limits."""
@@ -152,6 +153,16 @@ class BudgetGuard(Value):
         text = f"{counted(running, 'test')} running; {key} allows {self.tests}"
         fix = Fix("setting", f"wait for a test to finish, or raise {key}", key)
         return Count(room=has_room, words=text, final=not has_room, fix=fix, name=key)
+
+
+def _covers_group(scene: Scene, count: Count) -> bool:
+    """Return whether a limit gives the same result for every member of the target's group."""
+    target = scene.fault.target
+    if not _has_group(target) or is_whole_group(target):
+        return False
+    if count.name == "max_percent":  # a lighter instance may still be allowed
+        return not (scene.health and scene.health.weights)
+    return count.name in ("cooldown", "per_group", "per_namespace")
 
 
 def _spent(recent: Sequence[Attempt]) -> list[Attempt]:

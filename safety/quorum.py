@@ -221,8 +221,18 @@ class QuorumGuard(Value):
         if not scene.fault.restart_for:  # a restart replaces every pod, not just one
             count = self._with_apparent_size(target.group, count)
         allowed_reason = self._describe(count)
-        refusals += self._refusals(_Group.of(target, target.group), count)
-        return self._decision(allowed_reason, refusals)
+        group_refusals = self._refusals(_Group.of(target, target.group), count)
+        decision = self._decision(allowed_reason, refusals + group_refusals)
+        return replace(decision, covers_group=True) if group_refusals and self._refuses_all(scene, count) else decision
+
+    def _refuses_all(self, scene: Scene, count: MemberCount) -> bool:
+        """Return whether the group could not lose any member: not even one that is already down, if there is one."""
+        if count.health.weights:  # a lighter instance may still be allowed
+            return False
+        target = scene.fault.target
+        serving = count.health.up - count.ours
+        easiest = next((peer.id for peer in scene.peers if peer.id not in serving), target.id)
+        return bool(self._refusals(_Group.of(target, target.group), replace(count, going=frozenset({easiest}))))
 
     def _check_reach(self, scene: Scene) -> Decision:
         """Check a fault that stops pods or instances indirectly, such as a node drain.

@@ -229,7 +229,7 @@ class ApprovalWatcher(Struct):
             Phase.DENIED,
             pending.run,
             pending.fault.target,
-            CheckedData(fault=pending.fault.kind, reason=reason, decisions=decision_rows(decisions)),
+            CheckedData(fault=pending.fault.kind, reason=reason, decisions=decision_rows(denials(decisions))),
         )
         context.ledger.append(denied)
         self._pending.pop(pending.key, None)

@@ -256,6 +256,7 @@ class Decision(PublicValue):
     - ``scope``: the halted namespace, if that is why the fault was denied. Only built-in guards set it.
     - ``key``: the setting that caused the denial. Set only if it is more specific than the guard's configuration key.
     - ``lifted_by``: the waiver that would lift the denial, if the fleet allows it. Only built-in guards set it.
+    - ``covers_group``: True if this fault would be denied on every target in the same group, such as a workload's pods.
     - ``setting``: the guard's configuration key, which the engine copies from the guard's options.
 
     ``waived`` is set by the budget guard if a waiver lifted one of its limits, even if another limit denies the fault.
@@ -274,6 +275,7 @@ class Decision(PublicValue):
     waived: str = ""
     setting: str = ""
     label: str = ""
+    covers_group: bool = False
 
 
 class Halt(PublicValue):

@@ -154,7 +154,7 @@ class Engine(Value):
             if checked.taken and checked.warnings:
                 on_warnings(checked.fault.target, checked.warnings)
             checked = self._act(monkey, run, checked, check)
-            selected.count(taken=checked.taken, final=checked.final, ended_group=checked.ended_group)
+            selected.count(checked)
             results.append(replace(checked, scene=None))  # drop the scene: it holds the whole fault history
 
         if context.leads and not reports_only:

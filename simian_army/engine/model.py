@@ -69,6 +69,11 @@ class CheckedFault(Value):
         """True if the fault was denied for a reason that also applies to every other target in this run."""
         return any(decision.final for decision in denials(self.decisions))
 
+    @property
+    def is_group_denied(self) -> bool:
+        """True if this kind of fault would also be denied on every other target in the target's group."""
+        return any(decision.covers_group for decision in denials(self.decisions))
+
     def pending(self, run: Run, until: datetime) -> PendingApproval:
         """Return the request to approve this fault. It covers only the further workloads that the warnings name."""
         return PendingApproval(run, self.fault, until, self.also_disrupts[:NAMED], needs_operator=self.needs_operator)
@@ -262,12 +267,12 @@ def _denied_rows(denied: Sequence[CheckedFault]) -> list[DeniedRow]:
 
 def _denied_row(checked_fault: CheckedFault) -> DeniedRow:
     target = checked_fault.fault.target
-    decisions = checked_fault.decisions
+    decisions = denials(checked_fault.decisions)
     return DeniedRow(
         name=str(target),
         id=target.id,
         group=target.group,
         decisions=decision_rows(decisions),
-        changes={fix.guard: fix.change for fix in changes(target, denials(decisions), CommandBuilder())},
+        changes={fix.guard: fix.change for fix in changes(target, decisions, CommandBuilder())},
         needs=tuple(checked_fault.needs),
     )

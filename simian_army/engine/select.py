@@ -25,7 +25,7 @@ from simian_army.core.targets import selection_group_of
 from simian_army.core.values import Value, replace
 from simian_army.engine.context import CheckContext, SelectContext
 from simian_army.engine.due_after import Due
-from simian_army.engine.model import Candidates
+from simian_army.engine.model import Candidates, CheckedFault
 from simian_army.engine.screen import screen_targets
 from simian_army.results.ramp_up import Exposure
 from simian_army.scheduler.pacing import GUARD, Pacing
@@ -160,18 +160,17 @@ class SelectedFaults:
         self._allowed = self._denied = 0
         self._is_final = False
         self._skipped_groups = set[str]()
+        self._denied_kinds = set[tuple[str, str]]()  # pairs of a group and a kind of fault
 
-    def count(self, *, taken: bool, final: bool, ended_group: str = "") -> None:
-        """Record the guards' decision on the most recently yielded fault.
-
-        ``taken`` is True if the fault was allowed. ``final`` is True if its denial also applies to all other targets.
-        No more faults on ``ended_group`` are yielded.
-        """
-        self._allowed += taken
-        self._denied += not taken
-        self._is_final = final
-        if ended_group:
-            self._skipped_groups.add(ended_group)
+    def count(self, checked: CheckedFault) -> None:
+        """Record the guards' decision on the most recently yielded fault, and skip the faults that it also settles."""
+        self._allowed += checked.taken
+        self._denied += not checked.taken
+        self._is_final = checked.final
+        if checked.ended_group:
+            self._skipped_groups.add(checked.ended_group)
+        if checked.is_group_denied:
+            self._denied_kinds.add((checked.fault.target.group, checked.fault.kind))
 
     def __iter__(self) -> Iterator[Fault]:
         """Yield faults group by group, up to each group's limit, and stop once the run's overall limit is reached."""
@@ -188,7 +187,8 @@ class SelectedFaults:
             if self._allowed >= want:
                 return
             slot = fault.slot or fault.target.id
-            if slot in slots or fault.target.group in self._skipped_groups:
+            is_denied = (fault.target.group, fault.kind) in self._denied_kinds
+            if is_denied or slot in slots or fault.target.group in self._skipped_groups:
                 continue
             allowed_before = self._allowed
             yield fault

@@ -130,7 +130,7 @@ def forecast_screened(
             lasting.remember(checked, run.at)
         if checked.taken:
             on_injection(run, checked)
-        selected.count(taken=checked.taken, final=checked.final)
+        selected.count(checked)
         results.append(replace(checked, scene=None))
     return Forecast(
         run,

@@ -15,7 +15,7 @@ from simian_army.core.model import Fault, Pace, Target
 from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.core.values import replace
 from simian_army.engine.due_after import Due
-from simian_army.engine.model import Candidates
+from simian_army.engine.model import Candidates, CheckedFault
 from simian_army.engine.select import (
     MAX_DENIED,
     RunRules,
@@ -100,7 +100,8 @@ def check_selected(groups: Sequence[tuple[int, str]], want: int, final: str = ""
     for fault in selected:
         name = fault.target.name
         checked += name
-        selected.count(taken=not name.isupper(), final=name == final)
+        checked_fault = CheckedFault(fault, [], taken=True)
+        selected.count(checked_fault.denied("guard", "no", final=name == final) if name.isupper() else checked_fault)
     return checked, "".join(asked)
 
 

@@ -59,10 +59,10 @@ def test_one_named_target_is_hit_and_a_refusal_is_explained(
 
 
 def test_a_reason_that_holds_for_several_pods_is_printed_once(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
-    shop.configure(monkey("pods", "pod-evict", select="{names: [checkout-*]}"))
+    shop.configure(monkey("pods", "pod-evict", select="{names: [web-*]}"), budget="per_node: 0")
     assert once("pods", config=shop.config) == REFUSED
-    (line,) = (line for line in capsys.readouterr().out.splitlines() if "quorum" in line)
-    assert "and 1 more by quorum" in line
+    (line,) = (line for line in capsys.readouterr().out.splitlines() if "by budget" in line)
+    assert "and 3 more by budget" in line
 
 
 @pytest.mark.slow
