@@ -17,7 +17,7 @@ import typer
 
 from simian_army.agent.client import INJECT
 from simian_army.app.actors import audit_name
-from simian_army.app.context import open_context, read_config_for_reading
+from simian_army.app.context import Context, open_context, read_config_for_reading
 from simian_army.cli.audit_copy import copy
 from simian_army.cli.audit_target import TargetHistory, find_history
 from simian_army.cli.common.completion import monkey_names
@@ -33,7 +33,7 @@ from simian_army.core.payloads.runs import RunData, SummaryData
 from simian_army.core.run_requests import ACKNOWLEDGE, WITHDRAW
 from simian_army.core.text import quoted, suggest_or_list
 from simian_army.core.times import format_time, zone_name
-from simian_army.core.values import replace
+from simian_army.core.values import Value, replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.lost_rows import RECORD_KEY
 from simian_army.results.affected_callers import describe_path
@@ -55,6 +55,23 @@ HASH = re.compile("[0-9a-f]{64}")
 
 SHOWN = 1000
 """The maximum number of events in the table, unless ``--last`` is given."""
+
+BATCH = 20
+"""How many events the table has in memory at a time. One may take a megabyte, so only its text is kept."""
+
+
+class TableRow(Value):
+    """What the table shows of an event. ``path`` leads from the named workload to a ``target`` that it depends on."""
+
+    seq: int
+    at: str
+    phase: str
+    run: str
+    monkey: str
+    what: str
+    target: str
+    path: tuple[str, ...]
+
 
 app = typer.Typer(add_completion=False, pretty_exceptions_enable=False, rich_markup_mode=None)
 
@@ -197,19 +214,18 @@ def print_events(
         hidden = Counter[tuple[str, Phase]]()
         newest = _find_for_table(partial(find, newest_first=True), filters)
         is_complete = filters["phase"] or not output.is_terminal()
-        events = _oldest_first(newest if is_complete else _without_routine(newest, hidden), last or SHOWN + 1)
-        events = _with_starters(context.ledger, events, context.clock.now())
-    if not (events or hidden):
+        events = newest if is_complete else _without_routine(newest, hidden)
+        rows = _table_rows(context, islice(events, last or SHOWN + 1), history)[::-1]
+    if not (rows or hidden):
         output.say("no events match" if any((*filters.values(), target, namespace, since)) else "no events yet")
         known = [monkey.name for monkey in loaded.settings.monkeys]
         if filters["entry"] not in ("", *known):
             output.say(f"there is no monkey named {filters['entry']}; {suggest_or_list(filters['entry'], known)}")
         return
-    shown = events[-(last or SHOWN) :]
+    shown = rows[-(last or SHOWN) :]
     _print_table(shown, hidden)
-    if history:
-        _print_possible_causes(shown, history)
-    if last is None and len(events) > SHOWN:
+    _print_possible_causes(shown)
+    if last is None and len(rows) > SHOWN:
         output.note(f"Showing the last {SHOWN} events. Use --last NUMBER to see more, or --json to see all.")
 
 
@@ -225,9 +241,9 @@ def _event_json(event: AuditEvent, history: TargetHistory | None) -> Mapping[str
     return {**document, "call_path": path} if path else document
 
 
-def _print_possible_causes(events: Sequence[AuditEvent], history: TargetHistory) -> None:
+def _print_possible_causes(rows: Sequence[TableRow]) -> None:
     """Print the path to each run's faults on indirect dependencies, once for all targets that share it."""
-    causes = {(event.run, tuple(history.path_of(event))): _target_name(event) for event in events}
+    causes = {(row.run, row.path): row.target for row in rows}
     for (run, path), target in causes.items():
         if path:
             output.say(f"Run {run} is a possible cause: {describe_path(path, target)}.")
@@ -328,33 +344,41 @@ def _with_starters(ledger: SqlLedger, events: Sequence[AuditEvent], now: datetim
     return [replace(event, actor=starters[event.seq]) if event.seq in starters else event for event in events]
 
 
-def _print_table(events: Sequence[AuditEvent], hidden: Mapping[tuple[str, Phase], int]) -> None:
+def _table_rows(context: Context, events: Iterator[AuditEvent], history: TargetHistory | None) -> list[TableRow]:
+    rows = []
+    while batch := list(islice(events, BATCH)):
+        for event in _with_starters(context.ledger, batch, context.clock.now()):
+            at = format_time(event.at, in_table=True)
+            path = tuple(history.path_of(event)) if history else ()
+            rows.append(
+                TableRow(event.seq, at, event.phase, event.run, event.entry, _what(event), _target_name(event), path)
+            )
+    return rows
+
+
+def _print_table(rows: Sequence[TableRow], hidden: Mapping[tuple[str, Phase], int]) -> None:
     """Print one row per event. A terminal omits the row numbers, and names each run's monkey once, to save room."""
     at = f"at ({zone_name()})"
     if not output.is_terminal():
-        rows = ((event.seq, *_columns(event), event.entry, _what(event)) for event in events)
-        output.table(("seq", at, "phase", "run", "monkey", "what"), rows)
+        wide_rows = ((row.seq, row.at, row.phase, row.run, row.monkey, row.what) for row in rows)
+        output.table(("seq", at, "phase", "run", "monkey", "what"), wide_rows)
         return
 
     named = set[str]()
     narrow_rows = []
-    for event in events:
-        is_first = event.entry and event.entry != BY_INJECT and event.run not in named
-        what = _what(event)
-        if is_first and not _mentions(what, f"monkey {event.entry}"):
-            what = f"{event.entry}: {what}"
-        narrow_rows.append((*_columns(event), what))
-        if event.run:
-            named.add(event.run)
-    if events:
+    for row in rows:
+        is_first = row.monkey and row.monkey != BY_INJECT and row.run not in named
+        what = row.what
+        if is_first and not _mentions(what, f"monkey {row.monkey}"):
+            what = f"{row.monkey}: {what}"
+        narrow_rows.append((row.at, row.phase, row.run, what))
+        if row.run:
+            named.add(row.run)
+    if rows:
         output.table((at, "phase", "run", "what"), narrow_rows)
     if hidden:
         counts = (f"{output.count(count, noun)} (--phase {phase})" for (noun, phase), count in hidden.items())
         output.say(f"Hidden: {', '.join(counts)}.")
-
-
-def _columns(event: AuditEvent) -> tuple[str, str, str]:
-    return format_time(event.at, in_table=True), event.phase, event.run
 
 
 def _what(event: AuditEvent) -> str:

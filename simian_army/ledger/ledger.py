@@ -67,6 +67,9 @@ from simian_army.ledger.withdrawals import is_rejected, is_withdrawn
 DEFAULT_LOOK_BACK = timedelta(days=8)
 """How far back ``reserve`` reads past faults by default. The guards check each new fault against this history."""
 _PAGE = 500  # rows, or targets, per batch
+_SMALLEST_PAGE = 20
+_PAGE_BYTES = 2_000_000
+"""The size that a page of rows aims for. A row usually has 1 kB, but the summary of a denied run may have 250 kB."""
 _SEARCHED_AT_ONCE = 50_000
 """The maximum number of rows to scan in one query that cannot use an index.
 
@@ -344,16 +347,18 @@ class SqlLedger(Struct):
             conditions.append("data LIKE :json")
         where = " AND ".join(conditions)
         order = "DESC" if newest_first else "ASC"
-        page = f"SELECT * FROM events WHERE {where} ORDER BY seq {order} LIMIT {_PAGE}"  # noqa: S608 - names of columns
+        page = f"SELECT * FROM events WHERE {where} ORDER BY seq {order} LIMIT :limit"  # noqa: S608 - names of columns
         # A backslash is LIKE's escape character in PostgreSQL, so match it with the wildcard "_" instead.
         values = {**filters, "since": since and to_timestamp(since), "json": f"%{json}%".replace("\\", "_")}
         to, searched = (self.last_seq(), _SEARCHED_AT_ONCE) if json else (_MAX_SEQ, _MAX_SEQ)
+        limit = min(_SMALLEST_PAGE, _PAGE)
         while after < to:
             first, last = (max(after, to - searched), to) if newest_first else (after, min(to, after + searched))
             with self.database.read() as connection:
-                rows = connection.rows(page, **values, first=first, last=last)
+                rows = connection.rows(page, **values, first=first, last=last, limit=limit)
             yield from map(from_row, rows)
-            is_full = len(rows) == _PAGE
+            is_full = len(rows) == limit
+            limit = _next_page_size(rows)
             if newest_first:
                 to = rows[-1]["seq"] - 1 if is_full else first
             else:
@@ -640,6 +645,12 @@ def _default_head(database: Database) -> Path:
             "ledgers have a default path"
         )
     return beside(database.file, "head")
+
+
+def _next_page_size(rows: Sequence[Row]) -> int:
+    """Return how many rows like these make a page."""
+    largest = max((len(row["data"]) for row in rows), default=0)
+    return min(_PAGE, max(_SMALLEST_PAGE, _PAGE_BYTES // (largest + 1)))
 
 
 def _without_index(columns: Iterable[str], since: datetime | None) -> list[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import tracemalloc
 from datetime import timedelta
 from pathlib import Path
 
@@ -57,3 +58,15 @@ def test_a_few_events_are_found_as_quickly_in_a_long_ledger(tmp_path: Path) -> N
         idle.driver_connection.set_progress_handler(lambda: True, 2000)  # ends a statement after 2000 small steps
         assert [event.seq for event in ledger.read_about({"uid-7", "uid-8"}, {"phase": "fired"})] == [8, 9, 3001]
         assert ledger.start_of_runs(LATER) == 2998
+
+
+@pytest.mark.slow
+def test_memory_of_a_search_does_not_grow_with_large_rows(place: Place) -> None:
+    with opened(place) as ledger:
+        ledger.append(*[note(data={"denied": "x" * 200_000})] * 150)
+        tracemalloc.start()
+        count = sum(1 for _ in ledger.read({}))
+        _, peak = tracemalloc.get_traced_memory()
+        tracemalloc.stop()
+    assert count == 150
+    assert peak < 15_000_000
