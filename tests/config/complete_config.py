@@ -54,7 +54,8 @@ safety:
   probes:
     - {prometheus: "http://p.example:9090", query: up, min: 0.5, max: 1, bearer: b, headers: {X-Scope-OrgID: shop}, ca: ca.pem, timeout: 2s, monkeys: [pods],
        held: true}
-    - {alertmanager: "http://a.example:9093", matchers: ['a="b"'], silenced: true, inhibited: true, watchdog: 'a="w"'}
+    - {alertmanager: "http://a.example:9093", matchers: ['a="b"'], silenced: true, inhibited: true,
+       always_firing: 'a="w"'}
     - {cloudwatch: [shop-*], regions: [123456789012/eu-west-1], insufficient_data: true}
     - {http: "https://shop.example", status: [200, 204], contains: ok}
     - {node_pressure: true}

@@ -44,7 +44,6 @@ OTHER_SPELLINGS = {
     "safety.blackouts[1].days": ("[12-24 to 01-02]", "[12-24..01-02]"),
     "monkeys[0].schedule": ('{cron: "@every 2h"}', "{every: 2h}"),  # as in a Schedule of Chaos Mesh
     "monkeys[1].schedule": ('{cron: "@daily"}', '{cron: "0 0 * * *"}'),
-    "notices[0].on": ("[started, active]", "[fired, observed]"),
     "safety.blackouts[2].holidays": ("DE-BY", "{country: DE, subdivision: BY}"),
 }
 """By key: what people write, and what they mean."""

@@ -11,8 +11,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.helm.chart import CHART, FULL, KEY, RELEASE, RELEASED, Helm
+from tests.helm.chart import CHART, FULL, KEY, RELEASE, Helm
 from tests.helm.metrics_values import values as metrics_values
+from tests.released.snapshot import released_chart
 from tools.cluster import build
 from tools.cluster.plane import Cluster
 
@@ -26,10 +27,9 @@ def space(real_cluster: Cluster) -> Iterator[str]:
     real_cluster.remove_namespace(SPACE)
 
 
-@pytest.mark.parametrize("released", RELEASED, ids=lambda chart: chart.stem)
 @pytest.mark.parametrize("values", ["--reuse-values", "--reset-then-reuse-values", "--reset-values"])
 def test_an_upgrade_keeps_key_claim_and_place_of_records(
-    helm: Helm, real_cluster: Cluster, space: str, released: Path, values: str
+    helm: Helm, real_cluster: Cluster, space: str, tmp_path: Path, values: str
 ) -> None:
     def run(*words: str) -> str:
         done = helm.run(*words, "-n", space, KUBECONFIG=str(real_cluster.kubeconfig))
@@ -40,14 +40,14 @@ def test_an_upgrade_keeps_key_claim_and_place_of_records(
         found = real_cluster.admin.items(f"{group}/namespaces/{space}/{kind}")
         return {one["metadata"]["name"].removeprefix(f"{FULL}-") for one in found}
 
-    run("install", RELEASE, str(released), f"--set=config.fleet=shop,key.value={KEY}")
+    run("install", RELEASE, str(released_chart(tmp_path)), f"--set=config.fleet=shop,key.value={KEY}")
     run("upgrade", RELEASE, str(CHART), values, *(["--set=config.fleet=shop"] if values == "--reset-values" else []))
     secret = real_cluster.admin.get(f"/api/v1/namespaces/{space}/secrets/{FULL}-key")
     assert b64decode(secret["data"]["key"]).decode() == KEY, "the ledger opens with no other"
     assert names("deployments", "/apis/apps/v1") == {"agent", "watchdog"}
     assert names("persistentvolumeclaims") == {"ledger"}
     config = real_cluster.admin.get(f"/api/v1/namespaces/{space}/configmaps/{FULL}-config")
-    assert "-records" not in config["data"]["simian.yaml"]
+    assert yaml.safe_load(config["data"]["simian.yaml"])["watchdog"]["namespace"].endswith("-records")
     run("uninstall", RELEASE, "--no-hooks")
 
 

@@ -1,4 +1,4 @@
-"""Restore the state that a released version's agent left after a crash, as recorded by `record_crash.py`."""
+"""Restore the state that an agent of commit baa5e88 left after a crash, in a ledger that an earlier one had created."""
 
 from __future__ import annotations
 
@@ -97,10 +97,3 @@ def changeable(server: KubeServer) -> dict[str, Json]:
         }
         found[f"{one['kind']} {metadata.get('namespace', '')}/{metadata['name']}"] = {**content, "marks": sorted(marks)}
     return found
-
-
-def json_lines(value: list[Json] | dict[str, Any]) -> str:
-    """Write JSON with one line for each item."""
-    if isinstance(value, list):
-        return "[\n" + ",\n".join(map(json.dumps, value)) + "\n]\n"
-    return "{\n" + ",\n".join(f"{json.dumps(key)}: {json.dumps(one)}" for key, one in value.items()) + "\n}\n"

@@ -385,7 +385,7 @@ def test_too_many_stuck_faults_deny_everything() -> None:
 
 def failed_run(group: str = WEB, target: str = "uid-x", also_stopped: tuple[str, ...] = ()) -> Attempt:
     outcome = StoppedGroup(NOW - timedelta(days=40), "1 of 4 pods are ready", groups=also_stopped)
-    return replace(attempt(target, group), run=f"run-{target}", name=f"pod {target}", line=outcome)
+    return replace(attempt(target, group), run=f"run-{target}", name=f"pod {target}", stopped=outcome)
 
 
 def test_a_group_that_did_not_recover_is_denied_until_the_cause_is_recorded() -> None:

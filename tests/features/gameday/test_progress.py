@@ -201,8 +201,8 @@ def test_a_recovery_that_is_seen_later_does_not_undo_a_bad_outcome(log: GameDayL
         log.ledger.append(recovered)
 
     (attempt,) = log.ledger.attempts(NOON)
-    assert attempt.line
-    assert (attempt.group, attempt.line.outcome) == ("shop/Deployment/web", "the steady state was violated")
+    assert attempt.stopped
+    assert (attempt.group, attempt.stopped.outcome) == ("shop/Deployment/web", "the steady state was violated")
 
 
 def test_a_day_that_could_not_revert_everything_names_the_command_that_does(log: GameDayLog) -> None:

@@ -593,7 +593,7 @@ def recovery(rng: Random, draft: Draft) -> None:
     if rng.random() < 0.2:
         draft.blast_radius = [_harmed_pod(draft)]
         group = draft.blast_radius[0].group
-    draft.recent.append(earlier_fault(draft, 20 * DAY, line=stopped, group=group, target=target))
+    draft.recent.append(earlier_fault(draft, 20 * DAY, stopped=stopped, group=group, target=target))
 
 
 def segment(rng: Random, draft: Draft) -> None:

@@ -211,7 +211,7 @@ def halt(case: Case) -> bool:
 
 def recovery(case: Case) -> bool:
     """No group that is harmed is stopped after a bad outcome; a target that had no group is stopped alone."""
-    stopped = {fault.group or fault.target for fault in case.scene.recent if fault.line}
+    stopped = {fault.group or fault.target for fault in case.scene.recent if fault.stopped}
     return not any({target.group, target.id} & stopped for target in [case.target, *harmed(case.scene.blast_radius)])
 
 
