@@ -19,7 +19,7 @@ CLOUD_JUDGE = (
 MISTAKES = {
     "fleet": [("3", ": must be a string: put it in quotes"), ("Shop EU", ": for example, set `fleet: shop-eu`"),
               ('"a\\0"', ": contains a control character")],
-    "leeshed": [("true", ": unknown key; did you mean dry_run?")],
+    "dry_rnu": [("true", ": unknown key; did you mean dry_run?")],
     "DRY_RUN": [("true", ": unknown key; did you mean dry_run?")],
     "protected": [("[shop]", ": unknown key; did you mean safety.protected?")],
     "platforms.embedded": [("true", ": unknown key; did you mean kubernetes.embedded?")],
