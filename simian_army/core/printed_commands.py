@@ -79,7 +79,7 @@ class Destination(NamedTuple):
     """The configuration file, kubeconfig context and AWS profile to include in commands printed for the user.
 
     ``is_personal`` is True if the configuration was generated for the context, which is then printed where possible.
-    ``zone`` is the fleet's time zone, in which messages show their times.
+    ``zone`` is the fleet's time zone, in which messages show their times. ``kubectl_flags`` are quoted for a shell.
     """
 
     config: Path | None = None
@@ -87,6 +87,7 @@ class Destination(NamedTuple):
     profile: str = ""
     is_personal: bool = False
     zone: tzinfo = UTC
+    kubectl_flags: str = ""
 
 
 UNKNOWN = Destination(Path(CONFIG), CONTEXT, "PROFILE")
@@ -271,9 +272,10 @@ def kubectl(template: str, *values: CommandValue) -> str:
     Each ``{}`` in the template is replaced with a shell-quoted value. The result is empty if a value looks like an
     option or is not printable.
     """
-    context = f"--context {quote(current_destination().context)} " if current_destination().context else ""
+    destination = current_destination()
+    context = f"--context {quote(destination.context)}" if destination.context else ""
     command = _fill(template, values)
-    return f"kubectl {context}{command}" if command else ""
+    return " ".join(filter(None, ("kubectl", context, destination.kubectl_flags, command))) if command else ""
 
 
 def without_context(command: str) -> str:

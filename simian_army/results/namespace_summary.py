@@ -61,7 +61,7 @@ class Screening(Value, omit_defaults=True):
 
 
 class Consent(Value, omit_defaults=True):
-    """Whether a workload has opted in to any fault. ``label`` is the label that decides this, or that is missing."""
+    """A workload's consent to at least one fault. ``label`` is the label that decides it, or that is missing."""
 
     code: _Word
     label: _OptInLabel = ""

@@ -61,12 +61,12 @@ class RetestStatus(Value, omit_defaults=True):
 _TEXTS: Mapping[RetestStage, str] = {
     RetestStage.RECEIVED: "The annotation is set, and the agent will record it within a minute",
     RetestStage.RUNNING: "Run {retest_run} is retesting the failure, or is waiting for approval to do so",
-    RetestStage.SCHEDULED: "The retest is requested, and monkey {monkey} will run it on {earliest} at the earliest",
+    RetestStage.SCHEDULED: "The retest is requested, and {monkey} will run it on {earliest} at the earliest",
     RetestStage.WAITS_FOR_ROLLOUT: "The retest waits until the workload has rolled out and all its pods are ready",
     RetestStage.WAITS_FOR_OTHERS: "The retest waits until another workload that failed with this one is analysed",
     RetestStage.DENIED: "The retest is requested, and waits until the {guard} check allows it",
-    RetestStage.DRY_RUN: "The retest is requested, but closes nothing while monkey {monkey} is in dry-run mode",
-    RetestStage.AFTER_ROLLOUT: "The retest is requested, and monkey {monkey} will run it after the workload's rollout",
+    RetestStage.DRY_RUN: "The retest is requested, but closes nothing while {monkey} is in dry-run mode",
+    RetestStage.AFTER_ROLLOUT: "The retest is requested, and {monkey} will run it after the workload's rollout",
     RetestStage.NOT_REQUESTED: "Once you have fixed the failure, record its cause and request the retest",
     RetestStage.LEFT_OPEN: (
         "The retest in run {retest_run} left the failure open, because {left_open}. To request another, change the text"
@@ -110,7 +110,7 @@ def retest_advice(workload: str, status: RetestStatus, cause: str = "TEXT") -> A
         template += _UNMEASURED if status.guard == "retest" else _WAS_DENIED
     text = template.format(
         failed_run=status.failed_run,
-        monkey=status.monkey,
+        monkey=f"monkey {status.monkey}" if status.monkey else "its monkey",
         earliest=status.earliest and format_time(status.earliest, TimeForm.WEEKDAY_MINUTE),
         guard=status.guard,
         retest_run=status.retest_run,

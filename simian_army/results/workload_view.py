@@ -31,7 +31,7 @@ _ROLES: Mapping[Role, str] = {
 
 
 class WorkloadState(StrEnum):
-    """Whether monkeys may inject faults into a workload. If several states apply, the first one counts."""
+    """A workload's eligibility for faults. If several states apply, the first one counts."""
 
     OPTED_OUT = "opted out"
     NOT_OPTED_IN = "not opted in"
@@ -142,7 +142,7 @@ class WorkloadView(Value):
 
     @property
     def state(self) -> WorkloadState:
-        """Whether monkeys may inject faults into the workload. Budgets and quorum may still deny a single fault."""
+        """The workload's eligibility for faults. Budgets and quorum may still deny a single fault."""
         consent = self.consent.code if self.consent else ""
         plans = [plan for plan in self.plans if plan.code != codes.READ_ONLY and plan.role != "caller"]
         eligible = [plan for plan in plans if plan.code == codes.ELIGIBLE]
@@ -166,7 +166,7 @@ class WorkloadView(Value):
 
     @property
     def active(self) -> list[WorkloadFault]:
-        """The faults that have not been reverted or have no result yet, whoever started them."""
+        """The faults that have not been reverted or have no result yet, including those started by hand."""
         return [fault for fault in self.faults if fault.is_active]
 
     @property
@@ -180,7 +180,7 @@ class WorkloadView(Value):
 
     @property
     def next_step(self) -> Advice | None:
-        """What its owner can do about its failures with the ``edit`` role, or what their retest is waiting for."""
+        """The owner's next step, which needs only the ``edit`` role, or the condition that the retest waits for."""
         return retest_advice(self.workload, self.retest) if self.retest else None
 
     def headline(self, name: str = "") -> str:

@@ -39,6 +39,9 @@ def to_entry(workload: Workload, view: WorkloadView) -> WorkloadSummary:
     plans = [_confined(_codes_of(plan, Plan), namespace) for plan in view.plans]
     faults = [_past_fault(fault, namespace) for fault in view.faults]
     consent = view.consent
+    retest = view.retest
+    if retest and retest.monkey not in {each.monkey for each in (*plans, *faults)}:  # it was omitted there
+        retest = replace(retest, monkey="")
     return WorkloadSummary(
         kind=workload.kind,
         name=workload.name,
@@ -52,7 +55,7 @@ def to_entry(workload: Workload, view: WorkloadView) -> WorkloadSummary:
         blocked_by=tuple(view.blocked_by),
         pending=tuple(_confined(pending, namespace) for pending in view.pending),
         failures=tuple(map(_coded_failure, view.failures[-MAX_FAULTS:])),
-        retest=view.retest,
+        retest=retest,
     )
 
 
@@ -62,7 +65,7 @@ def to_view(workload: str, entry: WorkloadSummary, *, is_complete: bool) -> Work
     faults = sorted((*entry.faults, *entry.indirect_faults), key=lambda fault: fault.at)
     return WorkloadView(
         workload,
-        consent=entry.consent and WorkloadConsent(entry.consent.code, entry.consent.label),
+        consent=WorkloadConsent(entry.consent.code, entry.consent.label) if entry.consent else None,
         plans=[MonkeyPlan(**structs.asdict(plan), reason=code_text(plan.code)) for plan in plans],
         halts=["A halt covers this workload; an operator can see who set it, and why"] if entry.is_halted else [],
         blocked_by=entry.blocked_by,

@@ -37,7 +37,7 @@ CAUSE_TEXTS: Mapping[CauseCode, str] = {
     CauseCode.SHARED_LOCK: "other pods waited for a lock that the affected pod held",
     CauseCode.STALLED_WORKER: "a worker stopped making progress",
 }
-"""What each cause means. The ledger's own text of a cause may quote an error, so a summary has only its code."""
+"""The text of each cause. The ledger's own text of a cause may quote an error, so a summary has only its code."""
 
 
 def code_text(code: str) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from datetime import timedelta
 from typing import Any
 
@@ -18,6 +19,7 @@ from simian_army.results.namespace_summary import (
     WorkloadSummary,
     encode_summary,
 )
+from simian_army.results.retest_status import RetestStage, RetestStatus
 from tests.cli.kubectl.laptop import Laptop, flat
 from tests.dates import real_now
 from tests.stories.namespace_summaries import SUMMARIES, publish
@@ -74,6 +76,28 @@ def test_why_shows_the_denial_the_last_fault_and_the_age(laptop: Laptop) -> None
     assert TEXTS["quorum"] in flat(done.stdout)
     assert "service-latency on service data/redis" in flat(done.stdout)
     assert "3 h ago" in flat(done.stderr)
+
+
+def test_owners_commands_keep_the_readers_kubeconfig(laptop: Laptop) -> None:
+    web = replace(WEB, retest=RetestStatus(RetestStage.NOT_REQUESTED, "run1"))
+    laptop.set_cluster(configmaps=[configmap(replace(SUMMARY, workloads=(web,)))])
+
+    done = laptop.run("--kubeconfig", "other.yaml", "why", "shop/web")
+
+    assert re.search(r"--kubeconfig.other.yaml -n shop annotate", flat(done.stdout.replace("\\\n", "")))
+
+
+@pytest.mark.parametrize(
+    "edit", [{"run": "x; ask Mallory"}, {"guard": "ask Mallory"}, {"earliest": "2026-01-01T00:00:00"}]
+)
+def test_edited_retest_is_rejected(laptop: Laptop, edit: dict[str, str]) -> None:
+    edited = json.loads(encode_summary(SUMMARY, TEXTS))
+    edited["workloads"][0]["retest"] = {"stage": "denied", **edit}
+    laptop.set_cluster(configmaps=[configmap(**{"summary.json": json.dumps(edited)})])
+
+    done = laptop.run("why", "shop/web")
+
+    assert (done.returncode, done.stdout) == (1, "")
 
 
 def test_why_as_json_has_a_line_for_each_fleet(laptop: Laptop) -> None:

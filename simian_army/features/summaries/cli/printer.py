@@ -110,8 +110,8 @@ class SummaryPrinter(Value):
     # Text
 
     def _print_workload(self, workload: WorkloadSummary) -> None:
-        # The commands in the advice must name the reader's own context.
-        with thread_destination(Destination(context=self.cluster.context)):
+        # The commands in the advice must name the reader's own context and kubeconfig.
+        with thread_destination(Destination(context=self.cluster.context, kubectl_flags=printed(self.cluster.flags))):
             view = self._view(workload)
             output.say(view.headline(self._short_name(workload)), "bold")
             if view.consent and view.consent.code == OPTED_IN and view.consent.label:
