@@ -47,6 +47,6 @@ def ledger_gone(error: LedgerError, subject: str, *, may_be_active: bool) -> Led
     """Build the error for a command that gives up waiting for ``subject``, such as ``run ID``."""
     faults = "A fault may still be active" if may_be_active else "None of its faults is still active"
     return LedgerGone(
-        f"the result of {subject} is unknown, because the ledger is unavailable ({error}). {faults}; "
-        f"run `{simian('status')}` when the ledger is back"
+        f"the result of {subject} is unknown, because the ledger is unavailable. {faults}; "
+        f"run `{simian('status')}` when the ledger is back. The last error was: {error}"
     )
