@@ -46,7 +46,7 @@ EFFECTS = (1.0, 4.0)
 MOST_ALIKE = 0.8
 """The cap on the estimated autocorrelation."""
 
-SETTLED = 30
+SETTLED = 40
 """The samples that a metric with ``fails_if_certain`` needs to fail a release. Until then, it only prevents a pass.
 
 Fewer samples hide their autocorrelation: with 20 strongly correlated series, 7 % of harmless releases were aborted.
