@@ -133,7 +133,9 @@ def find_statuses(
         for annotation in annotated.get(workload, ()):
             problem = find_problem(annotation, runs)
             is_new = not annotation.is_recorded(analyses)
-            if problem and (is_new or is_idle):
+            if not (runs or is_new):
+                ignored[annotation.key] = "closed"
+            elif problem and (is_new or is_idle):
                 ignored[annotation.key] = problem
             elif is_new:
                 status = RetestStatus(RetestStage.RECEIVED)

@@ -14,7 +14,7 @@ from simian_army.core.values import Value
 from simian_army.results.explanation import Advice
 from simian_army.results.owner_annotations import annotate_command
 
-ValueProblem: TypeAlias = Literal["no cause", "no failure", "other run"]
+ValueProblem: TypeAlias = Literal["no cause", "no failure", "other run", "closed"]
 
 
 class RetestStage(StrEnum):
@@ -98,6 +98,7 @@ _PROBLEMS: Mapping[ValueProblem, str] = {
     "no cause": "it does not have the form 'RUN: CAUSE'",
     "no failure": "the workload has no failure that is open or blocks it",
     "other run": "it does not name the workload's latest failed run, {run}",
+    "closed": "the failure that it names has been closed",
 }
 
 

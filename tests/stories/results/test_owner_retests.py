@@ -73,6 +73,7 @@ def test_annotation_leads_to_a_closed_failure(shop: Shop, monkeypatch: pytest.Mo
         assert leader.status().earliest == leader.next_run()
         running.fire("pods", leader.next_run())
         until("the failure to close", lambda: not leader.open_runs(), BUSY)
+        assert leader.status().ignored == {RETEST: "closed"}
     assert shop.get("Deployment", "web")["metadata"]["annotations"][RETEST] == f"{run}: the node was full"
 
 
