@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 from msgspec import field
@@ -23,6 +24,7 @@ class StoppedGroup(Value):
       is not blocked.
     - ``to_analyse``: the workloads that still need an analysis. The block ends with the last one's.
     - ``analysed``: the run's workloads that `simian analyse --target` has already unblocked.
+    - ``owners``: the owners of the workloads that the fault reached.
     """
 
     since: datetime
@@ -33,6 +35,7 @@ class StoppedGroup(Value):
     only_callers_failed: bool = False
     to_analyse: tuple[str, ...] = ()
     analysed: tuple[str, ...] = ()
+    owners: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     @property
     def cause(self) -> str:

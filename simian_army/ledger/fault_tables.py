@@ -16,7 +16,7 @@ from typing import TypeAlias
 from simian_army.core.analyses import WORKLOAD_ANALYSED, is_analysed
 from simian_army.core.attempts import StoppedGroup
 from simian_army.core.errors import LedgerError
-from simian_army.core.events import ENDS, AuditEvent, Phase
+from simian_army.core.events import ENDS, AuditEvent, Phase, owners_by_workload
 from simian_army.core.payloads.results import AnalysisData, OutcomeData
 from simian_army.ledger.database import Connection, Row
 from simian_army.ledger.rows import FaultStep, from_row, step_of
@@ -220,4 +220,5 @@ def _to_stopped(judged: AuditEvent, analyses: Sequence[AuditEvent]) -> StoppedGr
         only_callers_failed=data.only_callers_failed,
         to_analyse=to_analyse,
         analysed=tuple(sorted(named.difference(to_analyse))),
+        owners=owners_by_workload(judged),
     )

@@ -20,7 +20,7 @@ from simian_army.core.payloads.runs import RunData, SummaryData
 from simian_army.monitoring.coverage_counts import CoverageCounts
 from simian_army.monitoring.finding_counts import FindingCounts, FindingLabels
 from simian_army.monitoring.health import AgentStatus, Reply
-from simian_army.monitoring.open_faults import SHOWN_AFTER, FaultLabels, OpenFaultCounts
+from simian_army.monitoring.open_faults import SHOWN_AFTER, BlockLabels, FaultLabels, OpenFaultCounts
 from simian_army.results.model import QUALIFIERS
 from simian_army.results.outcomes import OUTCOMES, outcome_kind
 
@@ -212,6 +212,12 @@ class Metrics:
             "simian_stopped_lines",  # the released name; "lines" means groups
             "Number of groups (such as Deployments) on which faults are blocked until a failed run is analysed",
             self.open_counts.stopped_groups(),
+        )
+        yield _gauge(
+            "simian_awaiting_analysis",
+            "1 for each workload or other target that is blocked until its failure is analysed",
+            BlockLabels._fields,
+            [(labels, 1) for labels in set(self.open_counts.awaiting_analysis())],
         )
         if self.agent_status:
             yield from _read_agent_status(self.agent_status, self._monkey_label)

@@ -21,10 +21,11 @@ from msgspec import Struct, field
 from simian_army.core.analyses import is_analysis
 from simian_army.core.attempts import Attempt
 from simian_army.core.clock import Clock, SystemClock
-from simian_army.core.events import ENDS, AuditEvent, Phase, target_name
+from simian_army.core.events import ENDS, AuditEvent, Phase, owners_by_workload, target_name
 from simian_army.core.payloads.faults import EndData, IntentData
 from simian_army.core.payloads.results import AnalysisData, OutcomeData
 from simian_army.core.severity import is_bad_outcome
+from simian_army.core.targets import parse_group
 from simian_army.core.values import Value, replace
 
 MAX_OPEN = 10_000  # the most active faults that are tracked; budgets allow far fewer
@@ -51,6 +52,15 @@ class FaultLabels(NamedTuple):
     workload: str
 
 
+class BlockLabels(NamedTuple):
+    """The metric labels for a workload or other target that awaits an analysis. Commas separate several owners."""
+
+    namespace: str
+    kind: str
+    workload: str
+    owner: str
+
+
 class OpenFault(Value):
     """An active fault, as tracked for the metrics.
 
@@ -73,7 +83,7 @@ class OpenFaultCounts(Struct):
     clock: Clock = field(default_factory=SystemClock)
     _open: dict[FaultKey, OpenFault] = field(default_factory=dict)
     _affected_until: dict[FaultLabels, float] = field(default_factory=dict)
-    _stopped_groups: dict[FaultKey, set[str]] = field(default_factory=dict)
+    _stopped_groups: dict[FaultKey, dict[str, Sequence[str]]] = field(default_factory=dict)
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def handle(self, event: AuditEvent) -> Mapping[str, float]:
@@ -100,7 +110,11 @@ class OpenFaultCounts(Struct):
         by_key = {(attempt.run, attempt.target): attempt for attempt in attempts}
         open_attempts = [(key, attempt) for key, attempt in by_key.items() if attempt.open]
         with self._lock:
-            self._stopped_groups = {key: set(attempt.to_analyse) for key, attempt in by_key.items() if attempt.stopped}
+            self._stopped_groups = {
+                key: {name: attempt.stopped.owners.get(name, ()) for name in attempt.to_analyse}
+                for key, attempt in by_key.items()
+                if attempt.stopped
+            }
             before = self._open
             self._open = {
                 key: OpenFault(
@@ -134,8 +148,13 @@ class OpenFaultCounts(Struct):
 
     def stopped_groups(self) -> int:
         """Return how many groups, such as Deployments, are blocked from new faults until a failed run is analysed."""
+        return len(self.awaiting_analysis())
+
+    def awaiting_analysis(self) -> list[BlockLabels]:
+        """Return the labels of each of those groups. If it failed several times, its latest owners count."""
         with self._lock:
-            return len(set[str]().union(*self._stopped_groups.values()))
+            owners = {name: own for groups in self._stopped_groups.values() for name, own in groups.items()}
+        return [_block_labels(name, own) for name, own in owners.items()]
 
     def _end(self, faults: Iterable[OpenFault]) -> None:
         """Record that these faults have ended. The caller must hold the lock.
@@ -157,10 +176,22 @@ class OpenFaultCounts(Struct):
             elif is_analysis(event):
                 for (run, _), groups in self._stopped_groups.items():
                     if run == event.run:
-                        groups.discard(AnalysisData.of(event).workload)
+                        groups.pop(AnalysisData.of(event).workload, None)
             elif is_bad_outcome(event) and not event.dry_run:
-                blocked = OutcomeData.of(event).to_analyse
-                self._stopped_groups[event.run, event.target] = set(blocked or [event.target])
+                blocked = OutcomeData.of(event).to_analyse or [target_name(event)]
+                owners = owners_by_workload(event)
+                self._stopped_groups[event.run, event.target] = {name: owners.get(name, ()) for name in blocked}
+
+
+def _block_labels(name: str, owners: Sequence[str]) -> BlockLabels:
+    """Return the labels for a group such as ``shop/Deployment/web``, or a target such as ``pod shop/web-1``."""
+    owner = ",".join(sorted(owners))
+    kind, space, place = name.partition(" ")
+    if space and "/" not in kind:
+        scope, _, own_name = place.rpartition("/")
+        return BlockLabels(scope, kind, own_name, owner)
+    group = parse_group(name)
+    return BlockLabels(group.scope, group.kind, group.name, owner)
 
 
 def _affected(kind: str, scope: str, name: str, group: str, groups: Iterable[str]) -> Sequence[FaultLabels]:

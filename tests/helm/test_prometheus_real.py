@@ -16,11 +16,13 @@ from urllib.parse import urlencode
 
 import pytest
 
+from simian_army.monitoring.metrics import Metrics
 from simian_army.platforms.probe_server import ProbeServer
 from tests.helm.chart import CHART, Helm, of_kind
 from tests.helm.metrics_values import values
 from tests.safety.probes.monitoring import binary, running
 from tests.safety.probes.probing import server
+from tests.stories.failures import run_that_fails_two
 from tests.stories.shop import CORDON_NODES, EVICT_PODS, Shop, open_shop
 from tests.stub_server import Reply, serving
 from tools.cluster.process import Part, free_port
@@ -226,6 +228,26 @@ def test_promtool_finds_no_mistake_in_the_alerts() -> None:
     assert said.returncode == 0, said.stdout + said.stderr
 
 
+def test_two_agents_raise_one_alert_for_each_failed_workload(shop: Shop, tmp_path: Path) -> None:
+    binary("prometheus")
+    run_that_fails_two(shop)
+    series = []
+    for instance in ("leader", "standby"):
+        metrics = Metrics("test", "1.0")
+        with shop.app() as app:
+            metrics.open_counts.correct(app.context.ledger.attempts(shop.clock.now()))
+        for name, labels in re.findall(r"^(simian_\w+)\{(.*)\} 1.0$", metrics.reply().body.decode(), re.MULTILINE):
+            series.append({"series": f'{name}{{{labels},job="agents",instance="{instance}"}}', "values": "1x10"})
+    common = 'alertname="SimianBadOutcome",alertstate="firing",severity="warning",fleet="test",namespace="shop"'
+    alerts = [
+        {"labels": f'ALERTS{{{common},kind="deployment",workload="{name}",owner="{owner}"}}', "value": 1}
+        for name, owner in (("one", "ann"), ("two", "bob"))
+    ]
+    firing = {"expr": 'ALERTS{alertname="SimianBadOutcome"}', "eval_time": "5m", "exp_samples": alerts}
+
+    check_rules(tmp_path, [str(ALERTS)], series, firing)
+
+
 def test_alerts_of_a_release_are_about_its_own_fleet(helm: Helm, tmp_path: Path) -> None:
     binary("prometheus")
     for fleet in ("shop", "bank"):
@@ -243,10 +265,15 @@ def test_alerts_of_a_release_are_about_its_own_fleet(helm: Helm, tmp_path: Path)
             {"labels": '{alertname="SimianNoLeader",fleet="bank"}', "value": 1},
         ],
     }
-    tests = [{"interval": "1m", "input_series": only_shop_runs, "promql_expr_test": [firing]}]
-    (tmp_path / "test.json").write_text(json.dumps({"rule_files": ["shop.json", "bank.json"], "tests": tests}))
 
-    command = [shutil.which("promtool") or "promtool", "test", "rules", str(tmp_path / "test.json")]
+    check_rules(tmp_path, ["shop.json", "bank.json"], only_shop_runs, firing)
+
+
+def check_rules(folder: Path, rule_files: list[str], series: list[dict[str, str]], expected: dict[str, Any]) -> None:
+    tests = [{"interval": "1m", "input_series": series, "promql_expr_test": [expected]}]
+    (folder / "test.json").write_text(json.dumps({"rule_files": rule_files, "tests": tests}))
+
+    command = [shutil.which("promtool") or "promtool", "test", "rules", str(folder / "test.json")]
     done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
 
     assert done.returncode == 0, done.stdout + done.stderr

@@ -76,6 +76,7 @@ def value(metrics: Metrics, name: str, **labels: str) -> float | None:
 
 def test_the_documentation_has_exactly_these_metrics_with_their_labels() -> None:
     metrics = metrics_after(*SOME_FAULTS, event(Phase.INTENDED, kind="node-cordon"), finding("web"))
+    metrics.handle(event(Phase.JUDGED, target="uid-2", outcome="bad", group="shop/Deployment/web"))
     metrics.count_notice("sent")
     metrics.coverage = lambda: CoverageCounts({"passed": 1}, {"shop": 0}, {"shop": 1})
     shown: dict[str, tuple[str, set[str]]] = {}
@@ -187,6 +188,22 @@ def test_a_revised_outcome_counts_once(first: dict[str, Any], counted: str, revi
     assert counts == {"clean": 0, "bad": 0, counted: 1}
     assert value(metrics, "simian_revised_outcomes_total", outcome="bad") == revisions
     assert value(metrics, "simian_stopped_lines") == 1
+
+
+@pytest.mark.parametrize(
+    ("group", "target", "labels"),
+    [
+        ("shop/Deployment/web", "pod shop/web-1", ("shop", "deployment", "web")),
+        ("", "pod shop/lone", ("shop", "pod", "lone")),
+        ("", "node worker-1", ("", "node", "worker-1")),
+        ("123/eu-west-1/AutoScalingGroup/web a/b", "instance i-1", ("123/eu-west-1", "asg", "web a/b")),
+    ],
+)
+def test_whatever_awaits_an_analysis_is_labelled_for_routing(group: str, target: str, labels: tuple[str, ...]) -> None:
+    about = {"name": target, "owners": ["team_b", "team_a"]}
+    counts = OpenFaultCounts()
+    counts.handle(replace(event(Phase.JUDGED), data={"outcome": "bad", "group": group, "target": about}))
+    assert counts.awaiting_analysis() == [(*labels, "team_a,team_b")]
 
 
 def test_a_group_with_a_bad_outcome_is_stopped_until_it_is_analysed() -> None:

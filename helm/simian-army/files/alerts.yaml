@@ -10,11 +10,13 @@ groups:
           summary: A fault cannot be reverted.
           runbook: docs/guides/recovery.md#something-is-still-broken
       - alert: SimianBadOutcome
-        expr: simian_stopped_lines * on (job, instance) group_left (fleet) simian_build_info{fleet=~".+"} > 0
+        expr: >-
+          max by (fleet, namespace, kind, workload, owner) (simian_awaiting_analysis
+          * on (job, instance) group_left (fleet) simian_build_info{fleet=~".+"}) > 0
         labels: {severity: warning}
         annotations:
-          summary: A run failed and has not been analysed.
-          runbook: docs/guides/recovery.md#analyse-a-failed-run
+          summary: A workload failed and has not been analysed. See the namespace, workload and owner labels.
+          runbook: docs/guides/fix-a-failure.md
       - alert: SimianNoLeader
         expr: >-
           max by (fleet) (simian_leader * on (job, instance) group_left (fleet) simian_build_info{fleet=~".+"}) < 1
