@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from datetime import timedelta
+from enum import StrEnum
 from ipaddress import ip_address
 from typing import Annotated, Any, ClassVar
 
@@ -17,10 +18,14 @@ from simian_army.config.model import (
     model_validator,
 )
 from simian_army.core.events import Phase
+from simian_army.core.protocols import FIXED
 from simian_army.core.text import quoted, whole_number
 
 SHORTEST_TOKEN = 16
 """The minimum length of a bearer token, so that it is hard to guess."""
+
+NoticeEvent = StrEnum("NoticeEvent", [*map(str, Phase), FIXED])  # type: ignore[misc]  # mypy needs literal members
+"""The events that ``on`` accepts."""
 
 
 class Listener(Section):
@@ -92,9 +97,10 @@ class NoticeSection(Section):
     """Settings for one notifier, including the events that trigger a notification."""
 
     use: str = Field(description="Name of the notifier, as listed by `simian plugins`.")
-    on: tuple[Phase, ...] = Field(
+    on: tuple[NoticeEvent, ...] = Field(
         default=(Phase.STUCK, Phase.HALTED, Phase.JUDGED, Phase.PENDING),
-        description="Events that trigger a notification. The `judged` event is sent only when a run fails.",
+        description="Events that trigger a notification. The `judged` event is sent only when a run fails. With "
+        "`owners` or the `webhook` notifier, the default also includes `fixed`.",
     )
     owners: Annotated[Patterns, Some] = Field(
         default=(),
@@ -113,9 +119,20 @@ class NoticeSection(Section):
         description="Parameters to pass to the notifier. Their values are redacted in all output.",
     )
 
+    @property
+    def is_by_workload(self) -> bool:
+        """True if each failed workload gets a notification of its own, so that a program can open a ticket for it."""
+        return self.use == "webhook"
+
+    @property
+    def events(self) -> frozenset[str]:
+        """The events to send."""
+        gets_fixed = "on" not in self.model_fields_set and (self.owners or self.is_by_workload)
+        return frozenset((*self.on, FIXED) if gets_fixed else self.on)
+
     @field_validator("on")
     @classmethod
-    def _require_phases(cls, value: tuple[Phase, ...]) -> tuple[Phase, ...]:
+    def _require_phases(cls, value: tuple[str, ...]) -> tuple[str, ...]:
         if not value:
             raise ValueError("no events would be sent: list at least one event, for example [stuck, halted]")
         return value

@@ -14,6 +14,7 @@ from simian_army.core.events import AuditEvent, Phase, Run
 from simian_army.core.payloads.findings import WriteOffData
 from simian_army.core.payloads.results import AnalysisData, CauseRow
 from simian_army.core.printed_commands import simian
+from simian_army.core.protocols import FIXED
 from simian_army.results.analyses import analysis_event, unblock_closed, without_outcome
 from simian_army.results.failures import WRITTEN_OFF, FailureLog, failures_in, find_workload
 
@@ -30,7 +31,7 @@ def record_analysis(
     """
     data = AnalysisData(author=context.event_factory.actor, causes=causes, workload=workload)
     analysis = analysis_event(context.ledger, context.event_factory, run, data)
-    with _notifying(context, note):
+    with _notifying(context, Phase.ANALYSED, note):
         (event,) = context.ledger.append(analysis)
     close_recovered_faults(context)
     return event
@@ -42,10 +43,11 @@ def find_target(context: Context, run: Run, name: str) -> str:
     return find_workload(name, failed | without_outcome(context.ledger, run.id, context.clock.now()), run.id)
 
 
-def write_off(context: Context, run: Run, route: str, reason: str) -> Sequence[AuditEvent]:
+def write_off(context: Context, run: Run, route: str, reason: str, note: Callable[[str], None]) -> Sequence[AuditEvent]:
     """Record that a route or probe which failed in a run no longer exists, and return the events.
 
-    Retests then need not measure it, and a failure that consists of nothing else is closed.
+    Retests then need not measure it, and a failure that consists of nothing else is closed. ``note`` is called
+    with a warning if a notification cannot be sent.
 
     Raises:
         UsageError: no such route failed in the run, or it has already been written off.
@@ -79,7 +81,8 @@ def write_off(context: Context, run: Run, route: str, reason: str) -> Sequence[A
         events.append(
             context.event_factory.create(Phase.FOUND, run, payload=data, key=f"{WRITTEN_OFF}/{fault}/{route}")
         )
-    stored = ledger.append(*events)
+    with _notifying(context, FIXED, note):
+        stored = ledger.append(*events)
     unblock_closed(ledger, context.event_factory, [run.id])
     return stored
 
@@ -92,12 +95,12 @@ def blocking_faults(context: Context) -> list[Attempt]:
     return [attempt for attempt in context.ledger.attempts(context.clock.now()) if attempt.stopped]
 
 
-def _notifying(context: Context, note: Callable[[str], None]) -> AbstractContextManager[None]:
-    """Return a context manager that sends notifications about the analysis recorded in its ``with`` block.
+def _notifying(context: Context, event: str, note: Callable[[str], None]) -> AbstractContextManager[None]:
+    """Return a context manager that sends notifications about the ``event`` that is recorded in its ``with`` block.
 
     It does nothing if an agent is running, because the agent sends the notifications itself.
     """
-    if not any(Phase.ANALYSED in notice.on for notice in context.loaded.settings.notices):
+    if not any(event in notice.events for notice in context.loaded.settings.notices):
         return nullcontext()
     try:
         return nullcontext() if context.lease.is_held() else sending_notices(context)

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, TypeAlias
 
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import actor
-from simian_army.core.backends import Ledger
 from simian_army.core.clock import Clock
 from simian_army.core.events import AuditEvent, EventFactory, Listener, Phase, Run
 from simian_army.core.fault_events import intent_data
@@ -22,16 +21,18 @@ from simian_army.core.reasons import Reason
 from simian_army.engine.callers import read_references
 from simian_army.monitoring.kubernetes_events.message import NEWS
 from simian_army.monitoring.kubernetes_events.writer import EventWriter
+from simian_army.results.failure_updates import FailureUpdate, may_close_failures, read_updates
 from simian_army.results.revert_failures import RevertFailure
 from simian_army.results.view import RunView, view_ended_run
 from simian_army.results.view_reader import RunViews
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
+    from simian_army.ledger.ledger import SqlLedger
     from simian_army.platforms.kubernetes.platform import Kubernetes
 
-TOLD = NEWS | {Phase.INTENDED, Phase.JUDGED}
-"""The fault phases that Kubernetes Events are built from."""
+TOLD = NEWS | {Phase.INTENDED}
+"""The fault phases that Kubernetes Events are built from, apart from outcomes."""
 
 TellRevert: TypeAlias = Callable[[Run, Fault, datetime, Reason | RevertFailure], None]
 """A callback that reports an attempt to revert a fault.
@@ -42,7 +43,7 @@ It receives the run, the fault, the fault's deadline, and either why the fault w
 
 @contextmanager
 def kubernetes_events(
-    loaded: LoadedConfig, kubernetes: Kubernetes, clock: Clock, ledger: Ledger | None = None
+    loaded: LoadedConfig, kubernetes: Kubernetes, clock: Clock, ledger: SqlLedger | None = None
 ) -> Iterator[Listener]:
     """Yield a listener that writes Kubernetes Events about faults. On exit, wait a few seconds for pending Events.
 
@@ -58,14 +59,18 @@ def kubernetes_events(
     def view(events: Sequence[AuditEvent]) -> RunView:
         return RunViews(ledger, clock.now()).of(events) if ledger else view_ended_run(events)
 
+    def updates(event: AuditEvent) -> Iterable[FailureUpdate]:
+        return read_updates(ledger, event) if ledger else ()
+
     def handle(event: AuditEvent) -> None:
-        if not event.target or event.phase not in TOLD:
+        is_about_fault = event.target and event.phase in TOLD
+        if not (is_about_fault or may_close_failures(event)):
             return
         with lock:
             if not writers:  # started on the first fault event, because most commands inject no faults
                 find_workloads = partial(read_references, kubernetes)
                 writer = EventWriter(
-                    loaded.settings.fleet, read_run, kubernetes.write_event, clock, find_workloads, view
+                    loaded.settings.fleet, read_run, kubernetes.write_event, clock, find_workloads, view, updates
                 )
                 writer.start()
                 writers.append(writer)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import socket
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -32,6 +32,7 @@ from simian_army.monitoring.ledger_reader import HeadLog, LedgerReader
 from simian_army.monitoring.metrics import Metrics
 from simian_army.monitoring.notifications.channel import Notifications
 from simian_army.monitoring.open_faults import OpenFaultCounts
+from simian_army.results.failure_updates import may_close_failures
 
 if TYPE_CHECKING:
     from simian_army.app.build import App
@@ -96,12 +97,13 @@ class Monitoring:
         """Log an event, count it, and send its notifications."""
         notify_all(event, (self._log_own, self._once.handle))
 
-    def _handle_others(self, event_writers: Sequence[Listener], event: AuditEvent) -> None:
-        """Update the metrics and send notifications for an event that another process wrote. Dry runs are ignored."""
+    def _handle_stored(self, app: App, event: AuditEvent) -> None:
+        """Count and notify an event that the leader has read, whichever process wrote it. Dry runs are ignored."""
         if not event.dry_run:
             self._once.handle(event)
-        if event.phase is Phase.JUDGED:  # `simian gameday` revises outcomes, but leaves the cluster to the agent
-            notify_all(event, event_writers)
+        if may_close_failures(event):
+            # `simian gameday` revises outcomes and `simian analyse` writes failures off, but neither writes Events.
+            notify_all(event, [*app.event_writers, partial(self.notifications.handle_updates, app.context.ledger)])
 
     def _log_own(self, event: AuditEvent) -> None:
         if event.phase not in HALTS:
@@ -154,7 +156,7 @@ class Monitoring:
             ledger,
             self.clock,
             on_attempts=self.metrics.open_counts.correct,
-            on_event=partial(self._handle_others, app.event_writers),
+            on_event=partial(self._handle_stored, app),
             is_leader=lambda: lease.seconds_left() > 0,
             head_log=HeadLog(ledger, self.clock, hash_interval),
             check_if_full=app.context.ledger.database.is_full,

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from simian_army.core.clock import Clock
 from simian_army.core.errors import ConfigError, Mistake, PluginError
+from simian_army.core.events import notify_all
 from simian_army.core.log import secret_masker, warn
 from simian_army.core.plugins import installed
 from simian_army.core.protocols import Checked, Notice, Notifier
@@ -37,7 +39,7 @@ def subscriptions_of(loaded: LoadedConfig, count: Callable[[str], None], clock: 
         mask = secret_masker(section.with_)
         timeout = section.timeout.total_seconds()
         channel = Channel(section.use, notifier, clock, count, mask, timeout)
-        subscriptions.append(Subscription(channel, frozenset(section.on), section.owners))
+        subscriptions.append(Subscription(channel, section.events, section.owners, section.is_by_workload))
     return subscriptions
 
 
@@ -64,9 +66,9 @@ def sending_notices(context: Context) -> Iterator[None]:
     # the notifiers' own validation takes a second, so leave it to the agent and to failed notifications
     subscriptions = subscriptions_of(loaded, lambda _result: None, clock)
     notifications = Notifications(loaded.settings.fleet, subscriptions)
-    reader = LedgerReader(
-        context.ledger, clock, on_attempts=lambda _: None, on_event=notifications.handle, is_leader=lambda: True
-    )
+    listeners = [notifications.handle, partial(notifications.handle_updates, context.ledger)]
+    handle = partial(notify_all, listeners=listeners)
+    reader = LedgerReader(context.ledger, clock, on_attempts=lambda _: None, on_event=handle, is_leader=lambda: True)
     reader.read()  # only later events count
     notifications.start()
     reader.start()

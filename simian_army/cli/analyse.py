@@ -167,7 +167,7 @@ def _close_remedies(context: Context, run: Run, numbers: Sequence[int], reason: 
 
 
 def _write_off(context: Context, run: Run, route: str, reason: str, *, as_json: bool) -> None:
-    events = write_off(context, run, route, reason)
+    events = write_off(context, run, route, reason, output.note)
     if as_json:
         for event in events:
             output.dump(output.event_json(event))

@@ -446,13 +446,21 @@ class Notice(PublicValue):
     keys ``fleet``, ``phase``, ``run``, ``monkey``, ``target``, ``owners``, ``fault``, ``at`` (an ISO 8601 timestamp),
     ``actor``, ``dry_run`` and ``embedded``. A ``judged`` event adds ``explanation``, with the same keys as in
     ``--json`` output. A failed rollout also adds ``rollout``, which holds the same payload that is sent
-    to the webhook configured in ``immune.hook``.
+    to the webhook configured in ``immune.hook``. A notification about a single workload's failure adds ``failure``,
+    with its ``id``, ``run``, ``workload``, ``owners``, ``result`` and ``cause``. Those values are not escaped.
+
+    ``key_lines`` are the lines of ``body`` to keep if it has to be shortened, the most important first.
     """
 
     title: str
     body: str
     severity: str
     facts: Json
+    key_lines: tuple[str, ...] = ()
+
+
+FIXED = "fixed"
+"""The event that notifiers get when a failure is closed. It is derived, and is not a ``Phase`` of the ledger."""
 
 
 class Notifier(Protocol):

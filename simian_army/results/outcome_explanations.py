@@ -31,6 +31,7 @@ from simian_army.results.pods import NAMED, crash_reason, excuse_notes
 from simian_army.results.real_work import failing_services, stalled_workers, unmeasured_callers
 from simian_army.results.real_work_notes import annotation_notes
 from simian_army.results.record import ROLLOUT
+from simian_army.results.retest_status import RetestStage, RetestStatus, retest_advice
 from simian_army.results.user_impact import (
     NOT_MEASURED,
     describe_counter_gaps,
@@ -56,6 +57,9 @@ ENDED_EARLY = "The fault was ended as soon as the harm was seen, so a lasting on
 
 NO_EVENTS = "Kubernetes Events may explain more, but Simian Army has no permission to list them."
 
+_ASK_FOR_ANALYSIS = Advice("The workload gets no more faults until an operator records the cause")
+_ASK_FOR_REVERT = Advice("Ask an operator to undo the change that remains")
+
 _MAY_NOT_HAVE_HAPPENED = (Code.NO_EFFECT, Code.EFFECT_UNSEEN, Code.INJECTION_UNKNOWN, Code.NOT_AS_PLANNED)
 
 
@@ -75,6 +79,12 @@ class _Harm(Enum):
 def explain_outcome(judged: AuditEvent, *, has_other_faults: bool = False) -> Explanation:
     """Explain a fault's outcome to an operator, who may see everything. Its run's other faults may fail too."""
     return replace(_Outcome.of(judged, None), has_other_faults=has_other_faults).explain()
+
+
+def explain_in_message(judged: AuditEvent, workloads: Collection[str]) -> Explanation:
+    """Return ``explain_for_owner`` with the owner's own next steps, whose commands need only the ``edit`` role."""
+    is_rollout = bool(OutcomeData.of(judged).case)  # it involves only one workload, so nothing has to be hidden
+    return replace(_Outcome.of(judged, None if is_rollout else workloads), is_edit_only=True).explain()
 
 
 def explain_for_owner(judged: AuditEvent, workloads: Collection[str]) -> Explanation:
@@ -124,7 +134,10 @@ def stuck_headline(kind: str, target: str) -> str:
 
 
 class _Outcome(Value):
-    """The part of an outcome that one reader may see. ``owned`` is None for an operator."""
+    """The part of an outcome that one reader may see. ``owned`` is None for an operator.
+
+    If ``is_edit_only``, the reader cannot run an operator's commands.
+    """
 
     judged: AuditEvent
     data: OutcomeData
@@ -132,6 +145,7 @@ class _Outcome(Value):
     owned: Collection[str] | None
     results: Mapping[str, WorkloadResult]
     has_other_faults: bool = False
+    is_edit_only: bool = False
 
     @classmethod
     def of(cls, judged: AuditEvent, owned: Collection[str] | None) -> _Outcome:
@@ -172,11 +186,20 @@ class _Outcome(Value):
     def _to_record_causes(self) -> Iterator[Advice]:
         """Yield a command for each workload. An owner's command never covers another team's failure."""
         workloads = [name for name in self.data.to_analyse if self.owned is None or name in self.owned]
+        if self.is_edit_only:
+            yield from map(self._to_annotate, workloads[:NAMED])
+            return
         if self.owned is None and len(workloads) <= 1 and not self.has_other_faults:
             yield to_record_cause(self.judged.run, self.data.cause_of(workloads[0]) if workloads else None)
             return
         for workload, name in list(workload_names(workloads).items())[:NAMED]:
             yield to_record_cause(self.judged.run, self.data.cause_of(workload), name)
+
+    def _to_annotate(self, workload: str) -> Advice:
+        """Return the next step that the view of a workload has when it has just failed."""
+        stage = RetestStage.AWAITS_ANALYSIS if self._is_rollout else RetestStage.NOT_REQUESTED
+        advice = retest_advice(workload, RetestStatus(stage, self.judged.run))
+        return advice if advice and advice.command else _ASK_FOR_ANALYSIS
 
     def _explain(self, kind: ResultKind) -> Explanation:
         if kind == "failed":
@@ -214,14 +237,13 @@ class _Outcome(Value):
     def _failure(self) -> Explanation:
         if self.evidence.ending == "not reverted":
             cause = sentence(self.data.detail) if self.owned is None else ""
-            return Explanation(
-                stuck_headline(self.data.fault, self.data.target.name), cause, next=(to_finish_revert(),)
-            )
+            step = _ASK_FOR_REVERT if self.is_edit_only else to_finish_revert()
+            return Explanation(stuck_headline(self.data.fault, self.data.target.name), cause, next=(step,))
 
         if self._is_rollout:
             cause = sentence(self.data.detail) if self.owned is None else ""
             headline = f"The rollout of {short_names(self._target)} violated the steady state."
-            return Explanation(headline, cause, next=_advice((), [self._target]), cause_code=CauseCode.UNKNOWN)
+            return Explanation(headline, cause, next=self._advice((), [self._target]), cause_code=CauseCode.UNKNOWN)
 
         harmed = self._harmed()
         harm, names = next(iter(harmed.items()))
@@ -242,7 +264,7 @@ class _Outcome(Value):
         return Explanation(
             self._failure_headline(harm, name_list(names)),
             (described if has_evidence else f"{described} {observed}".strip()) or UNKNOWN,
-            next=(*logs, *_advice(causes, failed)),
+            next=(*logs, *self._advice(causes, failed)),
             notes=tuple(notes),
             details=(observed,) if has_evidence and observed else (),
             cause_code=causes[0].code if causes else CauseCode.UNKNOWN,
@@ -304,7 +326,7 @@ class _Outcome(Value):
         waiting = self._with("inconclusive")
         causes = self._causes(waiting)
         described = _describe_causes(causes, waiting)
-        steps = _advice(causes, ())
+        steps = self._advice(causes, ())
         if self.owned is not None:
             is_own_doubt = self._target in self.results and outcome_kind(self.judged) == "inconclusive"
             is_own_doubt = is_own_doubt and not self._has_release_elsewhere()
@@ -330,7 +352,7 @@ class _Outcome(Value):
         headline = f"{self._fault.subject} had a pod cut off from {describe_port(evidence.criteria.cut_port)}"
         steps: tuple[Advice, ...] = (TO_MEASURE,) if self.owned is None and not cut_route(evidence) else ()
         if has_hung(evidence):
-            steps = _advice([FailureCause(self._target, CauseCode.DEPENDENCY_HANG, "")], ())
+            steps = self._advice([FailureCause(self._target, CauseCode.DEPENDENCY_HANG, "")], ())
         return Explanation(f"{headline}, and {describe_pass(evidence)}", next=steps, notes=outbound_notes(evidence))
 
     def _pass(self) -> Explanation:
@@ -344,11 +366,11 @@ class _Outcome(Value):
         headline = self._pass_headline(passed)
         if causes := [cause for cause in self._causes(passed) if cause.code is not CauseCode.UNKNOWN]:
             described = _describe_causes(causes, [cause.workload for cause in causes])
-            return Explanation(headline, described, next=_advice(causes, ()), cause_code=causes[0].code)
+            return Explanation(headline, described, next=self._advice(causes, ()), cause_code=causes[0].code)
         if stopping := [name for name in self.data.lost_at_shutdown if name in self.results]:
             observed = f"A pod of {name_list(stopping)} was terminating when requests failed."
-            shutdown_tests = _advice([FailureCause(name, CauseCode.CUT_AT_SHUTDOWN, "") for name in stopping], ())
-            return Explanation(headline, observed, next=shutdown_tests, cause_code=CauseCode.UNKNOWN)
+            steps = self._advice([FailureCause(name, CauseCode.CUT_AT_SHUTDOWN, "") for name in stopping], ())
+            return Explanation(headline, observed, next=steps, cause_code=CauseCode.UNKNOWN)
         return self._explain_measurement(headline)
 
     def _explain_measurement(self, headline: str) -> Explanation:
@@ -437,6 +459,13 @@ class _Outcome(Value):
         causes = [cause for name in workloads for cause in self.data.causes if cause.workload == name]
         return sorted(causes, key=lambda cause: cause.code is CauseCode.UNKNOWN)[:NAMED]
 
+    def _advice(self, causes: Sequence[FailureCause], failed: Sequence[str]) -> tuple[Advice, ...]:
+        """Return the advice for each cause, and for the ``failed`` workloads that have none."""
+        explained = {cause.workload for cause in causes}
+        unknown = [FailureCause(name, CauseCode.UNKNOWN, "") for name in failed if name not in explained]
+        named = [*causes, *unknown][:NAMED]
+        return tuple(step for cause in named for step in advice_for(cause, for_owner=self.is_edit_only))
+
     def _lacks_events(self) -> bool:
         problems = [each.problems for each in self.evidence.workloads if each.name in self.results]
         return any(each and each.are_events_forbidden for each in problems)
@@ -475,13 +504,6 @@ def _describe_causes(causes: Sequence[FailureCause], workloads: Sequence[str]) -
     if all(set(names) == set(workloads) for names in explained.values()):
         return " ".join(explained)
     return " ".join(f"{name_list(names)}: {text}" for text, names in explained.items())
-
-
-def _advice(causes: Sequence[FailureCause], failed: Sequence[str]) -> tuple[Advice, ...]:
-    """Return the advice for each cause, and for the ``failed`` workloads that have none."""
-    explained = {cause.workload for cause in causes}
-    unknown = [FailureCause(name, CauseCode.UNKNOWN, "") for name in failed if name not in explained]
-    return tuple(step for cause in [*causes, *unknown][:NAMED] for step in advice_for(cause))
 
 
 def _speed(seconds: float | None) -> str:

@@ -13,6 +13,7 @@ from simian_army.core.errors import LedgerError
 from simian_army.core.events import AuditEvent, EventFactory, Phase, Run
 from simian_army.core.fault_events import fault_json
 from simian_army.core.model import Fault, Target
+from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.ports.kubernetes import ObjectEvent
 from simian_army.core.reasons import Code
@@ -156,4 +157,19 @@ def test_long_cause_is_cut_before_the_command():
     cause = FailureCause(WEB, CauseCode.MISSING_IMAGE, "a\n\x1b[31m" + "\u6f22" * 2000, pod="shop/web-2")
     (event,) = failures(outcome(workload(recovery="late"), causes=[cause]))
     assert event.message.isprintable() and len(event.message.encode()) <= LONGEST_MESSAGE
-    assert "web-2" in shlex.split(event.message.rpartition(": kubectl ")[2])
+    describe, annotate = map(shlex.split, event.message.split("`")[1::2])
+    assert "web-2" in describe
+    assert annotate[-1] == f"simian-army/retest={RUN.id}: TEXT"
+
+
+@pytest.mark.parametrize("code", [Code.LOST_MARK, Code.OTHER])
+def test_event_on_a_workload_has_no_command_for_a_node(code):
+    intent, *later = run_on(node(), (Phase.STUCK, {"detail": "it failed", "detail_code": code}))
+    web = ObjectReference("apps/v1", "Deployment", "shop", "web", "uid-web")
+    events = [replace(intent, data=(IntentData.of(intent) | IntentData(workloads=(web,))).data), *later]
+
+    written = list(events_of_run("shop-eu", view_ended_run(events), events))
+    on_web = [event.message for event in written if event.about == web]
+    assert len(on_web) == 2
+    assert [message for message in on_web if "kubectl" in message or "simian " in message] == []
+    assert COMMAND in written[0].message

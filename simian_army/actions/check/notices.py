@@ -9,6 +9,7 @@ from simian_army.app.notices import MissingNotifier, check_notifiers, subscripti
 from simian_army.core.errors import ConfigError
 from simian_army.core.events import Phase
 from simian_army.core.model import NOTE, Evidence
+from simian_army.core.protocols import FIXED
 from simian_army.monitoring.notifications.message import trial_notice
 
 if TYPE_CHECKING:
@@ -47,8 +48,8 @@ def check_notices(context: Context, *, send: bool) -> Iterator[Evidence]:
 
 def _events(subscription: Subscription) -> str:
     """List the events that a notifier subscribes to. If it is limited to certain owners' targets, name the owners."""
-    names = (f"{phase} (failures only)" if phase is Phase.JUDGED else str(phase) for phase in Phase)
-    told = [name for phase, name in zip(Phase, names, strict=True) if phase in subscription.phases]
+    events = [event for event in (*Phase, FIXED) if event in subscription.phases]
+    told = [f"{event} (failures only)" if event is Phase.JUDGED else event for event in events]
     owners = f", for targets of {', '.join(subscription.owners)}" if subscription.owners else ""
     return ", ".join(told) + owners
 

@@ -13,14 +13,16 @@ from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.ports.kubernetes import ObjectEvent
 from simian_army.core.printed_commands import for_others, simian, without_context
 from simian_army.core.reasons import Code
+from simian_army.core.spare import SPARE_ON
 from simian_army.core.targets import ObjectReference
 from simian_army.core.text import join_first, one_line
 from simian_army.core.times import format_time
 from simian_army.core.values import Value
-from simian_army.results.explanation import Advice
+from simian_army.results.explanation import Advice, Explanation
+from simian_army.results.failure_updates import FailureUpdate
 from simian_army.results.faults import fault_result
 from simian_army.results.model import Result
-from simian_army.results.outcome_explanations import explain_for_owner
+from simian_army.results.outcome_explanations import explain_in_message
 from simian_army.results.outcomes import workload_results
 from simian_army.results.record import MAY_NAME_BYSTANDERS, FaultRecord, RunRecord, detail_of
 from simian_army.results.revert_failures import RevertFailure
@@ -84,9 +86,22 @@ def events_of_failures(
     references |= find_workloads(outcomes.keys() - references.keys())
     for workload, judged in outcomes.items():
         if about := references.get(workload):
-            message = _failure_message(fleet, judged, workload)
+            message = _explained_message(explain_in_message(judged, [workload]), fleet, judged.run)
             name = _event_name(judged, about, "")
             yield ObjectEvent(name, about, "ChaosTestFailed", message, judged.at, fleet, is_warning=True)
+
+
+def events_of_updates(
+    fleet: str, updates: Iterable[FailureUpdate], find_workloads: FindWorkloads
+) -> Iterator[ObjectEvent]:
+    """Yield an Event for each failure that was closed, or that its retest left open."""
+    for update in updates:
+        is_on_kubernetes = OutcomeData.of(update.failed).target.platform == "kubernetes"
+        for about in find_workloads([update.workload]).values() if is_on_kubernetes else ():
+            reason = "ChaosTestFixed" if update.is_closed else "ChaosTestStillOpen"
+            message = _explained_message(update.explanation, fleet, update.event.run)
+            name = _event_name(update.event, about, f"{update.failed.run} {reason}")
+            yield ObjectEvent(name, about, reason, message, update.event.at, fleet, is_warning=not update.is_closed)
 
 
 class _News(Value):
@@ -163,8 +178,10 @@ class _News(Value):
         if event.phase is Phase.INJECTED:
             aim = "To stop this test and opt out for today" if faults[0].is_held else "To opt out of tests for today"
             command = IntentData.of(self.intents[event.target]).spare
+            if about.namespace != fault_target.namespace:  # the workload's owner may not annotate the target
+                command = f"set this workload's {SPARE_ON} annotation to the date"
         elif event.phase is Phase.STUCK:
-            aim, command = _repair(event, fault_target)
+            aim, command = _repair(event, fault_target, about)
         origin = "scheduled" if self.record.fired.is_scheduled else f"by {self.started_by}"
         who = f"fleet {self.fleet}, run {event.run}" + (f", {origin}" if event.phase is Phase.INJECTED else "")
         end = f" ({who}){f'. {aim}: {command}' if command else ''}"
@@ -190,15 +207,18 @@ def _recorded_references(run: Sequence[AuditEvent]) -> dict[str, ObjectReference
     return references
 
 
-def _failure_message(fleet: str, judged: AuditEvent, workload: str) -> str:
-    """Render one workload's explanation, with the most urgent advice. A command is either complete or left out."""
-    explanation = explain_for_owner(judged, [workload])
-    advice = explanation.next[0] if explanation.next else Advice("")
-    command = without_context(for_others(advice.command))
-    end = f" (fleet {fleet}, run {judged.run})"
-    if command and len(command.encode()) <= LONGEST_COMMAND:
-        end += f". Run: {command}"
-    return _message(one_line(f"{explanation} {advice.text}", LONGEST_MESSAGE), end)
+def _explained_message(explanation: Explanation, fleet: str, run: str) -> str:
+    """Render one workload's explanation with its most urgent step, and its last one, which leads to the retest."""
+    steps = [_describe_step(step) for step in dict.fromkeys((*explanation.next[:1], *explanation.next[-1:]))]
+    if len("".join(steps).encode()) > LONGEST_COMMAND:  # a command is either complete or left out
+        steps = steps[-1:]
+    text = one_line(str(explanation), LONGEST_MESSAGE).removesuffix(".")
+    return _message(text, f" (fleet {fleet}, run {run}).{''.join(steps)}")
+
+
+def _describe_step(step: Advice) -> str:
+    text = one_line(step.text, LONGEST_MESSAGE)
+    return f" {text}: `{without_context(step.command)}`." if step.command else f" {text}."
 
 
 def _callers_by_name(intent: AuditEvent) -> dict[str, Caller]:
@@ -286,11 +306,16 @@ def _detail(event: AuditEvent, target: ObjectReference, fault: FaultRecord) -> s
     return one_line(detail_of(event), 400 if event.phase is Phase.STUCK else 200)
 
 
-def _repair(stuck: AuditEvent, target: ObjectReference) -> tuple[str, str]:
-    """Return an instruction and a command for cleaning up after a fault that could not be reverted."""
+def _repair(stuck: AuditEvent, target: ObjectReference, about: ObjectReference) -> tuple[str, str]:
+    """Return an instruction and a command for cleaning up after a fault that could not be reverted.
+
+    An Event in a namespace is read by owners, so it has a command only if that repairs a target in the namespace.
+    """
     instruction, command = RevertFailure.from_data(EndData.of(stuck)).repair(target.kind, target.namespace, target.name)
-    if command and len(command.encode()) <= LONGEST_COMMAND:
+    if command and len(command.encode()) <= LONGEST_COMMAND and about.namespace == target.namespace:
         return instruction, without_context(command)
+    if about.namespace:
+        return "If the fault stays stuck", "ask an operator to repair it"
     if command:
         return "To get the repair command", for_others(simian("status"))
     return "To retry the revert after fixing the cause", for_others(simian("revert {}", stuck.run))

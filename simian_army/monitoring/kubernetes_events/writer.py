@@ -15,7 +15,13 @@ from simian_army.core.events import AuditEvent
 from simian_army.core.grouping import group_by
 from simian_army.core.log import warn
 from simian_army.core.ports.kubernetes import ObjectEvent
-from simian_army.monitoring.kubernetes_events.message import FindWorkloads, events_of_failures, events_of_run
+from simian_army.monitoring.kubernetes_events.message import (
+    FindWorkloads,
+    events_of_failures,
+    events_of_run,
+    events_of_updates,
+)
+from simian_army.results.failure_updates import FailureUpdate
 from simian_army.results.view import RunView, view_ended_run
 
 MOST_WAITING = 10_000  # queued ledger events; beyond this, the oldest are dropped
@@ -31,7 +37,7 @@ class EventWriter(Struct):
     Writes that the API server rejects are logged only once per namespace.
 
     ``read_run`` returns a run's ledger events so far, and ``view`` the view of a run with these events. ``write``
-    writes one Event, or raises ``SimianError``.
+    writes one Event, or raises ``SimianError``. ``read_updates`` returns what an event did to earlier failures.
     """
 
     fleet: str
@@ -40,6 +46,7 @@ class EventWriter(Struct):
     clock: Clock
     find_workloads: FindWorkloads
     view: Callable[[Sequence[AuditEvent]], RunView] = view_ended_run
+    read_updates: Callable[[AuditEvent], Iterable[FailureUpdate]] = lambda _: ()
     _queue: deque[AuditEvent] = field(default_factory=lambda: deque(maxlen=MOST_WAITING))
     _written: deque[str] = field(default_factory=lambda: deque(maxlen=1000))
     _refused: set[str] = field(default_factory=set)  # namespaces, each of which is logged once
@@ -91,7 +98,9 @@ class EventWriter(Struct):
             waiting = [event for event in news if event.seq not in numbers]
             events = [*known, *waiting]
             failures = events_of_failures(self.fleet, events, news, self.find_workloads)
-            for object_event in chain(events_of_run(self.fleet, self.view(events), news), failures):
+            updates = chain.from_iterable(map(self.read_updates, news))
+            closures = events_of_updates(self.fleet, updates, self.find_workloads)
+            for object_event in chain(events_of_run(self.fleet, self.view(events), news), failures, closures):
                 if object_event.name not in self._written:
                     self._written.append(object_event.name)
                     self._write(object_event)

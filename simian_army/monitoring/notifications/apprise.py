@@ -9,10 +9,24 @@ from collections.abc import Sequence
 from typing import Any
 
 from simian_army.core.errors import PlatformError
-from simian_army.core.protocols import Notice
+from simian_army.core.protocols import FIXED, Notice
+from simian_army.core.text import one_line
 from simian_army.core.tls import patch_context_factory
+from simian_army.core.values import replace
 
 _URL = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]{0,30}://\S+")
+_TITLE_MARKUP = 4  # the most characters that Apprise adds when it puts the title into a plain or Markdown body
+
+PAGERS = frozenset(
+    {
+        *("betterstack", "firehydrant", "goalert", "ilert", "incidentio", "jira", "opsgenie", "opsimate"),
+        *("pagerduty", "pagertree", "signl4", "spike", "splunk", "squadcast", "xmatters"),
+    }
+)
+"""Apprise's modules for incident services, which never get ``FIXED``.
+
+Most would open a new incident for it. Others would resolve one by the URL's key, which all our notifications share.
+"""
 
 
 class AppriseNotifier:
@@ -107,10 +121,38 @@ def _how_to_write(url: str) -> str:
 
 
 def _send(service: Any, notice: Notice) -> bool:
+    """Send a notification to one URL. If that fails and the text exceeds the service's limit, send a shorter one."""
+    (plugin,) = service
+    if notice.facts.get("phase") == FIXED and type(plugin).__module__.rpartition(".")[2] in PAGERS:
+        return True
+    if _notify(service, notice):
+        return True
+    # The declared limit is tried second, because some services, such as Teams, accept far more.
+    shorter = _shorten(notice, plugin.body_maxlen)
+    return shorter != notice and _notify(service, shorter)
+
+
+def _shorten(notice: Notice, limit: int) -> Notice:
+    """Drop whole lines until the title and the body together fit the limit, so that no name or command is cut."""
+    if len(notice.title) + len(notice.body) + _TITLE_MARKUP <= limit:
+        return notice
+    title = one_line(notice.title, limit // 2)
+    lines = notice.body.splitlines()
+    room = limit - len(title) - _TITLE_MARKUP
+    kept = set[str]()
+    for line in dict.fromkeys((*notice.key_lines, *lines)):
+        if len(line) < room:
+            kept.add(line)
+            room -= len(line) + 1
+    return replace(notice, title=title, body="\n".join(line for line in dict.fromkeys(lines) if line in kept))
+
+
+def _notify(service: Any, notice: Notice) -> bool:
     from apprise import NotifyFormat, NotifyType
 
     types = {"error": NotifyType.FAILURE, "warning": NotifyType.WARNING}
     notify_type = types.get(notice.severity, NotifyType.INFO)
-    return bool(
-        service.notify(body=notice.body, title=notice.title, notify_type=notify_type, body_format=NotifyFormat.TEXT)
-    )
+    # The text has no markup but its code spans. Converting it to Markdown would put backslashes into the commands.
+    is_markdown = service[0].resolve_format(NotifyFormat.TEXT) == NotifyFormat.MARKDOWN
+    text_format = NotifyFormat.MARKDOWN if is_markdown else NotifyFormat.TEXT
+    return bool(service.notify(body=notice.body, title=notice.title, notify_type=notify_type, body_format=text_format))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from queue import SimpleQueue
 from typing import NamedTuple
 
@@ -18,12 +18,19 @@ from simian_army.core.patterns import is_any_of
 from simian_army.core.payloads.base import EventData
 from simian_army.core.payloads.faults import EndData, IntentData
 from simian_army.core.payloads.results import OutcomeData
-from simian_army.core.protocols import Notice, Notifier
+from simian_army.core.protocols import FIXED, Notice, Notifier
 from simian_army.core.run_requests import is_request_note
 from simian_army.core.severity import continuing_outages, is_bad_outcome, reports_preemption
 from simian_army.core.values import Value, replace
-from simian_army.monitoring.notifications.message import caller_notice, notice_of, outcome_notice
-from simian_army.results.outcome_explanations import explain_for_owner, kind_for_owner, qualifier_for_owner
+from simian_army.ledger.ledger import SqlLedger
+from simian_army.monitoring.notifications.message import (
+    caller_notice,
+    notice_of,
+    outcome_notice,
+    owner_notice,
+    update_notice,
+)
+from simian_army.results.failure_updates import FailureUpdate, read_updates
 from simian_army.results.record import MAY_NAME_BYSTANDERS
 
 MAX_WAITING = 100  # notifications; later ones are dropped, because the first are the most informative
@@ -43,16 +50,34 @@ class Subscription(Value):
     """One entry in the ``notices`` setting: a notifier and the events that it subscribes to.
 
     ``phases`` are the event types to send, such as INJECTED. ``owners`` is an optional list of patterns that limits
-    notifications to targets with a matching owner.
+    notifications to targets with a matching owner. ``is_by_workload``: each failed workload gets its own notification.
     """
 
     channel: Channel
-    phases: frozenset[Phase]
+    phases: frozenset[str]
     owners: tuple[str, ...] = ()
+    is_by_workload: bool = False
 
     def includes(self, event: AuditEvent) -> bool:
         """Return True if the notifier subscribes to this event."""
         return self.hears(event.phase, EventData.of(event).notified_owners)
+
+    def notices_for(self, event: AuditEvent, fleet: str, *, has_other_faults: bool = False) -> Iterator[Notice]:
+        """Yield the ``notice_for`` an event, or else one for each failed workload if this notifier needs that."""
+        failed = OutcomeData.of(event).to_analyse if self.is_by_workload and event.phase is Phase.JUDGED else ()
+        reached = owners_by_workload(event)
+        own = [workload for workload in failed if self.hears(event.phase, reached.get(workload, ()))]
+        for workload in own:
+            yield outcome_notice(_with_owners(event, reached.get(workload, ())), fleet, [workload])
+        if not own and (notice := self.notice_for(event, fleet, has_other_faults=has_other_faults)):
+            yield notice
+
+    def update_for(self, update: FailureUpdate, fleet: str) -> Notice | None:
+        """Return the notification that a failure is closed or still open; None if this notifier does not get it."""
+        is_for_owners = bool(self.owners) or self.is_by_workload or FIXED in self.phases
+        if not (is_for_owners and self.hears(update.name, update.owners)):
+            return None
+        return update_notice(update, fleet, update.owners)
 
     def notice_for(self, event: AuditEvent, fleet: str, *, has_other_faults: bool = False) -> Notice | None:
         """Return this notifier's notification about an event; None if it does not subscribe to the event.
@@ -69,27 +94,27 @@ class Subscription(Value):
         own = [workload for workload, owners in reached.items() if self.hears(event.phase, owners)]
         own_callers = [caller for caller in target.caller_owners if caller in own]
         event = self._without_other_owners(event)
-        if event.phase is Phase.JUDGED and not OutcomeData.of(event).case:  # a rollout involves only one workload
-            if not _concerns_owner(event, own, is_included=is_included):
-                return None
-            kind = kind_for_owner(event, own)
-            return outcome_notice(event, fleet, kind, qualifier_for_owner(event, own), explain_for_owner(event, own))
+        if event.phase is Phase.JUDGED:
+            return outcome_notice(event, fleet, own) if _concerns_owner(event, own, is_included=is_included) else None
         if is_included:
             # A pod that crashed may belong to a caller that was not known beforehand.
             involves_others = len(own) < len(reached) or EndData.of(event).why.code in MAY_NAME_BYSTANDERS
             is_private = involves_others and event.phase in MAY_NAME_OTHERS
-            return notice_of(event, fleet, own_callers, with_details=not is_private)
+            return owner_notice(event, fleet, own_callers, with_details=not is_private)
         return caller_notice(event, fleet, own_callers) if own_callers and event.phase in FOR_CALLERS else None
 
-    def hears(self, phase: Phase, owners: Iterable[str]) -> bool:
+    def hears(self, phase: str, owners: Iterable[str]) -> bool:
         """Return whether this notifier should receive an event of type ``phase`` about a target owned by ``owners``."""
         return phase in self.phases and (not self.owners or is_any_of(owners, self.owners))
 
     def _without_other_owners(self, event: AuditEvent) -> AuditEvent:
         data = EventData.of(event)
         everyone = set(data.notified_owners).union(*data.target.caller_owners.values())
-        owners = sorted(owner for owner in everyone if self.hears(event.phase, [owner]))
-        return replace(event, data=(data | EventData(owners=owners)).data)
+        return _with_owners(event, sorted(owner for owner in everyone if self.hears(event.phase, [owner])))
+
+
+def _with_owners(event: AuditEvent, owners: Sequence[str]) -> AuditEvent:
+    return replace(event, data=(EventData.of(event) | EventData(owners=owners)).data)
 
 
 def _concerns_owner(judged: AuditEvent, own: Sequence[str], *, is_included: bool) -> bool:
@@ -126,8 +151,15 @@ class Notifications(Value):
             self._runs_of_faults.append(event.run)
         has_other_faults = event.phase is Phase.JUDGED and self._runs_of_faults.copy().count(event.run) > 1
         for subscription in self.subscriptions:
-            if notice := subscription.notice_for(event, self.fleet, has_other_faults=has_other_faults):
+            for notice in subscription.notices_for(event, self.fleet, has_other_faults=has_other_faults):
                 subscription.channel.put(notice)
+
+    def handle_updates(self, ledger: SqlLedger, event: AuditEvent) -> None:
+        """Queue the notifications for the failures that an event has closed or left open. This may read the ledger."""
+        for update in read_updates(ledger, event) if self.subscriptions else ():
+            for subscription in self.subscriptions:
+                if notice := subscription.update_for(update, self.fleet):
+                    subscription.channel.put(notice)
 
     def hears(self, phase: Phase, owners: Iterable[str]) -> bool:
         """Return whether any notifier would receive an event of type ``phase`` about a target owned by ``owners``."""

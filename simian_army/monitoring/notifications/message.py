@@ -10,10 +10,10 @@ import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
-from simian_army.core.approvals import from_event
+from simian_army.core.approvals import APPROVE, from_event
 from simian_army.core.callers import MOST_NAMED
-from simian_army.core.events import AuditEvent, EventFactory, Phase, target_name
-from simian_army.core.fault_evidence import ResultKind
+from simian_army.core.causes import CauseCode
+from simian_army.core.events import AuditEvent, EventFactory, Phase, owners_by_workload, target_name
 from simian_army.core.payloads.base import AnyData, EventData
 from simian_army.core.payloads.faults import EndData, PendingData
 from simian_army.core.payloads.findings import ChangeData, FindingData
@@ -29,8 +29,14 @@ from simian_army.core.times import format_time
 from simian_army.core.values import replace
 from simian_army.results.authors import author_of
 from simian_army.results.explanation import Advice, Explanation
+from simian_army.results.failure_updates import FailureUpdate
 from simian_army.results.model import qualified
-from simian_army.results.outcome_explanations import explain_outcome
+from simian_army.results.outcome_explanations import (
+    explain_in_message,
+    explain_outcome,
+    kind_for_owner,
+    qualifier_for_owner,
+)
 from simian_army.results.outcomes import outcome_kind
 from simian_army.results.pending_runs import PendingRun
 from simian_army.results.phrases import monkey_text
@@ -62,53 +68,48 @@ NEXT_STEPS = {
     Phase.RESUMED: "scheduled runs will resume, unless another halt is in effect; see `simian status{config}`.",
     Phase.COMPARED: "run `simian audit --phase compared{config}` to list previous comparisons.",
 }
+OWNERS_STEPS = {
+    Phase.STUCK: "the agent is still retrying the revert. If the fault stays stuck, an operator has to repair it.",
+    Phase.ANALYSED: "this failure no longer blocks faults or releases.",
+    Phase.CHANGED: "fix the new findings. An operator can list all of them, with their fixes.",
+    Phase.HALTED: "new faults are blocked, and active faults are being reverted.",
+    Phase.RESUMED: "scheduled runs will resume, unless another halt is in effect.",
+}
+"""What owners get in place of ``NEXT_STEPS``, whose commands need an operator."""
 
 
-def notice_of(
-    event: AuditEvent,
-    fleet: str,
-    callers: Sequence[str] = (),
-    *,
-    with_details: bool = True,
-    has_other_faults: bool = False,
-) -> Notice:
-    """Return the notification for an event. ``callers`` are the fault's callers that it may name."""
-    if event.phase is Phase.JUDGED:
-        explanation = explain_outcome(event, has_other_faults=has_other_faults)
-        return outcome_notice(event, fleet, outcome_kind(event), OutcomeData.of(event).shown_qualifier, explanation)
-    details = _details(event) if with_details else ""
-    lines = [
-        *_context_lines(event, fleet),
-        *_caller_lines(callers),
-        *_approval_lines(event),
-        *([f"What: {plain(details)}"] if details else []),
-        f"Next: {_next_step(event)}",
-    ]
-    return Notice(_title(event, fleet, _headline(event)), "\n".join(lines), severity_of(event), _facts(event, fleet))
+def notice_of(event: AuditEvent, fleet: str, callers: Sequence[str] = (), *, has_other_faults: bool = False) -> Notice:
+    """Return an operator's notification for an event. ``callers`` are the fault's callers."""
+    if event.phase is not Phase.JUDGED:
+        return _event_notice(event, fleet, callers, _details(event), _next_step(event))
+    explanation = explain_outcome(event, has_other_faults=has_other_faults)
+    label = _label(event, outcome_kind(event), OutcomeData.of(event).shown_qualifier)
+    return _explained_notice(event, fleet, label, explanation)
 
 
-def outcome_notice(
-    judged: AuditEvent, fleet: str, kind: ResultKind, qualifier: str, explanation: Explanation
-) -> Notice:
-    """Return the notification that renders the explanation of a fault's outcome, or of a failed rollout.
+def owner_notice(event: AuditEvent, fleet: str, callers: Sequence[str], *, with_details: bool) -> Notice:
+    """Return an owner's notification for any event but an outcome. ``callers`` are those that the owner may see."""
+    return _event_notice(event, fleet, callers, _details(event) if with_details else "", _owners_step(event))
 
-    ``kind`` and ``qualifier`` are the result that the recipient sees. For an owner, it is that of their workloads.
-    """
-    explanation = _as_plain_text(explanation)
-    outcome = OutcomeData.of(judged)
-    lines = [f"{label.capitalize()}: {text}" for label, text in explanation.rows()]
-    lines += [f"Next: {step.text}" + (f" `{step.command}`" if step.command else "") for step in explanation.next]
-    if outcome.case:
-        lines += _rollout_lines(outcome.case, outcome.response)
-    lines += _context_lines(judged, fleet)
-    lines += [f"Detail: {detail}" for detail in explanation.details]
-    label = qualified(kind, qualifier) if kind == "passed" else kind
-    if outcome.awaits_probes or outcome.tested_nothing:  # the same for every recipient
-        label = label_of_outcome(judged)
-    title = _title(judged, fleet, f"{label}: {explanation.headline}")
-    facts = {**_facts(judged, fleet), "explanation": explanation.as_json()}
-    severity = severity_of(judged) if kind == outcome_kind(judged) else "info"
-    return Notice(title, "\n".join(lines), severity, facts)
+
+def outcome_notice(judged: AuditEvent, fleet: str, workloads: Sequence[str]) -> Notice:
+    """Return the notification for the owner of some workloads, with their result in a fault or a failed rollout."""
+    kind = kind_for_owner(judged, workloads)
+    label = _label(judged, kind, qualifier_for_owner(judged, workloads))
+    notice = _explained_notice(judged, fleet, label, explain_in_message(judged, workloads))
+    if len(workloads) == 1 and workloads[0] in OutcomeData.of(judged).to_analyse:
+        owners = owners_by_workload(judged).get(workloads[0], ())
+        notice = _with_failure(notice, judged, workloads[0], owners, kind)
+    return notice if kind == outcome_kind(judged) else replace(notice, severity="info")
+
+
+def update_notice(update: FailureUpdate, fleet: str, owners: Sequence[str]) -> Notice:
+    """Return the notification that a failure is closed, or that its retest left it open."""
+    # The event's own target may belong to another tenant.
+    event = replace(update.event, target="", data=EventData(owners=owners).data)
+    notice = _explained_notice(event, fleet, update.result, update.explanation, update.name)
+    notice = replace(notice, severity="info" if update.is_closed else "warning")
+    return _with_failure(notice, update.failed, update.workload, owners, update.result)
 
 
 def caller_notice(event: AuditEvent, fleet: str, callers: Sequence[str]) -> Notice:
@@ -117,9 +118,9 @@ def caller_notice(event: AuditEvent, fleet: str, callers: Sequence[str]) -> Noti
     It leaves out the event's details, which could reveal other tenants' callers.
     """
     headline = f"{AnyData.of(event).fault or 'a fault'} on {target_name(event)} affects {join_first(callers, 1)}"
-    next_step = f"to stop faults on the Services that a workload calls, set its {SPARE_ON} annotation to the date."
-    lines = [*_context_lines(event, fleet), *_caller_lines(callers), f"Next: {next_step}"]
-    return Notice(_title(event, fleet, headline), "\n".join(lines), severity_of(event), _facts(event, fleet))
+    step = f"Next: to stop faults on the Services that a workload calls, set its {SPARE_ON} annotation to the date."
+    lines = [*_context_lines(event, fleet), *_caller_lines(callers), step]
+    return _notice(event, fleet, headline, lines, [step])
 
 
 def trial_notice(fleet: str, event_factory: EventFactory) -> Notice:
@@ -132,15 +133,73 @@ def trial_notice(fleet: str, event_factory: EventFactory) -> Notice:
 MARKUP = "<>&@#*_~`|[]{}\\"
 LOOKALIKES = "\u2039\u203a+\uff20\uff03\u2217\uff3f\u223c'\u00a6()()\u2216"
 _REPLACE_MARKUP = str.maketrans(MARKUP, LOOKALIKES)
+_INNER_UNDERSCORE = re.compile(r"(?<=[A-Za-z0-9])_(?=[A-Za-z0-9])")  # no chat reads it as emphasis
 
 
 def plain(value: object, max_length: int = MAX_VALUE) -> str:
     """Return a value as one line of plain text, truncated if it is too long.
 
-    Markup characters are replaced with similar-looking Unicode characters.
+    Markup characters are replaced with similar-looking Unicode characters, except in a name such as ``team_a``.
     """
-    text = str(value)[: 4 * max_length].translate(_REPLACE_MARKUP).replace("://", ":\u2215\u2215")
-    return one_line(text, max_length)
+    line = one_line(str(value)[: 4 * max_length], max_length).replace("://", ":\u2215\u2215")
+    return "_".join(part.translate(_REPLACE_MARKUP) for part in _INNER_UNDERSCORE.split(line))
+
+
+def _event_notice(event: AuditEvent, fleet: str, callers: Sequence[str], details: str, next_step: str) -> Notice:
+    steps = f"Next: {next_step}".splitlines() if next_step else []
+    lines = [
+        *_context_lines(event, fleet),
+        *_caller_lines(callers),
+        *_approval_lines(event),
+        *([f"What: {plain(details)}"] if details else []),
+        *steps,
+    ]
+    return _notice(event, fleet, _headline(event), lines, steps)
+
+
+def _explained_notice(
+    event: AuditEvent, fleet: str, label: str, explanation: Explanation, phase: str = Phase.JUDGED
+) -> Notice:
+    explanation = _as_plain_text(explanation)
+    outcome = OutcomeData.of(event)
+    steps = [f"Next: {step.text}" + (f" `{step.command}`" if step.command else "") for step in explanation.next]
+    lines = [
+        *(f"{name.capitalize()}: {text}" for name, text in explanation.rows()),
+        *steps,
+        *(_rollout_lines(outcome.case, outcome.response) if outcome.case else ()),
+        *_context_lines(event, fleet),
+        *(f"Detail: {detail}" for detail in explanation.details),
+    ]
+    key_steps = [*steps[-1:], *steps[:1]]  # the last one unblocks the workload, and the first is the most urgent
+    title = _title(event, fleet, f"{label}: {explanation.headline}", phase)
+    facts = {**_facts(event, fleet), "phase": str(phase), "explanation": explanation.as_json()}
+    return Notice(title, "\n".join(lines), severity_of(event), facts, (_run_line(event), *key_steps))
+
+
+def _notice(event: AuditEvent, fleet: str, headline: str, lines: Sequence[str], key_steps: Sequence[str]) -> Notice:
+    title = _title(event, fleet, headline, event.phase)
+    return Notice(title, "\n".join(lines), severity_of(event), _facts(event, fleet), (_run_line(event), *key_steps))
+
+
+def _with_failure(notice: Notice, failed: AuditEvent, workload: str, owners: Sequence[str], result: str) -> Notice:
+    """Add the facts that all notifications about one workload's failure in the outcome ``failed`` have."""
+    cause = OutcomeData.of(failed).cause_of(workload)
+    failure = {
+        "id": f"{notice.facts['fleet']}/{failed.run}/{workload}",
+        "run": failed.run,
+        "workload": workload,
+        "owners": list(owners),
+        "result": result,
+        "cause": str(cause.code if cause else CauseCode.UNKNOWN),
+    }
+    return replace(notice, facts={**notice.facts, "failure": failure})
+
+
+def _label(judged: AuditEvent, kind: str, qualifier: str) -> str:
+    outcome = OutcomeData.of(judged)
+    if outcome.awaits_probes or outcome.tested_nothing:  # the same for every recipient
+        return label_of_outcome(judged)
+    return qualified(kind, qualifier) if kind == "passed" else kind
 
 
 def _as_plain_text(explanation: Explanation) -> Explanation:
@@ -160,8 +219,8 @@ def _as_plain_text(explanation: Explanation) -> Explanation:
     )
 
 
-def _title(event: AuditEvent, fleet: str, headline: str) -> str:
-    phase = event.phase.upper().replace("_", " ")
+def _title(event: AuditEvent, fleet: str, headline: str, phase: str) -> str:
+    phase = phase.upper().replace("_", " ")
     modes = (", dry run" if event.dry_run else "") + (", embedded" if event.embedded else "")
     return f"({fleet}{modes}) {plain(f'{phase}: {headline}', MAX_TITLE)}"
 
@@ -221,16 +280,27 @@ def _context_lines(event: AuditEvent, fleet: str) -> list[str]:
         *(["dry run: no target was changed"] if event.dry_run else []),
         *(["embedded mode: the cluster is simulated"] if event.embedded else []),
     ]
-    time = format_time(event.at)
+    owners = EventData.of(event).notified_owners
     return [
         f"Fleet: {fleet}" + (f" ({'; '.join(modes)})" if modes else ""),
-        f"Run: {plain(event.run)}, {plain(monkey_text(event.entry))}, {time}"
-        if event.run
-        else f"When: {time}, written by {plain(event.actor)}",
+        _run_line(event),
         *([f"Target: {plain(target_name(event))}"] if event.target else []),
-        *([f"Owner: {plain(', '.join(owners))}"] if (owners := EventData.of(event).notified_owners) else []),
+        *([f"Owner: {join_first([_name(owner) for owner in owners], MAX_DETAILS)}"] if owners else []),
         *([f"Waiver: {plain(waiver, 2 * MAX_VALUE)}"] if (waiver := EventData.of(event).waiver) else []),
     ]
+
+
+def _run_line(event: AuditEvent) -> str:
+    time = format_time(event.at)
+    if event.run:
+        return f"Run: {plain(event.run)}, {plain(monkey_text(event.entry))}, {time}"
+    return f"When: {time}, written by {_name(event.actor)}"
+
+
+def _name(name: str) -> str:
+    """Return a name that can be pasted. One that ``plain`` would change, such as an email address, is set as code."""
+    is_code = plain(name) != name and name[0].isalnum() and _COMMAND.fullmatch(name) and " " not in name
+    return f"`{name}`" if is_code else plain(name)
 
 
 def _rollout_lines(case: CaseRow, response: str) -> Iterator[str]:
@@ -262,6 +332,17 @@ def _next_step(event: AuditEvent) -> str:
     return with_plugin(step.format(run=run, approve=approve, config=config_option()))
 
 
+def _owners_step(event: AuditEvent) -> str:
+    if event.phase is not Phase.PENDING:
+        return OWNERS_STEPS.get(event.phase, "")
+    with suppress(KeyError, TypeError, ValueError):  # a damaged event must still be notified
+        pending = from_event(event)
+        if not pending.needs_operator:  # the ``edit`` role may annotate neither a namespace nor a node
+            place = plain(" ".join(pending.annotated))
+            return f"a user who may annotate the {place} can approve the fault by setting {APPROVE}={plain(event.run)}."
+    return "the fault is injected only if an operator approves it."
+
+
 def _how_to_spare(workloads: Sequence[AnnouncedWorkloadRow]) -> str:
     """Return instructions for excluding each workload from faults on the day of an announced run."""
     lines = [
@@ -269,7 +350,8 @@ def _how_to_spare(workloads: Sequence[AnnouncedWorkloadRow]) -> str:
         for workload in workloads[:MAX_COMMANDS]
         if _COMMAND.fullmatch(workload.spare)
     ]
-    if left := len(workloads) - len(lines):
+    left = len(workloads) - len(lines)
+    if left or not lines:
         lines.append(
             f"to exclude {f'any other workload ({left} not shown)' if lines else 'a workload'} from faults "
             f"on the day of the run, set its {SPARE_ON} annotation to that date."

@@ -2,16 +2,28 @@
 
 from __future__ import annotations
 
+import json
 import logging
 from collections.abc import Iterator
+from importlib.util import find_spec
+from typing import Any
 
 import pytest
+import requests
 
+from simian_army.core.causes import CauseCode, FailureCause
 from simian_army.core.errors import PlatformError
+from simian_army.core.events import EventFactory, Phase, Run
+from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.protocols import Notice
-from simian_army.monitoring.notifications.apprise import AppriseNotifier
+from simian_army.monitoring.notifications.apprise import PAGERS, AppriseNotifier
+from simian_army.monitoring.notifications.message import outcome_notice
+from simian_army.results.outcomes import outcome_data
+from simian_army.testing import FakeClock
 from tests.monitoring.notifications.receiver import Receiver, receiver
 from tests.refusing import refusing_port
+from tests.results.evidence import WEB, evidence, workload
+from tests.safety.scenes import NOW, pod
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
 NOTICE = Notice("a title", "first line\nsecond <b>line</b> *x*", "error", {"fleet": "shop-eu"})
@@ -75,3 +87,54 @@ def test_a_url_of_an_unknown_service_is_found_without_sending(web_hook: Receiver
     assert [key for key, _, _ in wrong] == ["urls[1]", "urls[2]"]
     assert SECRET not in str(wrong)
     assert not web_hook.got
+
+
+@pytest.fixture
+def services(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
+    """Collect the JSON that Apprise would post. As documented, PagerDuty rejects a summary of over 1,024 characters."""
+    posted = list[Any]()
+
+    def post(_url: str, data: str, **_: Any) -> requests.Response:
+        posted.append(json.loads(data))
+        response = requests.Response()
+        response.status_code = 400 if len(posted[-1].get("payload", {}).get("summary", "")) > 1024 else 200
+        return response
+
+    monkeypatch.setattr(requests, "post", post)
+    return posted
+
+
+def failure_notice(cause: str = "The image does not exist.") -> Notice:
+    causes = [FailureCause(WEB, CauseCode.MISSING_IMAGE, cause, pod="shop/web-2")]
+    data = outcome_data(evidence(workload(recovery="late"))) | OutcomeData(fault="pod-evict", group=WEB, causes=causes)
+    judged = EventFactory(FakeClock(), "ann@laptop").create(Phase.JUDGED, Run("abc123", "pods", NOW, ""), pod(), data)
+    return outcome_notice(judged, "shop-eu", [WEB])
+
+
+@pytest.mark.slow
+def test_rejected_message_is_retried_within_the_services_limit(services: list[Any]) -> None:
+    notice = failure_notice("The image does not exist. " * 30)
+    AppriseNotifier(["pagerduty://key@token"]).send(notice)
+
+    complete, shorter = (each["payload"]["summary"] for each in services)
+    assert notice.body in complete
+    assert shorter.startswith(notice.title)
+    assert "Run: abc123" in shorter
+    assert "--overwrite simian-army/retest='abc123: TEXT'`" in shorter
+    assert set(shorter.splitlines()) < set(complete.splitlines())
+
+
+@pytest.mark.slow
+def test_fixed_opens_no_incident(services: list[Any]) -> None:
+    AppriseNotifier(["pagerduty://key@token"]).send(Notice("FIXED", "It is closed.", "info", {"phase": "fixed"}))
+    assert services == []
+    assert [name for name in PAGERS if not find_spec(f"apprise.plugins.{name}")] == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("url", ["gchat://space/key/token", "workflows://teams.invalid/workflow/signature"])
+def test_command_stays_pasteable_in_a_markdown_chat(services: list[Any], url: str) -> None:
+    AppriseNotifier([url]).send(failure_notice())
+    assert "`kubectl -n shop annotate deployment web --overwrite simian-army/retest='abc123: TEXT'`" in json.dumps(
+        services
+    )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import replace
 from datetime import UTC, datetime
 from types import SimpleNamespace
@@ -18,7 +19,7 @@ from simian_army.core.log import secret_masker
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.protocols import Notice
 from simian_army.monitoring.notifications.channel import Notifications, Subscription
-from simian_army.monitoring.notifications.message import MARKUP, MAX_TITLE, MAX_VALUE, notice_of, plain
+from simian_army.monitoring.notifications.message import MARKUP, MAX_TITLE, MAX_VALUE, notice_of, outcome_notice, plain
 from simian_army.results.outcomes import outcome_data
 from tests.results.evidence import WEB, evidence, workload
 
@@ -117,6 +118,38 @@ def test_every_phase_has_a_text(phase: Phase) -> None:
         assert "Next: " in notice.body
 
 
+@pytest.mark.parametrize("phase", list(Phase))
+def test_owner_gets_no_command_that_needs_an_operator(phase: Phase) -> None:
+    target = {"platform": "kubernetes", "kind": "pod", "name": "pod shop/web-1", "owners": ["team-shop"]}
+    event = fault_event(
+        phase, target=target, approve="kubectl annotate namespace shop simian-army/approve=abc123", **BAD
+    )
+    notice = Subscription(None, frozenset(Phase), ("team-shop",)).notice_for(event, "shop-eu")
+
+    commands = notice.body.split("`")[1::2]
+    assert [command for command in commands if not re.fullmatch(r"kubectl .*(-n|--namespace) shop\b.*", command)] == []
+
+
+@pytest.mark.parametrize("code", list(CauseCode))
+@pytest.mark.parametrize("is_caller", [False, True])
+def test_owner_gets_the_annotation_and_no_operators_command_for_any_cause(code: CauseCode, is_caller: bool) -> None:
+    cause = FailureCause(WEB, code, "It failed.", pod="shop/web-2", is_caller=is_caller)
+    data = outcome_data(evidence(workload(recovery="late"))) | OutcomeData(group=WEB, causes=[cause])
+    notice = outcome_notice(fault_event(Phase.JUDGED, **data.data), "shop-eu", [WEB])
+
+    assert "simian " not in notice.body
+    assert "annotate deployment web --overwrite simian-army/retest='abc123: TEXT'`" in notice.body
+
+
+@pytest.mark.parametrize(
+    ("owner", "shown"),
+    [("team_a.b", "team_a.b"), ("ann@example.com", "`ann@example.com`"), ("@everyone", "\uff20everyone")],
+)
+def test_owners_name_can_be_pasted(owner: str, shown: str) -> None:
+    notice = notice_of(fault_event(target={"name": "node worker-1", "owners": [owner]}), "shop-eu")
+    assert f"Owner: {shown}" in notice.body.splitlines()
+
+
 def test_text_of_a_tenant_is_never_markup() -> None:
     text = (
         "<!channel> @everyone [click](https://evil.example) <b>bold</b> &lt;b&gt; **x** _y_ ~z~ `rm -rf /`"
@@ -147,7 +180,7 @@ def test_every_text_becomes_one_short_printable_line(text: str) -> None:
     line = plain(text)
     assert len(line) <= MAX_VALUE
     assert line.isprintable()
-    assert not set(line) & set(MARKUP)
+    assert not set(re.sub(r"(?<=[A-Za-z0-9])_(?=[A-Za-z0-9])", "", line)) & set(MARKUP)
     assert plain(line) == line
 
 

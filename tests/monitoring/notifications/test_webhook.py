@@ -1,0 +1,48 @@
+"""The webhook notifier posts the documented JSON object, and never reveals its URL."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+
+from simian_army.core.errors import PlatformError
+from simian_army.core.events import EventFactory
+from simian_army.monitoring.notifications.message import trial_notice
+from simian_army.monitoring.notifications.webhook import WebhookNotifier
+from simian_army.testing import FakeClock
+from tests.monitoring.notifications.receiver import Receiver
+
+NOTICE = trial_notice("shop-eu", EventFactory(FakeClock(), "ann@laptop"))
+REFERENCE = Path(__file__).parents[3] / "docs/reference/metrics-and-events.md"
+SECRET = "very-secret-token"
+
+
+def test_object_has_exactly_the_documented_keys(web_hook: Receiver) -> None:
+    WebhookNotifier(f"http://127.0.0.1:{web_hook.port}/hooks?team=shop").send(NOTICE)
+
+    (posted,) = web_hook.got
+    table = REFERENCE.read_text().partition("## The webhook")[2]
+    documented = {key for cell in re.findall(r"^\| (`.*?) \|", table, re.MULTILINE) for key in cell.split(", ")}
+    assert {f"`{key}`" for key in posted} == documented
+    assert (posted["event"], posted["fleet"], posted["id"]) == ("test", "shop-eu", "")
+    assert web_hook.paths == ["/hooks?team=shop"]
+
+
+@pytest.mark.parametrize("status", [302, 401, 500])
+def test_any_status_but_2xx_is_a_failed_delivery(web_hook: Receiver, status: int) -> None:
+    web_hook.answers = [status]
+    notifier = WebhookNotifier(f"http://127.0.0.1:{web_hook.port}/{SECRET}", bearer=SECRET)
+    with pytest.raises(PlatformError, match=str(status)) as caught:
+        notifier.send(NOTICE)
+
+    assert SECRET not in f"{caught.value!r} {notifier!r}"
+    assert web_hook.paths == [f"/{SECRET}"]
+
+
+@pytest.mark.parametrize("url", ["", f"json://example.com/{SECRET}", f"https:///{SECRET}", f"http://a:b/{SECRET}"])
+def test_invalid_url_is_refused_without_being_shown(url: str) -> None:
+    with pytest.raises(ValueError, match="url") as caught:
+        WebhookNotifier(url)
+    assert SECRET not in str(caught.value)
