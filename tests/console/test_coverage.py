@@ -93,7 +93,33 @@ def test_analysis_unblocks_the_workload(shop: Shop) -> None:
         (analysis,) = map(AnalysisData.of, events(app, Phase.ANALYSED))
         assert (analysis.author, analysis.groups, analysis.causes[0].owner) == ("Ada (console)", (WEB,), "platform")
         assert not app.context.ledger.stopped_groups()
-        assert address not in visitor.get("/workload", id=WEB).html
+        page = visitor.get("/workload", id=WEB)
+        assert address not in page.html
+        assert f"inject --retest {run}" in page.text
+        for text in (page.text, visitor.get().text):
+            assert "Ada (console): no free node (remedy: add a node; owner: platform)" in text
+
+
+@pytest.mark.slow
+def test_outdated_result_is_not_shown_as_a_pass(shop: Shop, visitor: Visitor) -> None:
+    with shop.app() as app:
+        run_monkey(app, "pods", only=WEB)
+        finish(app)
+    shop.change("Deployment", "web", {"spec": {"template": {"metadata": {"annotations": {"release": "2"}}}}})
+    assert shop.server.settle(60)
+
+    text = visitor.get("/workload", id=WEB).text
+
+    assert "pod-evict: outdated passed on revision 1" in text
+    assert "Passed" not in text
+
+
+@pytest.mark.slow
+def test_label_of_a_fault_that_no_monkey_uses_is_an_opt_in(shop: Shop, visitor: Visitor) -> None:
+    shop.label("Deployment", "search", "simian-army/chaos.scale-down", "enabled")
+
+    assert "shop/search" not in listed(visitor.get(state="not opted in"))
+    assert "Not opted in" not in visitor.get("/workload", id="shop/search").text
 
 
 @pytest.mark.slow

@@ -47,7 +47,7 @@ def test_from_the_table_to_the_analysis(shop: Shop, tabs: Tabs, size, scheme) ->
 
         page.get_by_label("Cause 1").fill("the page has one replica")
         page.get_by_role("button", name="Stop everything").click()  # the unfinished form does not block it
-        expect(page.locator("#next-run")).to_contain_text("halted")
+        expect(page.locator("#conditions")).to_contain_text("Halted")
         assert halt_of(shop)
         page.get_by_label("Remedy 1").fill("add a replica")
         page.get_by_label("Owner 1").fill("storefront")

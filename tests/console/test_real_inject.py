@@ -51,7 +51,7 @@ def test_inject_analyse_and_retest(shop: Shop, tabs: Tabs) -> None:
         page.get_by_role("button", name="Record the analysis").click()
         expect(answer).to_contain_text("Recorded")
 
-        retest = page.locator("#retest-pod-delete")
+        retest = page.locator("[id^=retest-]")
         retest.locator("summary").click()
         check_guards(retest, "cooldown", "hours")
         expect(answer).to_contain_text("Allowed")
