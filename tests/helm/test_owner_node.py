@@ -74,7 +74,10 @@ def test_owner_closes_a_failure_without_an_operator(release, tmp_path):
     owner.run("-n", SHOP, "delete", "configmap", "settings")
     suggested = owner.wait_for(rf"kubectl ([^`]*? annotate [^`]*?{RETEST}='(\w+): TEXT')", *why)
     failed_run = suggested[2]
-    owner.wait_for(failed_run, "-n", SHOP, "events", "--for=deployment/api", "--types=Warning")
+    list_events = ("-n", SHOP, "events", "--for=deployment/api")
+    owner.wait_for(
+        f"ChaosTestFailed .* annotate deployment api --overwrite {RETEST}='{failed_run}: TEXT'", *list_events
+    )
     owner.wait_for(RETEST, *PLUGIN, "inject", "--retest", failed_run, "--target", f"{SHOP}/api")
 
     command = suggested[1].rpartition("kubectl ")[2].replace("TEXT", CAUSE)
@@ -82,6 +85,7 @@ def test_owner_closes_a_failure_without_an_operator(release, tmp_path):
     owner.wait_for("retest waits until the workload has rolled out", *why)
     owner.run(*create_settings)
     owner.wait_for("at the earliest|is retesting", *why)
+    owner.wait_for(f"ChaosTestFixed .* {SHOP}/api in run {failed_run} is closed", *list_events)
     owner.wait_for("^(?!.*Failing since).*: passed", *why)
 
     events = [json.loads(line) for line in release.simian("audit", "--json", "--last", "1000").splitlines()]

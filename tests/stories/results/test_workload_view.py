@@ -1,4 +1,4 @@
-"""An operator's `why`, an owner's `why` and the console's page show each state of a workload alike."""
+"""An operator's `why`, an owner's `why`, the console's page and the owner's messages show each state alike."""
 
 from __future__ import annotations
 
@@ -10,10 +10,13 @@ from datetime import timedelta
 
 import pytest
 
+from simian_army.app.agent import build_agent
 from simian_army.app.build import App
 from simian_army.app.cached_read import RETRY
+from simian_army.app.notices import sending_notices
 from simian_army.app.retests import failure_watcher
 from simian_army.console import coverage, fleet_state, workload_state
+from simian_army.core.events import Phase, Run
 from simian_army.core.retest_requests import RETEST
 from simian_army.features.summaries.build import summary_publisher
 from simian_army.features.summaries.cli.printer import SummaryPrinter
@@ -22,13 +25,17 @@ from simian_army.results.namespace_summary import NamespaceSummary, decode_summa
 from simian_army.terminal import output
 from simian_army.terminal.kubectl.cluster import Cluster
 from tests.console.visitor import visiting
+from tests.monitoring.notifications.receiver import Receiver, receiver
 from tests.stories.failures import DELETE_WEB, run_that_fails, run_that_fails_two, simian
 from tests.stories.namespace_summaries import SUMMARIES, summary
+from tests.stories.owners import Leader
 from tests.stories.pooled_caller import LATENCY, PROXY_PODS
 from tests.stories.shop import (
     CORDON_NODES,
     EVICT_PODS,
+    NOON,
     OPT_IN,
+    OPT_OUT,
     Shop,
     finish,
     monkey,
@@ -38,7 +45,7 @@ from tests.stories.shop import (
 )
 from tools.cluster.waiting import BUSY
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")]
 
 WEB = "shop/Deployment/web"
 PROMISE = r"Its next run|next run: allowed|\d\d:\d\d \w+(, if an agent is running)?: Monkey"
@@ -61,10 +68,14 @@ def fail(shop: Shop, app: App) -> str:
     """Fail shop/web a few minutes ago, so that the cluster's clock ends up at the time that commands use."""
     shop.clock.off = -timedelta(minutes=10)
     run = run_that_fails(shop, app)
+    return_to_the_present(shop, app)
+    return run
+
+
+def return_to_the_present(shop: Shop, app: App) -> None:
     app.context.lease.release()
     shop.clock.off = -timedelta(seconds=shop.clock.passed)
     app.context.lease.acquire()
-    return run
 
 
 def fail_and_analyse(shop: Shop, app: App) -> str:
@@ -80,6 +91,28 @@ def request_retest(shop: Shop, app: App) -> str:
     return run
 
 
+def close_by_retest(shop: Shop, app: App) -> str:
+    return retest(shop, app, "web")
+
+
+def leave_open(shop: Shop, app: App) -> str:
+    """Retest a failure of shop/cart as a caller of shop/web, which it does not call."""
+    shop.label("Deployment", "cart", OPT_OUT, None)
+    return retest(shop, app, "cart", callers=("cart",))
+
+
+def retest(shop: Shop, app: App, name: str, callers: tuple[str, ...] = ()) -> str:
+    """Fail a workload and let its owner's retest run, all some hours ago."""
+    shop.clock.off = -timedelta(hours=5)
+    leader = Leader(shop, app, build_agent(app))
+    app.context.ledger.append(app.context.event_factory.create(Phase.FIRED, Run("failed", "pods", NOON, "")))
+    run = leader.record_failure("failed", callers=callers)
+    leader.annotate(f"{run}: a private cause", name)
+    leader.run_next()
+    return_to_the_present(shop, app)
+    return run
+
+
 def add_caller(shop: Shop, _app: App) -> None:
     shop.label("Service", "web", LATENCY, "enabled")
     shop.label("Deployment", "web", LATENCY, "enabled")
@@ -92,7 +125,10 @@ def add_caller(shop: Shop, _app: App) -> None:
 
 @dataclass(frozen=True)
 class Case:
-    """All outputs have the ``shown`` patterns, and only an operator's have the ``private`` ones. RUN is the run."""
+    """All outputs have the ``shown`` patterns, and only an operator's have the ``private`` ones. RUN is the run.
+
+    ``told`` is a pattern for the owner's latest notification, webhook and Event about a failure; empty if none is due.
+    """
 
     state: str
     shown: Sequence[str]
@@ -101,9 +137,13 @@ class Case:
     monkeys: Sequence[str] = (EVICT_PODS,)
     private: Sequence[str] = ()
     has_next_run: bool = False
+    told: str = ""
 
 
 SLOW = monkey("slow", "service-latency, latency: 1s", use="latency", select="{names: [web]}", restart_callers="true")
+
+REQUEST = f"request the retest.*annotate deployment web --overwrite {RETEST}='RUN: TEXT'"
+ASK_AGAIN = f"left the failure open, because the fault did not reach.*deployment cart --overwrite {RETEST}='RUN: TEXT'"
 
 CASES = {
     "eligible": Case("eligible", ["pod-evict", OPT_IN], has_next_run=True),
@@ -150,6 +190,7 @@ CASES = {
         fail,
         monkeys=(DELETE_WEB,),
         private=["simian analyse RUN"],
+        told=REQUEST,
     ),
     "analysed": Case(
         "eligible",
@@ -157,6 +198,7 @@ CASES = {
         fail_and_analyse,
         monkeys=(DELETE_WEB,),
         private=["a private cause", "inject --retest RUN"],
+        told=REQUEST,
         has_next_run=True,
     ),
     "retest requested": Case(
@@ -166,6 +208,18 @@ CASES = {
         monkeys=(DELETE_WEB,),
         private=["a private cause"],
         has_next_run=True,
+        told=REQUEST,
+    ),
+    "retest left the failure open": Case(
+        "not selected", [ASK_AGAIN], leave_open, name="shop/cart", monkeys=(DELETE_WEB,), told=ASK_AGAIN
+    ),
+    "closed": Case(
+        "eligible",
+        ["^(?!.*Failing since).*[Pp]assed"],
+        close_by_retest,
+        monkeys=(DELETE_WEB,),
+        has_next_run=True,
+        told="The failure of shop/web in run RUN is closed",
     ),
     "annotation without a failure": Case(
         "eligible",
@@ -210,10 +264,44 @@ def outputs_of(shop: Shop, app: App, name: str) -> dict[str, str]:
         }
 
 
+def notices_to(chat: Receiver, tickets: Receiver) -> str:
+    return (
+        "notices:\n"
+        f"  - {{use: apprise, owners: [team], with: {{urls: ['{chat.url()}']}}}}\n"
+        f"  - {{use: webhook, owners: [team], with: {{url: 'http://127.0.0.1:{tickets.port}'}}}}\n"
+    )
+
+
+def messages_of(shop: Shop, chat: Receiver, tickets: Receiver) -> dict[str, list[str]]:
+    """Return all messages that each of the owner's channels has received, oldest first."""
+    events = sorted(shop.server.objects("Event"), key=lambda event: int(event["metadata"]["resourceVersion"]))
+    return {
+        "chat": [flat(f"{each['title']} {each['message']}") for each in chat.got],
+        "webhook": [flat(f"{each['title']} {each['text']}") for each in tickets.got],
+        "Events": [f"{each['reason']} {each['message']}" for each in events if each["involvedObject"].get("namespace")],
+    }
+
+
 @pytest.mark.parametrize("case", CASES.values(), ids=CASES)
 def test_every_output_shows_the_state(shop: Shop, case: Case) -> None:
-    shop.configure(*case.monkeys, cluster=PROXY_PODS, more=SUMMARIES)
-    with shop.app() as app:
+    shop.label("Namespace", "shop", "simian-army/owner", "team")
+    shop.label("Deployment", "cart", "simian-army/owner", "team")
+    with receiver() as chat, receiver() as tickets:
+        shop.configure(*case.monkeys, cluster=PROXY_PODS, more=notices_to(chat, tickets) + SUMMARIES)
+        run = check_views(shop, case)
+
+    for channel, messages in messages_of(shop, chat, tickets).items():
+        story = [message for message in messages if re.search(r"JUDGED|FIXED|ChaosTest", message)]
+        assert bool(story) == bool(case.told), channel
+        assert not story or re.search(case.told.replace("RUN", run), story[-1]), channel
+        assert not re.search(r"simian |annotate (--overwrite )?(node|namespace) |a private", " ".join(messages)), (
+            channel
+        )
+
+
+def check_views(shop: Shop, case: Case) -> str:
+    """Arrange a case, check the outputs that are read on request, and return its run."""
+    with shop.app() as app, sending_notices(app.context):
         run = str(case.arrange(shop, app))
         outputs = outputs_of(shop, app, case.name)
         published = summary(shop, case.name.partition("/")[0])
@@ -229,6 +317,7 @@ def test_every_output_shows_the_state(shop: Shop, case: Case) -> None:
             assert (secret.replace("RUN", run) in text) == (reader != "owner"), (reader, secret)
         assert bool(re.search(PROMISE, text)) == case.has_next_run, reader
     assert [secret for secret in case.private if secret in str(published)] == []
+    return run
 
 
 def test_each_workload_of_a_failed_run_gets_only_its_own_failure(shop: Shop) -> None:
