@@ -11,7 +11,7 @@ from simian_army.agent.agent import Agent
 from simian_army.app.agent import build_agent
 from simian_army.app.build import App
 from simian_army.app.retests import read_retest_statuses
-from simian_army.core.events import Phase, Run
+from simian_army.core.events import Phase, Run, with_caller_owners
 from simian_army.core.fault_events import intent_data
 from simian_army.core.fault_evidence import FaultEvidence, ProbeEvidence, WorkloadEvidence, WorkloadResult
 from simian_army.core.model import Fault
@@ -19,6 +19,7 @@ from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.results import AnalysisData, OutcomeData
 from simian_army.core.retest_requests import RETEST
 from simian_army.core.retests import Retest
+from simian_army.core.targets import owners_of
 from simian_army.results.failures import read_analyses, read_failures
 from simian_army.results.retest_requests import read_requested_retest
 from simian_army.results.retest_status import RetestStatus
@@ -60,7 +61,10 @@ class Leader:
         steps = {Phase.INTENDED: intent, Phase.CLOSED: None, Phase.JUDGED: outcome}
         failed = Run(run, about.get("monkey", "pods"), now, "")
         create = self.app.context.event_factory.create
-        self.app.context.ledger.append(*(create(phase, failed, target, data) for phase, data in steps.items()))
+        found = (find_targets(self.app, "pod", f"{caller}-*")[0] for caller in callers)
+        owners = {pod.group: owners_of(pod) for pod in found}
+        recorded = (create(phase, failed, target, data) for phase, data in steps.items())
+        self.app.context.ledger.append(*(with_caller_owners(event, owners) for event in recorded))
         return run
 
     def record_closure(self, failed: str, caller: str) -> None:

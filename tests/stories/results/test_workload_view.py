@@ -285,7 +285,6 @@ def messages_of(shop: Shop, chat: Receiver, tickets: Receiver) -> dict[str, list
 @pytest.mark.parametrize("case", CASES.values(), ids=CASES)
 def test_every_output_shows_the_state(shop: Shop, case: Case) -> None:
     shop.label("Namespace", "shop", "simian-army/owner", "team")
-    shop.label("Deployment", "cart", "simian-army/owner", "team")
     with receiver() as chat, receiver() as tickets:
         shop.configure(*case.monkeys, cluster=PROXY_PODS, more=notices_to(chat, tickets) + SUMMARIES)
         run = check_views(shop, case)
