@@ -21,7 +21,10 @@ from urllib.request import urlopen
 from benchmarks.parts.history import measure_history
 from benchmarks.parts.process import megabytes
 from benchmarks.parts.server import server_process
+from simian_army.app.context import read_config
 from simian_army.app.platforms import EMBEDDED_URLS
+from simian_army.console.secret import issue_secret
+from simian_army.core.clock import SystemClock
 from tools.cluster.process import Part
 from tools.cluster.waiting import pause, until
 from tools.figures import Figure, report_figures
@@ -40,8 +43,8 @@ monkeys:
 
 
 @contextmanager
-def running_agent(more: str) -> Iterator[tuple[int, str]]:
-    """Yield the process ID and log output of an agent that has injected one fault."""
+def running_agent(more: str) -> Iterator[tuple[int, str, str]]:
+    """Yield the process ID, the log and a console secret of an agent that has injected one fault."""
     simian = str(Path(sys.executable).with_name("simian"))
     with TemporaryDirectory(prefix="simian-bench-") as name:
         config = Path(name) / "simian.yaml"
@@ -51,7 +54,7 @@ def running_agent(more: str) -> Iterator[tuple[int, str]]:
         try:
             until("the agent to become the leader", (Path(name) / "simian.db.lock").exists)
             subprocess.run([simian, "once", "pods", "-c", str(config)], check=True, capture_output=True, timeout=120)
-            yield agent.pid, log.read_text()
+            yield agent.pid, log.read_text(), issue_secret(read_config(config), SystemClock().now())
         finally:
             agent.stop()
 
@@ -87,15 +90,17 @@ def main() -> int:
         return report_figures(history)
     with server_process("pods", PODS) as server:
         os.environ[EMBEDDED_URLS] = json.dumps({"kubernetes": server.url})
-        with running_agent("") as (plain, _), running_agent('console: {listen: "127.0.0.1:0"}') as (served, log):
+        console = 'console: {listen: "127.0.0.1:0"}'
+        with running_agent("") as (plain, _, _), running_agent(console) as (served, log, secret):
             (url,) = re.findall(r"the console is at (http://[0-9.:]+)", log)
             pids = (plain, served)
             idle = compare("idle, never opened", pids, seconds)
-            (run,) = set(re.findall(r"/report\?run=\w+", urlopen(url, timeout=60).read().decode()))
-            namespace = re.findall(r"on pod ([\w-]+)/", urlopen(url, timeout=60).read().decode())[0]
-            for path in (run, "/game-day", f"/was-it-us?workload={namespace}"):
-                urlopen(url + path, timeout=60).read()
-            with urlopen(f"{url}/live/", timeout=60):
+            now = urlopen(f"{url}/?secret={secret}", timeout=60).read().decode()
+            (run,) = set(re.findall(r"/report\?run=\w+", now))
+            namespace = re.findall(r"on pod ([\w-]+)/", now)[0]
+            for path in (run, "/game-day?", f"/was-it-us?workload={namespace}"):
+                urlopen(f"{url}{path}&secret={secret}", timeout=60).read()
+            with urlopen(f"{url}/live/?secret={secret}", timeout=60):
                 compare("one page open", pids, seconds)
             idle += compare("idle, after viewing pages", pids, seconds)
     return report_figures([*history, *idle])

@@ -44,8 +44,8 @@ class ConsoleSection(Section):
     def _require_loopback(cls, value: str) -> str:
         if value and not ip_address(listen_address(value)[0]).is_loopback:
             raise ValueError(
-                f"{value!r} is reachable from other machines, and the console has no user authentication: "
-                f"use {LISTEN}, and connect with `kubectl port-forward` or `ssh -L`"
+                f"{value!r} is reachable from other machines, and the console does not encrypt its traffic: "
+                f"use {LISTEN}, and connect with `kubectl simian console` or `ssh -L`"
             )
         return value
 

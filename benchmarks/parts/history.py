@@ -92,7 +92,7 @@ def measure(folder: Path, name: str, server: Postgres | None) -> Figure:
         urls = [serve(folder / str(runs), runs, server, stack) for runs in SIZES]
         print(f" history on {name} with {SIZES[0]:,} and {SIZES[1]:,} runs")
         for page, query in PAGES.items():
-            pairs = [[seconds_to_load(f"{url}/history?{query}") for url in urls] for _ in range(PAIRS)]
+            pairs = [[seconds_to_load(url.replace("/?", f"/history?{query}&")) for url in urls] for _ in range(PAIRS)]
             small, large = map(min, zip(*pairs, strict=True))
             ratios.append(statistics.median(second / first for first, second in pairs))
             print(f"  {page:22} {small * 1e3:7.1f} ms {large * 1e3:7.1f} ms {ratios[-1]:6.2f} x", flush=True)

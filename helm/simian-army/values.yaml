@@ -28,7 +28,7 @@ config:
       # cluster_uid: ...       # required if dry_run is false: kubectl --context CONTEXT get namespace kube-system -o jsonpath='{.metadata.uid}'
       namespaces: ["*"]        # without wildcards, the chart creates a Role in each namespace instead of cluster-wide rules
   # watchdog: {namespace: ...}  # an existing namespace for the watchdog's records; by default the chart creates one
-  # console: {start: true}     # the agent serves the console on loopback, for kubectl port-forward; {listen: ""} disables it
+  # console: {start: true}     # the agent serves the console on loopback, for kubectl simian console; {listen: ""} disables it
   # observe: {summaries: true} # a ConfigMap in each namespace, so that engineers can run `kubectl simian why` with the view role
   monkeys: []
   # - name: pods

@@ -37,8 +37,9 @@ def console(
 ) -> None:
     """Open the web console, to view and stop active faults, and to check whether a fault caused an incident.
 
-    The console accepts connections only from this machine, and runs until you press Ctrl-C. Starting a game day or
-    lifting a halt from the console requires `console: {start: true}` in the configuration.
+    The console accepts connections only from this machine, and runs until you press Ctrl-C. The link that it prints
+    contains a secret, which expires. Starting a game day or lifting a halt from the console requires
+    `console: {start: true}` in the configuration.
     """
     loaded = read_config(config)
     if missing := next((file for file in files or () if not file.is_file()), None):
@@ -58,11 +59,11 @@ def serve_console(
         with open_context(loaded) as context, open_console(context, game_days=files, port=port) as url:
             may = "view, start and stop" if loaded.settings.console.start else "view and stop"
             output.say(
-                f"Serving the console for {loaded.settings.fleet} at {url}/ "
+                f"Serving the console for {loaded.settings.fleet} at {url} "
                 f"(you can {may} faults). Press Ctrl-C to quit."
             )
             if browser and is_first:
-                open_in_browser(f"{url}/")
+                open_in_browser(url)
             while not changed and not context.clock.wait(stop, EVERY):
                 watcher.run_once()
         loaded = changed[0] if changed else loaded

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -64,6 +65,14 @@ def run(*, config: ConfigFile = DEFAULT_CONFIG, dry_run: DryRun = False) -> int:
     return 1 if agent.left else 0
 
 
+def _log_console(link: str) -> None:
+    """Log the console's address. Only a terminal gets the secret, because other users may read a log."""
+    if sys.stderr.isatty():
+        note(f"the console is at {link}")
+    else:
+        note(f"the console is at {link.partition('?')[0]} (to get a link that opens it, run `{simian('console')}`)")
+
+
 class AgentProcess(Struct):
     """Runs the agent, and restarts it when its configuration changes.
 
@@ -72,7 +81,7 @@ class AgentProcess(Struct):
     - ``left``: the number of faults that the agent could not revert.
     - ``last_good``: the configuration to fall back to if a new one is rejected.
     - ``refused``: the error that caused the new configuration to be rejected.
-    - ``on_console``: called with the URL whenever the console starts.
+    - ``on_console``: called with the link, which contains a secret, whenever the console starts.
     - ``start_watchdog``: if set, called to start the watchdog instead of spawning a separate process.
     """
 
@@ -83,7 +92,7 @@ class AgentProcess(Struct):
     left: int = 0
     last_good: LoadedConfig | None = None
     refused: SimianError | None = None
-    on_console: Callable[[str], None] = lambda url: note(f"the console is at {url}/")
+    on_console: Callable[[str], None] = _log_console
     start_watchdog: Callable[[], None] | None = None
     _console_ports: dict[str, int | None] = field(default_factory=dict)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from shlex import quote, split
 from typing import Annotated
+from urllib.parse import urlsplit
 
 import typer
 from msgspec import Struct
@@ -64,12 +65,12 @@ class _Welcome(Struct):
     def __call__(self, url: str) -> None:
         if not self.url:
             _print_commands(self.files)
-        if url != self.url:
-            output.say(f"\nThe console is at {url}/", "bold")
+        if urlsplit(url).netloc != urlsplit(self.url).netloc:
+            output.say(f"\nThe console is at {url}", "bold")
             output.say("Run a monkey on its Monkeys page, or start the Practice game day on its Game day page.", hang=0)
             output.say("Press Ctrl-C in this terminal to revert all faults and exit.")
         if self.browser and not self.url:
-            open_in_browser(f"{url}/")
+            open_in_browser(url)
         self.url = url
 
 

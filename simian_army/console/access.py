@@ -1,6 +1,6 @@
 """Access control for the console: requests must use a loopback host name, and changes must be same-origin.
 
-The console has no login. These checks stop other websites open in the same browser from using it.
+These checks stop other websites in the same browser from using the console. ``secret.py`` keeps other users out.
 """
 
 from __future__ import annotations

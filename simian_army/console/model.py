@@ -82,6 +82,7 @@ class Visit(Value):
 
     ``values`` combines the query parameters of the button's URL with the form fields, such as ``reason``.
     ``is_verified`` is True if the name comes from a valid ticket. ``command`` is that of the button's ``Action``.
+    Without ``has_secret``, the result must name no fault or target.
     """
 
     console: Console
@@ -89,6 +90,7 @@ class Visit(Value):
     values: Mapping[str, str]
     is_verified: bool = False
     command: str = ""
+    has_secret: bool = True
 
     def require_start(self) -> None:
         """Raise ``Refused`` unless this user may do more with this button than stop faults."""
@@ -170,6 +172,7 @@ class Action(Value):
     do: Callable[[Visit], Answer]
     command: str
     starts: bool = True
+    needs_secret: bool = True
 
 
 class View(Value):

@@ -41,15 +41,15 @@ class Pages(Value):
 
     def page(self, view: View, query: Mapping[str, str]) -> str:
         """Render a view inside the console's layout, as a complete HTML page."""
-        return self._layout(view.title, view=view, content=self.content(view, query), answer=None)
+        return self._layout(view.title, view=view, content=self.content(view, query), answer=None, is_locked=False)
 
-    def answer(self, answer: Answer) -> str:
+    def answer(self, answer: Answer, *, is_locked: bool) -> str:
         """Render the response to a button click.
 
         The response is a minimal HTML page. A client-side script extracts the result and displays it without reloading
-        the page.
+        the page. If ``is_locked``, the user has no secret, so the page links to no other.
         """
-        return self._layout(answer.word, view=None, content="", answer=answer)
+        return self._layout(answer.word, view=None, content="", answer=answer, is_locked=is_locked)
 
     def _layout(self, title: str, **values: object) -> str:
         files = {"styles": [file.name for file in sorted(STATIC.glob("*.css"))]}

@@ -29,8 +29,10 @@ from simian_army.app.actors import console_actor
 from simian_army.console.access import only_from_here, read_form
 from simian_army.console.model import Action, Answer, Console, View, Visit
 from simian_army.console.pages import STATIC, Pages, policy
+from simian_army.console.secret import SECRET, add_secret, is_valid_secret
 from simian_army.console.tickets import read_ticket
 from simian_army.core.errors import Refused, SimianError, UsageError
+from simian_army.core.printed_commands import simian
 from simian_army.core.text import MAX_NAME
 from simian_army.core.threads import in_background
 from simian_army.features.gameday.report import read_report
@@ -48,6 +50,10 @@ MAX_LINKS = 5
 
 MEDIA_TYPES = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
 T = TypeVar("T")
+
+
+class _Locked(HTTPException):
+    """The request has no valid secret."""
 
 
 def console_app(console: Console, views: Sequence[View]) -> ASGIApp:
@@ -71,52 +77,59 @@ def _routes_of(pages: Pages, view: View) -> Iterator[Route]:
 
 
 async def _show(pages: Pages, view: View, request: Request) -> Response:
-    return HTMLResponse(await _in_thread(partial(pages.page, view, dict(request.query_params))))
+    secret = _require_secret(pages.console, request)
+    return HTMLResponse(add_secret(await _in_thread(partial(pages.page, view, _query(request))), secret))
 
 
 async def _stream(pages: Pages, view: View, request: Request) -> Response:
-    return StreamingResponse(_changes(pages, view, dict(request.query_params)), media_type="text/event-stream")
+    return StreamingResponse(_changes(pages, view, request), media_type="text/event-stream")
 
 
-async def _changes(pages: Pages, view: View, query: Mapping[str, str]) -> AsyncIterator[str]:
+async def _changes(pages: Pages, view: View, request: Request) -> AsyncIterator[str]:
     """Poll a view and yield server-sent events: the new HTML if the view changed, or an empty keep-alive if not.
 
     The console may have restarted since the page was loaded. So the first event includes the current CSRF token, which
-    the page's buttons need. It also includes the fleet's name, in case this address now serves a different fleet.
+    the page's buttons need. If the secret has expired, or this address now serves a different fleet, the last event
+    makes the page reload.
     """
     shown = ""
-    first = {"token": pages.token, "fleet": pages.console.context.loaded.settings.fleet}
-    while True:
-        content = await _in_thread(partial(pages.content, view, query))
+    first = {"token": pages.token}
+    while secret := _valid_secret(pages.console, request):
+        content = add_secret(await _in_thread(partial(pages.content, view, _query(request))), secret)
         yield f"retry: 1000\ndata: {json.dumps({} if content == shown else {**first, 'html': content})}\n\n"
         shown = content
         first = {}
         await asyncio.sleep(EVERY)
+    yield f"data: {json.dumps({'isLocked': True})}\n\n"
 
 
 async def _act(pages: Pages, action: Action, request: Request) -> Response:
+    console = pages.console
+    secret = _require_secret(console, request) if action.needs_secret else _valid_secret(console, request)
     values = await read_form(request, pages.token)
-    return HTMLResponse(pages.answer(await _in_thread(partial(_do, pages.console, action, values))))
+    answer = await _in_thread(partial(_do, console, action, values, has_secret=bool(secret)))
+    return HTMLResponse(add_secret(pages.answer(answer, is_locked=not secret), secret))
 
 
-def _do(console: Console, action: Action, form: Mapping[str, str]) -> Answer:
-    values = dict(form)
+def _do(console: Console, action: Action, form: Mapping[str, str], *, has_secret: bool) -> Answer:
+    values = {name: value for name, value in form.items() if name != SECRET}
     ticket = values.pop("ticket", "")  # so that no page repeats it in a button's address
     name = read_ticket(console.context.key, ticket, console.context.clock.now())
     # A ticket can outlive the policy, and without the policy any operator could have signed it.
     is_verified = bool(name) and not find_policy_problem(is_stopping=not action.starts)
     actor = console_actor(name or values.get("name", ""), is_verified=is_verified)
-    visit = Visit(console, actor, values, is_verified, action.command)
+    visit = Visit(console, actor, values, is_verified, action.command, has_secret)
     if action.starts:
         visit.require_start()
     return action.do(visit)
 
 
 async def _show_report(console: Console, request: Request) -> Response:
+    secret = _require_secret(console, request)
     run = request.query_params.get("run", "").strip()[:MAX_NAME]
     if not run or not run.isprintable():
         raise UsageError("specify a run or a game day: /report?run=ID")
-    return HTMLResponse(await _in_thread(partial(_report_page, console, run)))
+    return HTMLResponse(add_secret(await _in_thread(partial(_report_page, console, run)), secret))
 
 
 def _report_page(console: Console, run: str) -> str:
@@ -139,7 +152,7 @@ async def _send_copy_script(_request: Request) -> Response:
     return Response(render("copy.js"), media_type=MEDIA_TYPES[".js"])
 
 
-async def _refuse(pages: Pages, _request: Request, error: Exception) -> Response:
+async def _refuse(pages: Pages, request: Request, error: Exception) -> Response:
     if isinstance(error, SimianError):
         known = {UsageError: HTTPStatus.BAD_REQUEST, Refused: HTTPStatus.FORBIDDEN}
         status = int(known.get(type(error), HTTPStatus.SERVICE_UNAVAILABLE))
@@ -149,7 +162,26 @@ async def _refuse(pages: Pages, _request: Request, error: Exception) -> Response
         status = refusal.status_code
         text = refusal.detail
     word = "Failed:" if status == HTTPStatus.SERVICE_UNAVAILABLE else "Not done:"
-    return HTMLResponse(pages.answer(Answer(word, text, "failed")), status)
+    answer = Answer("Locked:", text, "skipped") if isinstance(error, _Locked) else Answer(word, text, "failed")
+    secret = _valid_secret(pages.console, request)
+    return HTMLResponse(add_secret(pages.answer(answer, is_locked=not secret), secret), status)
+
+
+def _valid_secret(console: Console, request: Request) -> str:
+    """Return the request's secret, or an empty string if it is not valid."""
+    secret = request.query_params.get(SECRET, "")
+    return secret if is_valid_secret(console.context.loaded, secret, console.context.clock.now()) else ""
+
+
+def _require_secret(console: Console, request: Request) -> str:
+    if secret := _valid_secret(console, request):
+        return secret
+    problem = f"this link has expired, or lacks its secret. To get a new link, run `{simian('console')}`"
+    raise _Locked(HTTPStatus.FORBIDDEN, problem)
+
+
+def _query(request: Request) -> Mapping[str, str]:
+    return {name: value for name, value in request.query_params.items() if name != SECRET}
 
 
 async def _in_thread(work: Callable[[], T]) -> T:

@@ -21,6 +21,7 @@ from simian_army.console.model import Console, View
 from simian_army.console.monkeys import monkeys_view
 from simian_army.console.now import now_view
 from simian_army.console.routes import console_app
+from simian_army.console.secret import SECRET, issue_secret
 from simian_army.console.was_it_us import was_it_us_view
 from simian_army.console.workload import workload_view
 from simian_army.core.errors import ConfigError
@@ -30,7 +31,7 @@ from simian_army.core.errors import ConfigError
 def open_console(
     context: Context, agents_fleet: Fleet | None = None, game_days: Sequence[Path] = (), port: int | None = None
 ) -> Iterator[str]:
-    """Serve the console, and yield its URL.
+    """Serve the console, and yield a link to it, which contains a secret.
 
     ``game_days`` are extra game day files to offer. The console lists them before the files from the configuration.
 
@@ -54,7 +55,7 @@ def open_console(
             except OSError as error:
                 problem = f"cannot listen on {host}: {error.strerror or error}"
                 raise ConfigError([loaded.mistake("console.listen", problem, "use another address or port")]) from error
-            yield url
+            yield f"{url}/?{SECRET}={issue_secret(loaded, context.clock.now())}"
 
 
 def _views(console: Console) -> list[View]:

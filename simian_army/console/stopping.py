@@ -83,11 +83,11 @@ def _stop_everything(visit: Visit) -> Answer:
     except SimianError as failure:  # revert the faults even if the halt failed
         answer = _answer([_result_of(partial(_revert, visit, ""))], "the fleet")
         text = f"new faults can still start. {answer.word} {answer.text}"
-        return Answer("Not halted:", text, "failed", [str(failure), *answer.lines])
+        return Answer("Not halted:", text, "failed", [str(failure), *answer.lines] if visit.has_secret else [])
     visit.console.readings.halts.forget()
     left = _result_of(partial(_revert, visit, "", halted.event.seq if halted.event else 0))
     answer = _answer([left], "the fleet")
-    lines = [*answer.lines]
+    lines = [*answer.lines] if visit.has_secret else []
     result = f"{answer.word} {answer.text}"
     leader, error = visit.console.readings.leader.begin()()
     if halted.event and leader and leader.config is None:
@@ -189,6 +189,6 @@ def _resume(visit: Visit) -> Answer:
 ACTIONS = (
     Action("/revert", _stop_run, "revert", starts=False),
     Action("/revert-namespace", _stop_namespace, "revert", starts=False),
-    Action("/halt", _stop_everything, "halt", starts=False),
+    Action("/halt", _stop_everything, "halt", starts=False, needs_secret=False),
     Action("/resume", _resume, "resume"),
 )

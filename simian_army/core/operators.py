@@ -20,6 +20,9 @@ POLICY_CHECK_POD = "policy-check"
 TICKET_COMMAND = "console-ticket"
 """The command with which a restricted session prints a ticket for the console."""
 
+SECRET_COMMAND = "console-secret"  # noqa: S105 - only the command's name
+"""The command with which any session prints the secret for a link to the console."""
+
 
 def for_administrators(what: str) -> Refused:
     """Return the error for an operator who tried to do ``what``, such as "use --force"."""

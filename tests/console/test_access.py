@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from simian_army.app.actors import ANONYMOUS
 from simian_army.app.context import read_config
+from simian_army.console.secret import LIFETIME, add_secret, issue_secret
 from simian_army.core.errors import ConfigError
-from tests.console.faults import halt_of
+from tests.console.faults import cordon, halt_of
 from tests.console.visitor import Visitor, visiting
-from tests.stories.shop import EVICT_PODS, Shop
+from tests.stories.shop import CORDON_NODES, EVICT_PODS, Shop, running_agent
 from tools.command import run_simian
 
 
@@ -99,3 +102,53 @@ def test_a_halt_is_lifted_only_with_console_start_and_a_reason(shop: Shop, visit
         assert halt_of(shop)
         assert "The halt has been lifted" in allowed.post(lift, reason="it is over").text
     assert halt_of(shop) is None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["missing", "expired", "extended", "not ASCII", "of another fleet"])
+def test_pages_need_a_valid_secret(shop, visitor, kind):
+    loaded = read_config(shop.config)
+    shop.config.write_text(re.sub(r"(?m)^fleet: .*", "fleet: other", shop.config.read_text()))
+    secrets = {
+        "missing": "",
+        "expired": issue_secret(loaded, shop.clock.now() - LIFETIME),
+        "extended": "1" + issue_secret(loaded, shop.clock.now()),
+        "not ASCII": "9999999999-%C3%BC",
+        "of another fleet": issue_secret(read_config(shop.config), shop.clock.now()),
+    }
+    stranger = Visitor(visitor.url, renew=lambda: secrets[kind])
+    for path in ("/", "/history", "/workload?id=shop/web", "/report?run=a"):
+        page = stranger.get(path)
+        assert page.status == 403
+        assert list(page.buttons) == ["Stop everything"]
+        assert "simian console" in page.text
+    assert stranger.get("/live/").html == 'data: {"isLocked": true}\n\n'
+    assert stranger.post("/revert-namespace?namespace=shop").status == 403
+
+
+@pytest.mark.slow
+def test_halt_without_a_secret_names_no_target(shop):
+    shop.configure(CORDON_NODES)
+    with shop.app() as app, running_agent(app), visiting(shop) as visitor:
+        cordon(shop, app, "node-a")
+        halted = Visitor(visitor.url).post("/halt")
+    assert "Stopped 1 fault" in halted.text
+    assert "node-a" not in halted.html
+    assert halt_of(shop)
+
+
+@pytest.mark.parametrize(
+    ("html", "expected"),
+    [
+        ('<a href="/#halts">', '<a href="/?secret=S#halts">'),
+        ('<button formaction="/game-day/order?day=a">', '<button formaction="/game-day/order?day=a&amp;secret=S">'),
+        ('<form action="/history">', '<form action="/history?secret=S"><input type="hidden" name="secret" value="S">'),
+    ],
+)
+def test_links_and_forms_carry_the_secret(html, expected):
+    assert add_secret(html, "S") == expected
+
+
+@pytest.mark.parametrize("address", ["https://other.example/", "//other/", "/\\other/", "/\t/other/", "#top"])
+def test_other_sites_get_no_secret(address):
+    assert "secret" not in add_secret(f'<a href="{address}">', "S")

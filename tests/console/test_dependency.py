@@ -35,7 +35,7 @@ def test_self_reported_result_is_labelled(shop, visitor):
 @pytest.mark.parametrize("size", [PHONE, DESKTOP], ids=["phone", "desktop"])
 def test_page_fits_and_is_accessible(shop, visitor, tabs, size):
     add_users_of_redis(shop)
-    page = tabs.open(f"{visitor.url.rstrip('/')}/dependency", size=size)
+    page = tabs.open(visitor.link("/dependency"), size=size)
     page.get_by_role("link", name="shop/redis").click()
     page.get_by_role("heading", name="Measured", exact=True).wait_for()
     assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")

@@ -81,7 +81,7 @@ def test_game_day_starts_with_a_waiver(shop: Shop) -> None:
 @pytest.mark.slow
 def test_a_step_is_repeated_and_another_skipped_and_the_page_says_by_whom(shop: Shop) -> None:
     with offering(shop, EVICT_AND_ASK, CORDON, EVICT) as ada:
-        bo = Visitor(ada.url, "Bo")
+        bo = Visitor(ada.printed, "Bo", ada.renew)
         press(ada, "Start")
         press(bo, "Repeat step 1")
         until("the second eviction", lambda: shop.evictions() == 2)

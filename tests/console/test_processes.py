@@ -17,7 +17,10 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from simian_army.app.context import read_config
 from simian_army.console.pages import Pages
+from simian_army.console.secret import issue_secret
+from simian_army.core.clock import SystemClock
 from tests.console.visitor import Visitor, visiting
 from tests.stories.shop import CORDON_NODES, Shop
 from tests.stories.team import terminal
@@ -38,10 +41,13 @@ def running(shop: Shop, log: Path, *words: str, **env: str) -> Iterator[Visitor]
         try:
             found = until(
                 "its address",
-                lambda: re.search(r"console (?:is|for \S+) at (http://127.0.0.1:\d+)/", log.read_text()),
+                lambda: re.search(r"console (?:is|for \S+) at\s+(http://127.0.0.1:\d+/\S*)\s", log.read_text()),
                 BUSY,
             )
-            yield Visitor(found[1])
+            is_agent = "run" in words
+            assert ("secret=" in log.read_text()) != is_agent
+            secret = issue_secret(read_config(shop.config), SystemClock().now())
+            yield Visitor(f"{found[1]}?secret={secret}" if is_agent else found[1])
             process.terminate()
             assert process.wait(BUSY) == 0
         finally:
@@ -52,7 +58,7 @@ def running(shop: Shop, log: Path, *words: str, **env: str) -> Iterator[Visitor]
 def watch(visitor: Visitor) -> HTTPConnection:
     """Open the stream of the page *now*, and wait for its first event."""
     connection = HTTPConnection(urlsplit(visitor.url).netloc, timeout=BUSY)
-    connection.request("GET", "/live/")
+    connection.request("GET", visitor.link("/live/").removeprefix(visitor.url))
     stream = connection.sock.dup()  # the response would close it
     with closing(connection.getresponse()) as answer:
         assert answer.readline() == b"retry: 1000\n"
@@ -75,10 +81,10 @@ def test_the_command_opens_the_browser_and_follows_its_configuration(shop: Shop)
     with running(shop, log, "console", "--port", "0", BROWSER=str(browser)) as visitor:
         assert visitor.post("/resume", reason="why not").status == 403
         shop.configure(CORDON_NODES, more="console: {start: true}")
-        restarted = f"{visitor.url}/ (you can view, start and stop"
+        restarted = "(you can view, start and stop"
         until("it to begin anew", lambda: restarted in " ".join(log.read_text().split()), BUSY)
         assert "There was no halt to lift" in visitor.post("/resume", reason="why not").text
-        assert opened.read_text() == f"{visitor.url}/\n"
+        assert opened.read_text() == f"{visitor.printed}\n"
 
 
 @pytest.mark.slow

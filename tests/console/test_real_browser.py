@@ -12,6 +12,7 @@ from playwright.sync_api import Page, expect
 
 from simian_army.app.actors import ANONYMOUS
 from simian_army.console.pages import Pages
+from simian_army.console.secret import LIFETIME
 from tests.chromium import DESKTOP, OTHER_SITE, PHONE, Tabs, barriers
 from tests.console.faults import TWO_AT_ONCE, cordon, halt_of
 from tests.console.visitor import Visitor, visiting
@@ -42,8 +43,8 @@ def wait_for_ticks(page: Page, ticks: int) -> None:
 def test_one_person_stops_a_fault_with_the_keyboard_and_another_sees_it(
     shop: Shop, visitor: Visitor, tabs: Tabs
 ) -> None:
-    page = tabs.open(visitor.url)
-    other = tabs.open(visitor.url)
+    page = tabs.open(visitor.link())
+    other = tabs.open(visitor.link())
     requested = list[str]()
     page.on("request", lambda request: requested.append(request.url))
     page.reload()
@@ -79,7 +80,7 @@ def test_one_person_stops_a_fault_with_the_keyboard_and_another_sees_it(
 def test_stop_works_on_the_first_click_without_a_name(shop, visitor, tabs, button):
     with shop.app() as app, running_agent(app):
         run_monkey(app, "nodes")
-        page = tabs.open(visitor.url, size=PHONE)
+        page = tabs.open(visitor.link(), size=PHONE)
         page.get_by_role("button", name=button).click()
         expect(page.locator("#ended")).to_contain_text(ANONYMOUS)
         assert shop.cordoned() == []
@@ -88,7 +89,7 @@ def test_stop_works_on_the_first_click_without_a_name(shop, visitor, tabs, butto
 @pytest.mark.parametrize("same_fleet", [True, False])
 def test_stop_on_a_stale_page_reaches_only_its_own_fleet(shop, tabs, same_fleet):
     with visiting(shop) as visitor:
-        page = tabs.open(f"{visitor.url}/was-it-us")
+        page = tabs.open(visitor.link("/was-it-us"))
     if not same_fleet:
         shop.config.write_text(re.sub(r"(?m)^fleet: .*", "fleet: production", shop.config.read_text()))
     with visiting(shop, port=urlsplit(visitor.url).port):
@@ -101,7 +102,7 @@ def test_the_focus_does_not_move_to_the_button_of_another_fault(shop: Shop, tabs
     shop.configure(monkey("nodes", "node-cordon", select="{names: [node-a, node-c]}", hold="1h"), budget=TWO_AT_ONCE)
     with shop.app() as app, running_agent(app), visiting(shop) as visitor:
         first, _ = cordon(shop, app, "node-a", "node-c")
-        pages = {node: tabs.open(visitor.url) for node in ("node-a", "node-c")}
+        pages = {node: tabs.open(visitor.link()) for node in ("node-a", "node-c")}
         for node, page in pages.items():
             page.get_by_role("button", name=f"Stop this: node-cordon on {node}").focus()
         visitor.post(f"/revert?run={first}")
@@ -112,7 +113,7 @@ def test_the_focus_does_not_move_to_the_button_of_another_fault(shop: Shop, tabs
 
 def test_a_page_that_lost_its_server_is_not_green_and_works_again_when_it_is_back(shop: Shop, tabs: Tabs) -> None:
     with visiting(shop) as visitor:
-        page = tabs.open(visitor.url, "Ada")
+        page = tabs.open(visitor.link(), "Ada")
         expect(page.locator("#line")).to_contain_text(GREEN)
     expect(page.locator("#line")).to_be_hidden()
     expect(page.locator("#announced")).to_contain_text("The console is not responding")
@@ -127,14 +128,14 @@ def test_a_page_that_lost_its_server_is_not_green_and_works_again_when_it_is_bac
 
 def test_a_page_does_not_show_another_fleet_under_the_name_of_the_first(shop: Shop, tabs: Tabs) -> None:
     with visiting(shop) as visitor:
-        page = tabs.open(visitor.url)
+        page = tabs.open(visitor.link())
     shop.config.write_text(re.sub(r"(?m)^fleet: .*", "fleet: production", shop.config.read_text()))
     with visiting(shop, port=urlsplit(visitor.url).port or 0):
         expect(page.locator(".brand")).to_contain_text("production")
 
 
 def test_nor_is_one_whose_server_is_silent(visitor: Visitor, tabs: Tabs, monkeypatch: pytest.MonkeyPatch) -> None:
-    page = tabs.open(visitor.url)
+    page = tabs.open(visitor.link())
     over = threading.Event()
     content = Pages.content
     expect(page.locator("#line")).to_contain_text(GREEN)
@@ -149,10 +150,10 @@ def test_many_tabs_leave_a_connection_for_the_stop(shop: Shop, visitor: Visitor,
     browser = tabs.browser.new_context()
     for _ in range(6):  # as many as a browser has connections to a server
         hidden = browser.new_page()
-        hidden.goto(visitor.url)
+        hidden.goto(visitor.link())
         hidden.evaluate(HIDE)
     page = browser.new_page()
-    page.goto(visitor.url)
+    page.goto(visitor.link())
     page.get_by_role("button", name="Stop everything").click()
     expect(page.locator("#answer")).to_contain_text("Halted")
     assert halt_of(shop)
@@ -161,11 +162,11 @@ def test_many_tabs_leave_a_connection_for_the_stop(shop: Shop, visitor: Visitor,
 def test_a_name_and_a_reason_with_a_script_stay_text(shop: Shop, visitor: Visitor, tabs: Tabs) -> None:
     name = "<script>window.ran=1</script>"
     reason = '"><img src=x onerror="window.ran=1">`<i>`'
-    page = tabs.open(visitor.url, name)
-    other = tabs.open(visitor.url)
+    page = tabs.open(visitor.link(), name)
+    other = tabs.open(visitor.link())
     page.get_by_label("Reason").fill(reason)
     page.get_by_role("button", name="Stop everything").click()
-    for each in (other, tabs.open(visitor.url)):  # from the stream, and in a new page
+    for each in (other, tabs.open(visitor.link())):  # from the stream, and in a new page
         expect(each.locator("#halts")).to_contain_text(f"The fleet is halted: {reason} By {name} (console)")
         assert (each.locator("main :is(script, img, i)").count(), each.evaluate("window.ran")) == (0, None)
     assert str(halt_of(shop)) == f"halted by {name} (console): {reason}"
@@ -188,9 +189,25 @@ def test_another_site_can_neither_post_nor_frame_nor_read_by_its_own_name(
     expect(page.locator("body")).to_have_text("the console can be accessed only at localhost, 127.0.0.1 or [::1]")
 
 
+def test_links_and_searches_keep_the_secret_until_it_expires(shop, visitor, tabs):
+    page = tabs.open(visitor.link())
+    page.get_by_role("link", name="Was it us?").click()
+    page.locator("main [name=workload]").fill("shop/web")
+    page.keyboard.press("Enter")
+    expect(page).to_have_url(re.compile("workload=shop"))
+    page.get_by_role("link", name="Now", exact=True).click()
+    expect(page.locator("#line")).to_be_visible()
+
+    shop.clock.off += LIFETIME
+    expect(page.locator("#answer")).to_contain_text("simian console")
+    assert barriers(page) == ""
+    page.get_by_role("button", name="Stop everything").click()
+    expect(page.locator("#answer")).to_contain_text("Halted")
+
+
 def test_it_stops_without_a_script_too(shop: Shop, visitor: Visitor, tabs: Tabs) -> None:
     page = tabs.browser.new_page(java_script_enabled=False)
-    page.goto(visitor.url)
+    page.goto(visitor.link())
     assert "reload this page to update it" in page.locator("main").inner_text()
     page.get_by_role("button", name="Stop everything").click()
     expect(page.locator("#answer")).to_contain_text("Halted")
@@ -203,7 +220,7 @@ def test_all_can_read_it(shop: Shop, tabs: Tabs, size: tuple[int, int], scheme: 
     with shop.app() as app, running_agent(app), visiting(shop) as visitor:
         run_monkey(app, "pods")
         run_monkey(app, "nodes")
-        page = tabs.open(visitor.url, "A" * 40, size, scheme)
+        page = tabs.open(visitor.link(), "A" * 40, size, scheme)
         assert barriers(page) == ""
         page.get_by_role("button", name="Stop everything").click()
         expect(page.locator("#answer")).to_contain_text("Halted")
@@ -229,7 +246,7 @@ def test_all_can_read_it(shop: Shop, tabs: Tabs, size: tuple[int, int], scheme: 
 def test_a_monkey_is_run_with_a_shorter_hold(shop: Shop, tabs: Tabs) -> None:
     shop.configure(monkey("pods", "pod-evict"), CORDON_NODES, more="console: {start: true}")
     with shop.app() as app, running_agent(app), visiting(shop) as visitor:
-        page = tabs.open(visitor.url, "Ada", PHONE)
+        page = tabs.open(visitor.link(), "Ada", PHONE)
         page.get_by_role("link", name="Monkeys").click()
         page.wait_for_url("**/monkeys*")  # this also waits for the script that ignores double clicks
         page.get_by_role("button", name="Run now: pods").dispatch_event("click", {"detail": 2})  # half a double click
@@ -243,7 +260,7 @@ def test_a_monkey_is_run_with_a_shorter_hold(shop: Shop, tabs: Tabs) -> None:
 def test_halt_has_the_name_from_the_plugins_link(shop, tabs):
     shop.configure(CORDON_NODES)
     with shop.app() as app, running_agent(app), visiting(shop) as visitor:
-        page = tabs.open(f"{visitor.url}#name=ada%40example.com", "")
+        page = tabs.open(visitor.link("/#name=ada%40example.com"), "")
         page.get_by_role("link", name="Was it us?").click()
         page.get_by_role("button", name="Stop everything").click()
         expect(page.locator("#answer")).to_contain_text("Halted")

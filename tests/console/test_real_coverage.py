@@ -29,7 +29,7 @@ def test_from_the_table_to_the_analysis(shop: Shop, tabs: Tabs, size, scheme) ->
             finish(app)
     record_test(shop, DROPS_REQUESTS)
     with visiting(shop) as visitor:
-        page = tabs.open(visitor.url, "Ada", size, scheme)
+        page = tabs.open(visitor.link(), "Ada", size, scheme)
         rows = page.locator("#coverage th[scope=row]")
         expect(rows).to_have_count(6)
         assert barriers(page) == ""

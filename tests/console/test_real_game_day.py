@@ -31,8 +31,8 @@ def button(page: Page, name: str) -> Locator:
 def test_one_starts_pauses_and_goes_on_and_the_other_stops(shop: Shop, tabs: Tabs) -> None:
     file = write_day(shop, EVICT.replace("}", ", pause: 1h}"), CORDON, EVICT, steady_state=WEB_IS_READY)
     with visiting(shop, file) as console:
-        ada = tabs.open(console.url + PAGE, "Ada")
-        bo = tabs.open(console.url + PAGE, "Bo", PHONE, "dark")
+        ada = tabs.open(console.link(PAGE), "Ada")
+        bo = tabs.open(console.link(PAGE), "Bo", PHONE, "dark")
         button(ada, "Start").click()
         expect(bo.get_by_role("timer")).to_contain_text("until step 2")
         for changing in (bo.get_by_role("timer"), bo.locator(".plot .state")):
@@ -60,7 +60,7 @@ def test_one_starts_pauses_and_goes_on_and_the_other_stops(shop: Shop, tabs: Tab
 
 def test_start_and_stop_work_without_a_name(shop, tabs):
     with visiting(shop, write_day(shop, CORDON)) as console:
-        page = tabs.open(console.url + PAGE, size=PHONE)
+        page = tabs.open(console.link(PAGE), size=PHONE)
         button(page, "Start").click()
         until("the cordon", shop.cordoned)
         button(page, "Stop this game day").click()
@@ -76,7 +76,7 @@ def test_it_can_be_read_on_each_screen_and_by_ear_and_used_by_keyboard(shop: Sho
         shop, EVICT_AND_ASK, CORDON.replace("A node is cordoned", name), name=name, steady_state=WEB_IS_READY
     )
     with visiting(shop, file) as console:
-        page = tabs.open(console.url + PAGE, "Ada", PHONE)
+        page = tabs.open(console.link(PAGE), "Ada", PHONE)
         page.locator("summary").click()
         assert barriers(page) == ""
         tab_to(page, "Start").press("Enter")

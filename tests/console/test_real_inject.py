@@ -30,7 +30,7 @@ def test_inject_analyse_and_retest(shop: Shop, tabs: Tabs) -> None:
     shop.change("Service", "web", {"spec": {"clusterIP": "None"}})  # its invented address must get no requests
     shop.change("Node", "node-a", {"spec": {"unschedulable": True}})  # the only node where web may run
     with visiting(shop) as visitor:
-        page = tabs.open(f"{visitor.url}/workload?id=shop/web", "Ada", PHONE)
+        page = tabs.open(visitor.link("/workload?id=shop/web"), "Ada", PHONE)
         answer = page.locator("#answer")
         form = page.locator("#inject-pod-delete")
         form.locator("summary").click()

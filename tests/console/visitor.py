@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import html
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from http.client import HTTPConnection
 from pathlib import Path
-from urllib.parse import urlencode, urlsplit
+from urllib.parse import parse_qs, urlencode, urlsplit
 
 from simian_army.app.context import open_context, read_config
+from simian_army.console.secret import issue_secret
 from simian_army.console.server import open_console
 from tests.stories.shop import Shop
 
@@ -38,8 +39,26 @@ class Reply:
 
 @dataclass(frozen=True)
 class Visitor:
-    url: str
+    """Opens the ``printed`` link. ``renew`` returns a fresh secret, for tests whose clock skips days.
+
+    Each request carries the secret, and the replies are stripped of it, so that tests can compare plain addresses.
+    """
+
+    printed: str
     name: str = "Ada"
+    renew: Callable[[], str] | None = None
+
+    @property
+    def url(self) -> str:
+        """The console's origin, without a secret."""
+        return f"http://{urlsplit(self.printed).netloc}"
+
+    def link(self, path: str = "/") -> str:
+        """Return a page's address with the secret, if the visitor has one."""
+        parts = urlsplit(self.url + path)
+        secrets = [self.renew()] if self.renew else parse_qs(urlsplit(self.printed).query).get("secret", [])
+        query = "&".join(filter(None, [parts.query, *(f"secret={secret}" for secret in secrets)]))
+        return parts._replace(query=query).geturl()
 
     @property
     def token(self) -> str:
@@ -56,9 +75,10 @@ class Visitor:
     def send(self, method: str, path: str, headers: Mapping[str, str] = {}, form: Mapping[str, str] = {}) -> Reply:
         connection = HTTPConnection(urlsplit(self.url).netloc, timeout=90)
         try:
-            connection.request(method, path, urlencode(form) or None, dict(headers))
+            connection.request(method, self.link(path).removeprefix(self.url), urlencode(form) or None, dict(headers))
             answer = connection.getresponse()
-            return Reply(answer.status, {k.lower(): v for k, v in answer.getheaders()}, answer.read().decode())
+            page = re.sub(r"(\?|&amp;)secret=[\w-]+", "", answer.read().decode())
+            return Reply(answer.status, {k.lower(): v for k, v in answer.getheaders()}, page)
         finally:
             connection.close()
 
@@ -70,4 +90,4 @@ def visiting(shop: Shop, *game_days: Path, port: int = 0) -> Iterator[Visitor]:
         open_context(read_config(shop.config), clock=shop.clock) as context,
         open_console(context, game_days=game_days, port=port) as url,
     ):
-        yield Visitor(url)
+        yield Visitor(url, renew=lambda: issue_secret(context.loaded, context.clock.now()))

@@ -84,7 +84,7 @@ class Release:
     def console(self, user: User) -> Iterator[Visitor]:
         """Forward a free port to the agent's console."""
         with user.start("console", "--no-browser", "--port", "0") as plugin:
-            yield Visitor(until("the console", lambda: re.findall(r"http://127[\d.:]+", plugin.log.read_text()))[0])
+            yield Visitor(until("the console", lambda: re.findall(r"http://127\S+(?=#)", plugin.log.read_text()))[0])
 
     def stop_process(self, component: str) -> None:
         """Stop the first process of a pod of the release, so that it hangs.

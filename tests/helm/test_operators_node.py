@@ -166,9 +166,8 @@ def continues_and_interrupts_a_game_day(ada, bob, release):
 def halts_and_resumes_in_the_console(ada, bob):
     ada.simian("halt", "--reason", "incident 412")
     with bob.start("console", "--no-browser", "--port", "0") as plugin:
-        url, fragment = until("the console", lambda: re.findall(r"(http://127[\d.:]+)/#(\S+)", plugin.log.read_text()))[
-            0
-        ]
+        links = until("the console", lambda: re.findall(r"(http://127\S+)#(\S+)", plugin.log.read_text()))
+        url, fragment = links[0]
         (ticket,) = parse_qs(fragment)["ticket"]
         assert Visitor(url).post("/resume", reason="over").status == HTTPStatus.FORBIDDEN
         assert Visitor(url).post("/resume", reason="over", ticket=ticket).status == HTTPStatus.OK

@@ -121,7 +121,7 @@ def failure_picture(page: Page) -> str:
 
 def game_day_picture(page: Page, url: str) -> str:
     """Start the game day in the console at ``url``, and return the page during the third step."""
-    page.goto(f"{url}/game-day")
+    page.goto(url.replace("/?", "/game-day?"))
     page.get_by_label("Your name").fill("on-call")
     page.get_by_role("button", name="Start", exact=True).click()
     expect(page.locator("#headline")).to_contain_text(

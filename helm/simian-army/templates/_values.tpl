@@ -20,7 +20,7 @@
   {{- $_ := set $config "console" (merge (dict "listen" "127.0.0.1:9107") ($config.console | default dict)) -}}
 {{- end -}}
 {{- if and $config.console.listen (not (regexMatch "^(127\\.[0-9.]+|localhost|\\[::1\\]):[1-9][0-9]*$" $config.console.listen)) -}}
-  {{- fail "config.console.listen needs a loopback address and a fixed port, such as 127.0.0.1:9107, because the console has no authentication. Use kubectl port-forward to reach it" -}}
+  {{- fail "config.console.listen needs a loopback address and a fixed port, such as 127.0.0.1:9107, because the console does not encrypt its traffic. Use kubectl simian console to reach it" -}}
 {{- end -}}
 {{- if and .Values.rights.create (not (or $config.watchdog (include "simian-army.recordsAtHome" .))) -}}
   {{- $_ := set $config "watchdog" (dict "namespace" (include "simian-army.records" .)) -}}

@@ -11,8 +11,9 @@ from urllib.parse import urlencode
 
 from simian_army.cli.console import open_in_browser
 from simian_army.cli.kubectl.client import run_in_agent
+from simian_army.console.secret import SECRET
 from simian_army.core.errors import PlatformError, SimianError, UsageError
-from simian_army.core.operators import TICKET_COMMAND
+from simian_army.core.operators import SECRET_COMMAND, TICKET_COMMAND
 from simian_army.core.text import whole_number
 from simian_army.core.threads import start_thread, stop_on_signals
 from simian_army.terminal import output
@@ -42,10 +43,12 @@ def forward_console(cluster: Cluster, pod: str, command: FleetCommand) -> int:
         )
 
     port = _available_port(_requested_port(command))
+    secret = _fetch(cluster, pod, SECRET_COMMAND, "The link has no secret, so you can only stop everything.")
+    no_ticket = "You have no ticket, so the console lets you only view and stop faults."
     user = {"name": cluster.user_name()}  # fills in "Your name"
-    if settings and settings.is_restricted and (ticket := _request_ticket(cluster, pod)):
+    if settings and settings.is_restricted and secret and (ticket := _fetch(cluster, pod, TICKET_COMMAND, no_ticket)):
         user["ticket"] = ticket
-    url = f"http://{LOOPBACK}:{port}/#{urlencode(user)}"
+    url = f"http://{LOOPBACK}:{port}/?{urlencode({SECRET: secret})}#{urlencode(user)}"
     words = cluster.kubectl("port-forward", "--address", LOOPBACK, f"pod/{pod}", f"{port}:{agent_port}")
     with stop_on_signals() as stop, subprocess.Popen(words, stdout=subprocess.PIPE, start_new_session=True) as kubectl:
         try:
@@ -61,17 +64,17 @@ def forward_console(cluster: Cluster, pod: str, command: FleetCommand) -> int:
     return 0
 
 
-def _request_ticket(cluster: Cluster, pod: str) -> str:
-    """Return a ticket for the user's name, or an empty string. Viewing and stopping must work without one."""
+def _fetch(cluster: Cluster, pod: str, command: str, consequence: str) -> str:
+    """Return a session's output. If it fails, print the ``consequence`` and return "", because a halt must work."""
     printed = io.BytesIO()
     stdout = io.TextIOWrapper(printed)
     try:
         with redirect_stdout(stdout):
-            if run_in_agent(cluster, pod, FleetCommand(TICKET_COMMAND, (), {}), {}) == 0:
+            if run_in_agent(cluster, pod, FleetCommand(command, (), {}), {}) == 0:
                 return printed.getvalue().decode().removesuffix("\n")
     except SimianError as error:
         output.print_error(error)
-    output.note("You have no ticket, so the console lets you only view and stop faults.")
+    output.note(consequence)
     return ""
 
 

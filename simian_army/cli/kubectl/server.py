@@ -33,6 +33,7 @@ from simian_army.cli.kubectl.protocol import (
 from simian_army.cli.kubectl.session_slots import slot_kind, take_slot
 from simian_army.core.clock import SystemClock
 from simian_army.core.errors import UsageError
+from simian_army.core.operators import SECRET_COMMAND
 from simian_army.core.remote_user import RemoteUser, set_remote_user
 from simian_army.core.threads import start_thread
 from simian_army.core.versions import PROTOCOL
@@ -89,6 +90,9 @@ def _run_command(command: str, hello: Hello, start: Start, user: RemoteUser) -> 
     arguments = start.arguments
     if kind := slot_kind(command, arguments):  # before the imports below, so that a crowd of waiting sessions is small
         take_slot(kind, SystemClock())
+    if command == SECRET_COMMAND:  # it grants no name, so operators need no verified one
+        _print_secret()
+        return
     if not user.is_restricted:
         app()
         return
@@ -97,6 +101,15 @@ def _run_command(command: str, hello: Hello, start: Start, user: RemoteUser) -> 
 
     is_stopping = command in FINISH_UNATTENDED or (command == "day" and "stop" in arguments)
     run_restricted(command, user, is_stopping=is_stopping)
+
+
+def _print_secret() -> None:
+    from simian_army.app.context import read_config_for_revert
+    from simian_army.console.secret import issue_secret
+    from simian_army.terminal.options import DEFAULT_CONFIG
+
+    loaded, _ = read_config_for_revert(DEFAULT_CONFIG)
+    print(issue_secret(loaded, SystemClock().now()))
 
 
 class _Session:

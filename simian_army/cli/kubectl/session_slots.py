@@ -18,6 +18,7 @@ from typing import Literal
 
 from simian_army.core.clock import Clock
 from simian_army.core.errors import Refused
+from simian_army.core.operators import SECRET_COMMAND
 
 LIMIT_FILES = (Path("/sys/fs/cgroup/memory.max"), Path("/sys/fs/cgroup/memory/memory.limit_in_bytes"))
 """The container's memory limit, with cgroup v2 and v1."""
@@ -36,7 +37,7 @@ PATIENCE = 10.0
 
 RETRY_EVERY = 0.2  # seconds
 
-NEVER_REFUSED = frozenset({"halt", "revert", "leave", "resume", "status", "approve", "day"})
+NEVER_REFUSED = frozenset({"halt", "revert", "leave", "resume", "status", "approve", "day", SECRET_COMMAND})
 """The commands that an incident needs. Of the actions of `day`, only `watch` needs a slot."""
 
 LONG_LIVED = frozenset({"inject", "once", "gameday", "test"})

@@ -82,8 +82,8 @@ function listen() {
   stream = new EventSource(content.dataset.live + location.search);
   stream.onerror = () => know(false);
   stream.onmessage = event => {
-    const { token, fleet, html } = JSON.parse(event.data);
-    if (fleet && fleet !== form.dataset.fleet) return location.reload();
+    const { token, html, isLocked } = JSON.parse(event.data);
+    if (isLocked) return location.reload();
     if (token) form.elements.token.value = token;
     if (html) show(html);
     content.classList.remove("old");

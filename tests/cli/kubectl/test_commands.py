@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import signal
 import socket
 import subprocess
@@ -246,7 +247,8 @@ def test_role_for_operators_covers_the_fleets_namespace_and_its_halt(shop: Shop,
     assert "pods/exec" in done.stderr
 
 
-def test_console_forwards_a_free_loopback_port(laptop: Laptop) -> None:
+def test_console_forwards_a_free_loopback_port(shop: Shop, laptop: Laptop) -> None:
+    shop.configure()
     laptop.set_chart_config("console: {listen: '127.0.0.1:9200'}")
     with socket.create_server(("127.0.0.1", 0)) as taken:
         taken_port = str(taken.getsockname()[1])
@@ -258,7 +260,8 @@ def test_console_forwards_a_free_loopback_port(laptop: Laptop) -> None:
     *_, address, _, ports = laptop.calls("port-forward")[0]
     local_port, agent_port = ports.split(":")
     assert (address, agent_port) == ("127.0.0.1", "9200")
-    assert local_port != taken_port and f"http://127.0.0.1:{local_port}/#name=ada%40example.com" in line
+    assert local_port != taken_port
+    assert re.search(rf"http://127.0.0.1:{local_port}/\?secret=[\w-]+#name=ada%40example.com", line)
 
 
 def test_console_that_the_chart_disabled_is_refused(laptop: Laptop) -> None:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import json
 import re
-from urllib.parse import parse_qs
+from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
+from simian_army.app.context import read_config
+from simian_army.console.secret import is_valid_secret
 from simian_army.console.tickets import read_ticket
 from simian_army.core.events import Phase
 from tests.cli.kubectl.laptop import ADA, AGENT_WITH_POLICY, PLUGIN_MODULE
@@ -68,19 +70,22 @@ def test_approve_asks_in_the_operators_terminal(shop, laptop):
         assert len(events(app, Phase.APPROVED)) == 1
 
 
-def console_fragment(laptop):
+def console_link(laptop):
     with laptop.start("console", "--no-browser", "--port", "0") as plugin:
         line = next(line for line in plugin.stdout if "#" in line)
         plugin.terminate()
         plugin.wait()
-    return parse_qs(re.findall(r"#(\S+)", line)[0])
+    return urlsplit(re.findall(r"http://\S+", line)[0])
 
 
 def test_console_gets_a_ticket(shop, laptop):
     with policy(shop):
-        (ticket,) = console_fragment(laptop)["ticket"]
+        link = console_link(laptop)
+    (secret,) = parse_qs(link.query)["secret"]
+    (ticket,) = parse_qs(link.fragment)["ticket"]
+    assert is_valid_secret(read_config(shop.config), secret, shop.clock.now())
     assert read_ticket(KEY.encode(), ticket, shop.clock.now()) == "ada@example.com"
 
 
 def test_console_opens_without_a_ticket_if_the_policy_is_missing(shop, laptop):
-    assert console_fragment(laptop) == {"name": ["ada@example.com"]}
+    assert parse_qs(console_link(laptop).fragment) == {"name": ["ada@example.com"]}

@@ -30,7 +30,7 @@ class Sandbox:
 
     @property
     def url(self) -> str:
-        return str(re.findall(r"The console is at (\S+)/", self.output)[-1])
+        return str(re.findall(r"The console is at\s+(\S+)", self.output)[-1])
 
     @property
     def files(self) -> Path:

@@ -101,7 +101,7 @@ def test_the_printed_commands_reach_its_agent_and_fail_without_its_kubeconfig(sa
 
 def test_the_practice_day_begins_in_the_console_and_waits_for_a_person(sandbox: Sandbox) -> None:
     assert until("the browser", (sandbox.folder / "opened").exists)
-    assert (sandbox.folder / "opened").read_text() == f"{sandbox.url}/\n"
+    assert (sandbox.folder / "opened").read_text() == f"{sandbox.url}\n"
     assert sandbox.url.startswith("http://127.0.0.1:")
     practice = sandbox.files / "practice.yaml"
     ada = Visitor(sandbox.url)
@@ -120,7 +120,7 @@ def test_the_practice_day_begins_in_the_console_and_waits_for_a_person(sandbox: 
 
 def test_a_second_sandbox_works_beside_it_and_ctrl_c_reverts_and_ends_that(sandbox: Sandbox, tmp_path: Path) -> None:
     with no_process_stays(tmp_path), started(f"{SIMIAN} sandbox --no-browser", tmp_path) as second:
-        assert second.url != sandbox.url
+        assert Visitor(second.url).url != Visitor(sandbox.url).url
         second.paste(f"{SIMIAN} once nodes -c {second.files}/simian.yaml > {tmp_path}/once 2>&1 &")
         until("the fault", lambda: "observed" in second.log)
         assert "node-cordon" not in simian(sandbox, "status").stdout
