@@ -24,7 +24,7 @@ _STILL_OPEN = "still open"
 
 
 class FailureUpdate(Value):
-    """What an ``event`` did to a workload's failure in the outcome ``failed``. It names no other workload.
+    """The effect of an ``event`` on a workload's failure in the outcome ``failed``. It names no other workload.
 
     ``result`` is ``passed`` or ``written off`` if the event closed the failure, and otherwise ``still open``.
     """
@@ -102,7 +102,9 @@ def _read_left_open(ledger: SqlLedger, judged: AuditEvent) -> Iterator[FailureUp
     blocks = [attempt for attempt in ledger.attempts(judged.at) if attempt.stopped]
     failed_runs = OwnersFailures(open_failures, blocks).failed_runs()
     for run, workload in still_open:
-        latest = failed_runs[workload][-1].id if workload in failed_runs else run
+        if workload not in failed_runs:  # only an operator can retest it, and has seen the reason
+            continue
+        latest = failed_runs[workload][-1].id
         if latest == judged.run:  # it failed again, which has its own message
             continue
         why = why_left_open(run, workload, outcomes).state

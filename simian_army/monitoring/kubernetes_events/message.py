@@ -81,9 +81,7 @@ def events_of_failures(
     if not outcomes:
         return
 
-    references = _recorded_references(run)
-    # An intent lists only ten workloads, and only some faults' callers.
-    references |= find_workloads(outcomes.keys() - references.keys())
+    references = _find_references(run, outcomes, find_workloads)
     for workload, judged in outcomes.items():
         if about := references.get(workload):
             message = _explained_message(explain_in_message(judged, [workload]), fleet, judged.run)
@@ -92,12 +90,13 @@ def events_of_failures(
 
 
 def events_of_updates(
-    fleet: str, updates: Iterable[FailureUpdate], find_workloads: FindWorkloads
+    fleet: str, run: Sequence[AuditEvent], updates: Iterable[FailureUpdate], find_workloads: FindWorkloads
 ) -> Iterator[ObjectEvent]:
-    """Yield an Event for each failure that was closed, or that its retest left open."""
+    """Yield an Event for each failure that a run's events have closed, or that its retest has left open."""
     for update in updates:
-        is_on_kubernetes = OutcomeData.of(update.failed).target.platform == "kubernetes"
-        for about in find_workloads([update.workload]).values() if is_on_kubernetes else ():
+        if OutcomeData.of(update.failed).target.platform != "kubernetes":
+            continue
+        if about := _find_references(run, [update.workload], find_workloads).get(update.workload):
             reason = "ChaosTestFixed" if update.is_closed else "ChaosTestStillOpen"
             message = _explained_message(update.explanation, fleet, update.event.run)
             name = _event_name(update.event, about, f"{update.failed.run} {reason}")
@@ -196,15 +195,18 @@ def _target_of(intent: AuditEvent) -> ObjectReference:
     return ObjectReference("", data.target_kind, data.scope, data.name, intent.target)
 
 
-def _recorded_references(run: Sequence[AuditEvent]) -> dict[str, ObjectReference]:
-    """Return the targets, workloads and callers that a run's intents refer to, by their names in its outcomes."""
+def _find_references(
+    run: Sequence[AuditEvent], names: Iterable[str], find_workloads: FindWorkloads
+) -> dict[str, ObjectReference]:
+    """Return these workloads, and the objects that a run's intents refer to, by their names in its outcomes."""
     references = dict[str, ObjectReference]()
     for intent in (event for event in run if event.phase is Phase.INTENDED):
         data = IntentData.of(intent)
         references[data.group or data.target.name] = _target_of(intent)
         for workload in (*data.workloads, *(caller.workload for caller in data.callers)):
             references[f"{workload.namespace}/{workload.kind}/{workload.name}"] = workload
-    return references
+    # An intent lists only ten workloads, and only some faults' callers.
+    return references | dict(find_workloads(set(names) - references.keys()))
 
 
 def _explained_message(explanation: Explanation, fleet: str, run: str) -> str:

@@ -99,8 +99,8 @@ class EventWriter(Struct):
             events = [*known, *waiting]
             failures = events_of_failures(self.fleet, events, news, self.find_workloads)
             updates = chain.from_iterable(map(self.read_updates, news))
-            closures = events_of_updates(self.fleet, updates, self.find_workloads)
-            for object_event in chain(events_of_run(self.fleet, self.view(events), news), failures, closures):
+            changes = events_of_updates(self.fleet, events, updates, self.find_workloads)
+            for object_event in chain(events_of_run(self.fleet, self.view(events), news), failures, changes):
                 if object_event.name not in self._written:
                     self._written.append(object_event.name)
                     self._write(object_event)

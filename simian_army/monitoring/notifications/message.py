@@ -75,7 +75,7 @@ OWNERS_STEPS = {
     Phase.HALTED: "new faults are blocked, and active faults are being reverted.",
     Phase.RESUMED: "scheduled runs will resume, unless another halt is in effect.",
 }
-"""What owners get in place of ``NEXT_STEPS``, whose commands need an operator."""
+"""The steps that owners get in place of ``NEXT_STEPS``, whose commands need an operator."""
 
 
 def notice_of(event: AuditEvent, fleet: str, callers: Sequence[str] = (), *, has_other_faults: bool = False) -> Notice:
