@@ -61,7 +61,7 @@ BATCH = 20
 
 
 class TableRow(Value):
-    """What the table shows of an event. ``path`` leads from the named workload to a ``target`` that it depends on."""
+    """An event's row in the table. ``path`` leads from the named workload to a ``target`` that it depends on."""
 
     seq: int
     at: str

@@ -68,6 +68,22 @@ def test_the_claim_survives_ledger_url_until_the_release_is_uninstalled(
     assert claims_after("uninstall", RELEASE, "--no-hooks") == int(keep)
 
 
+def test_rotation_keeps_the_generated_key(helm: Helm, real_cluster: Cluster, space: str) -> None:
+    def run(*words: str) -> None:
+        done = helm.run(*words, "-n", space, KUBECONFIG=str(real_cluster.kubeconfig))
+        assert done.returncode == 0, done.stderr
+
+    secret = f"/api/v1/namespaces/{space}/secrets/{FULL}-key"
+    generated = {"key": b64encode(KEY.encode()).decode()}
+    values = f"--set=config.watchdog.namespace={space},ledger.keep=false,validate.enabled=false"
+    run("install", RELEASE, str(CHART), values)
+    real_cluster.admin.patch(secret, {"data": generated})  # as the watchdog does
+    earlier = json.dumps([{"existingSecret": f"{FULL}-key"}])
+    run("upgrade", RELEASE, str(CHART), values, "--set=key.existingSecret=new", f"--set-json=key.earlier={earlier}")
+    assert real_cluster.admin.get(secret)["data"] == generated
+    run("uninstall", RELEASE, "--no-hooks")
+
+
 def dropped(sent: object, stored: object, path: str) -> Iterator[str]:
     """Yield the fields that were sent and are missing or different. Argo CD reports those as out of sync forever."""
     if isinstance(sent, dict) and isinstance(stored, dict):
