@@ -15,7 +15,7 @@ from simian_army.ledger.fault_tables import (
     replay_stopped_groups,
 )
 from simian_army.ledger.head import HeadFile, Standing
-from simian_army.ledger.keys import RowSignatures
+from simian_army.ledger.keys import RowSignatures, read_rotations
 from simian_army.ledger.lost_rows import check_head, describe_remedy, loss_reported_by_leader
 from simian_army.ledger.rows import FIRST_PREVIOUS
 
@@ -47,6 +47,11 @@ def find_problems(connection: Connection, head_file: HeadFile, after: int = 0) -
         if not after:
             replay_open_faults(open_phases, row)
             replay_stopped_groups(outcomes, row)
+    for seq, rotation in read_rotations(connection).items():
+        if problems and not head_file.keys.with_id(rotation.old_key):
+            problems.append(
+                f"row {seq}: the key was rotated; to verify the rows before it, add their key to `earlier_keys`"
+            )
     problems += head_problems
     if after:
         return problems

@@ -91,3 +91,18 @@ def test_earlier_key_verifies_only_head_files_from_before_the_rotation(place: Pl
     with with_keys(place, NEW, KEY, head=forged) as ledger:
         assert ledger.unrecorded_loss() is None
         assert "retired" in ledger.verify()[0]
+
+
+def test_first_key_verifies_no_row_of_the_second(place: Place) -> None:
+    filled(place)
+    rotate(place, NEW, KEY)
+    with with_keys(place, NEWEST, NEW, KEY) as ledger:
+        seq = forge_row(ledger, KEY)
+        assert [problem.partition(":")[0] for problem in ledger.verify()] == [f"row {seq}"]
+
+
+def test_verification_names_a_missing_earlier_key(place: Place) -> None:
+    filled(place)
+    rotate(place, NEW, KEY)
+    with with_keys(place, NEW) as ledger:
+        assert "earlier_keys" in ledger.verify()[-1]
