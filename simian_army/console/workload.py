@@ -50,7 +50,7 @@ from simian_army.results.coverage import TESTED, TESTS, Cell, WorkloadCoverage
 from simian_army.results.resilience import self_reports
 from simian_army.results.retest_status import ignored_notes
 from simian_army.results.view import view_ended_run
-from simian_army.results.workload_faults import WorkloadFault
+from simian_army.results.workload_faults import WorkloadFault, reached_workloads
 from simian_army.results.workload_view import WorkloadView, describe_fault, describe_target
 
 LONGEST_ANSWER = 300
@@ -222,9 +222,8 @@ def _plot(context: Context, run: str, workload: str) -> Figure | None:
     """Return the timeline of a run, omitting the faults that the run injected into other workloads."""
     events = list(context.ledger.query(run=run))
     intents = {event.target: IntentData.of(event) for event in events if event.phase is Phase.INTENDED}
-    others = {
-        target for target, data in intents.items() if workload not in (data.group, data.target.name, *data.reached)
-    }
+    reaching = {each.fault.target for each in reached_workloads(view_ended_run(events)) if each.workload == workload}
+    others = {target for target, data in intents.items() if data.target.name not in reaching and data.group != workload}
     own = [event for event in events if event.target not in others]
     return time_line_of(read_section(view_ended_run(own)))
 

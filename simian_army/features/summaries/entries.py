@@ -40,7 +40,8 @@ def to_entry(workload: Workload, view: WorkloadView) -> WorkloadSummary:
     faults = [_past_fault(fault, namespace) for fault in view.faults]
     consent = view.consent
     retest = view.retest
-    if retest and retest.monkey not in {each.monkey for each in (*plans, *faults)}:  # it was omitted there
+    named = {plan.monkey for plan in plans} | {fault.monkey for fault in faults}
+    if retest and retest.monkey not in named:
         retest = replace(retest, monkey="")
     return WorkloadSummary(
         kind=workload.kind,

@@ -157,6 +157,9 @@ CASES = {
         name="shop/lone",
     ),
     "disruption budget": Case("denied", ["(?i)disruption ?budget"], name="shop/checkout"),
+    "dry run": Case(
+        "dry run", ["dry-run"], monkeys=(monkey("pods", "pod-evict", dry_run="true", schedule="{manual: true}"),)
+    ),
     "active fault": Case(
         "eligible",
         ["node-cordon on node node-a, which affects it", "RUN", "(?i)until"],
@@ -353,6 +356,16 @@ def test_unreadable_workload_is_not_called_missing_and_its_fault_can_be_stopped(
     assert "could not be read" in unreadable.text
     assert "Stop this" in unreadable.buttons
     assert "ould not" not in readable.text
+
+
+def test_workload_without_pods_is_promised_no_run(shop: Shop) -> None:
+    shop.create(workload("Deployment", "idle", {OPT_IN: "enabled"}, replicas=0))
+    with visiting(shop) as visitor:
+        page = visitor.get("/workload", id="shop/idle").text
+
+    assert f"{OPT_IN}=enabled" in page
+    assert not re.search(PROMISE, page)
+    assert simian(shop, "why", "shop/idle").stdout.startswith("No monkey selects shop/idle")
 
 
 def test_summary_of_an_earlier_release_still_opens(shop: Shop) -> None:
