@@ -39,6 +39,8 @@ if TYPE_CHECKING:
     from collections.abc import Generator, Iterator
     from pathlib import Path
 
+pytest_plugins = ["tests.threads"]
+
 take_shortcuts()
 
 # each run tries the same examples; on a busy machine the time of one says nothing about the code

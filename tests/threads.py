@@ -14,6 +14,7 @@ from collections import Counter
 from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager, nullcontext
 from typing import Any
+from unittest import TestCase
 from weakref import WeakKeyDictionary
 
 import pytest
@@ -71,7 +72,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup() -> None:
-    _test_threads[threading.current_thread()] = []
+    _test_threads.setdefault(threading.current_thread(), [])
 
 
 @pytest.hookimpl(wrapper=True)
@@ -81,12 +82,13 @@ def pytest_fixture_setup(fixturedef: pytest.FixtureDef[Any]) -> Generator[None, 
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_teardown() -> Generator[None]:
+def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None]:
     """Wait for the test's threads to end, and fail if one does not, or if a pool raised an error."""
     try:
         yield
     finally:
-        leaked = _first_leaked(_test_threads.pop(threading.current_thread(), []))
+        is_shared = nextitem is not None and _shares_servers(item, nextitem)
+        leaked = None if is_shared else _first_leaked(_test_threads.pop(threading.current_thread(), []))
         errors = _pool_errors.copy()
         _pool_errors.clear()
     if errors:
@@ -94,6 +96,11 @@ def pytest_runtest_teardown() -> Generator[None]:
     if leaked:
         stack = "".join(traceback.format_stack(sys._current_frames().get(leaked.ident)))
         pytest.fail(f"the test left the thread {leaked.name!r} running:\n{stack}", pytrace=False)
+
+
+def _shares_servers(item: pytest.Item, nextitem: pytest.Item) -> bool:
+    """Return whether two tests belong to one conformance suite, which stops its servers after its last test."""
+    return item.parent is nextitem.parent and isinstance(getattr(item, "instance", None), TestCase)
 
 
 def _first_leaked(threads: list[threading.Thread]) -> threading.Thread | None:

@@ -12,11 +12,10 @@ def fail() -> None:
 
 
 def logged_errors(caplog) -> list[type]:
-    errors = [record.exc_info[0] for record in caplog.records if record.exc_info]
-    caplog.clear()  # these errors are expected
-    return errors
+    return [record.exc_info[0] for record in caplog.records if record.exc_info]
 
 
+@pytest.mark.usefixtures("pool_errors")
 def test_exception_in_a_pool_is_logged(caplog):
     executor = Executor()
     executor.open({"reverts": 1})
@@ -30,6 +29,7 @@ def test_exception_in_a_pool_is_logged(caplog):
     assert logged_errors(caplog) == [KeyError]
 
 
+@pytest.mark.usefixtures("pool_errors")
 def test_exception_in_a_separate_thread_is_logged(caplog):
     Executor().start(fail).result(30)
 

@@ -99,6 +99,7 @@ def test_while_a_notifier_hangs_the_first_notices_wait_and_the_others_are_droppe
     notifier.answers.set()
     channel.wait("sent", MAX_WAITING + 1)
     assert notifier.sent == [f"notice {number}" for number in range(MAX_WAITING + 1)]
+    channel.close(BUSY)
 
 
 def test_a_call_that_hangs_is_given_up_and_no_other_is_made_meanwhile(notifier: FakeNotifier) -> None:
