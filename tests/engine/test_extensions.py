@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import threading
 from collections.abc import Iterator
+from contextlib import ExitStack
 
 import pytest
 
@@ -23,6 +24,13 @@ from tools.cluster.waiting import BUSY, until
 
 HOOKS = [name for name, member in vars(Extension).items() if callable(member) and not name.startswith("_")]
 OPTED_OUT = Reason(Code.DENIED, "the owner opted out")
+
+
+@pytest.fixture
+def closing() -> Iterator[ExitStack]:
+    """List this before ``broken``, so that no hook blocks when its callbacks run."""
+    with ExitStack() as stack:
+        yield stack
 
 
 @pytest.fixture(params=["raises", "blocks"])
@@ -47,13 +55,16 @@ def holder_with(setup: HolderSetup, attached: Extension) -> FaultHolder:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("ending", ["deadline", "opt-out", "violation"])
-def test_broken_hooks_delay_no_revert(broken: Extension, ending: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_broken_hooks_delay_no_revert(
+    closing: ExitStack, broken: Extension, ending: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(extension, "OBJECTION_LIMIT", 0.01)
     monkeypatch.setattr(extension, "RESULT_LIMIT", 2 * BUSY)  # a revert that waited for a hook would be too late
     objection = [NO_REASON]
     setup = HolderSetup(objection=lambda _: objection[0])
     holder = holder_with(setup, broken)
     holder.context.executor.open(hold.POOLS)
+    closing.callback(holder.context.executor.close)
     names = [str(number) for number in range(2 * hold.POOLS["reverts"])]
     for name in names:
         holder.hold(setup.inject(name, hold=20))
