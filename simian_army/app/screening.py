@@ -22,12 +22,13 @@ from simian_army.core.targets import OPT_OUT, group_label
 from simian_army.core.values import Value, replace
 from simian_army.engine.callers import read_callers
 from simian_army.engine.check import allows_fault, find_reach, health_of_groups
-from simian_army.engine.conformity.pod_monkeys import QUORUM, ReplicaBudget, labelled_faults
+from simian_army.engine.conformity.pod_monkeys import QUORUM, ReplicaBudget
 from simian_army.engine.context import CheckContext
 from simian_army.engine.decisions.advice import CommandBuilder, changes, has_opted_out
 from simian_army.engine.decisions.guards import ask_guard
 from simian_army.engine.screen import OPT_IN, affects, early_guards, target_screener
 from simian_army.engine.select import pace_of
+from simian_army.forecast.labelled_faults import labelled_faults
 from simian_army.results import summary_codes as codes
 from simian_army.results.workload_view import MonkeyPlan, ScreenedWorkload, WorkloadConsent
 from simian_army.scheduler.pacing import GUARD as PACE

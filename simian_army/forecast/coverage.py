@@ -16,10 +16,11 @@ from simian_army.core.targets import WORKLOAD_KINDS, group_label, owners_of
 from simian_army.core.times import TimeForm, format_time
 from simian_army.core.values import Value, replace
 from simian_army.engine.conformity.findings import KUBERNETES
-from simian_army.engine.conformity.pod_monkeys import DEFAULT_USE, ReplicaBudget, labelled_faults, matcher_of, pod_of
+from simian_army.engine.conformity.pod_monkeys import DEFAULT_USE, ReplicaBudget, matcher_of, pod_of
 from simian_army.engine.context import CheckContext
 from simian_army.engine.decisions.guards import ask_guard
 from simian_army.engine.screen import OPT_IN
+from simian_army.forecast.labelled_faults import labelled_faults
 from simian_army.results.coverage import (
     TESTS,
     Cell,

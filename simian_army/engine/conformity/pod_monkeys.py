@@ -21,7 +21,6 @@ from simian_army.engine.screen import OPT_IN, early_guards
 
 POD_LABELS = "spec.template.metadata.labels"
 DEFAULT_USE = "chaos"
-USUAL_FAULTS = {DEFAULT_USE: DEFAULT_FAULT, "latency": "service-latency"}
 BUDGET = "budget"
 QUORUM = "quorum"
 MANY = 1000
@@ -80,13 +79,6 @@ def is_opted_in(context: CheckContext, pod: Target) -> bool:
     """
     scene = Scene(context.clock.now(), context.fleet, DEFAULT_USE, "", Fault(DEFAULT_FAULT, pod))
     return any(ask_guard(guard, scene).allowed for guard in context.guards if guard.name == OPT_IN)
-
-
-def labelled_faults(target: Target) -> list[tuple[str, str]]:
-    """Return the ``(use, fault kind)`` that each opt-in label on a target or its parents names or stands for."""
-    keys = [*target.labels, *(key for level in target.levels for key in level.labels or ())]
-    names = (key.removeprefix("simian-army/").partition(".") for key in keys if key.startswith("simian-army/"))
-    return [(use, kind or USUAL_FAULTS[use]) for use, _, kind in names if use in USUAL_FAULTS]
 
 
 @runtime_checkable
