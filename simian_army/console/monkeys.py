@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from datetime import datetime, timedelta
 from functools import partial
@@ -21,6 +21,7 @@ from simian_army.console.runs import faults_of, state_of
 from simian_army.core.durations import parse_duration
 from simian_army.core.errors import Refused, UsageError
 from simian_army.core.events import Phase, target_name
+from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.findings import FindingData
 from simian_army.core.payloads.fleet import RequestData
 from simian_army.core.plugins import installed
@@ -76,7 +77,7 @@ class StoredRun(Value):
 class MonkeyCard(Value):
     """A monkey as the page shows it.
 
-    ``hold`` is None if the monkey's faults have no duration.
+    ``hold`` is None if the monkey's faults have no duration. ``held`` has the runs whose faults are still active.
     """
 
     section: MonkeySection
@@ -85,6 +86,7 @@ class MonkeyCard(Value):
     is_dry_run: bool
     next_run: datetime | None
     latest: StartedRun | StoredRun | None
+    held: Sequence[str]
 
 
 class RunButton(Struct):
@@ -133,6 +135,8 @@ class RunButton(Struct):
         record = begun.result()
         if record.injected:
             return Answer("Started:", f"{faults_of(record)} (run {record.run}).")
+        if record.pending:
+            return _result_of(self.console.views().of(list(self.console.context.ledger.query(run=record.run))))
         return _result_of(ended.result())
 
     def wait_for_runs(self) -> None:
@@ -154,6 +158,7 @@ def _read(button: RunButton, _query: Mapping[str, str]) -> Mapping[str, object]:
     context = button.console.context
     settings = context.loaded.settings
     upcoming = next_runs(context)
+    held = [intent for intent, _ in context.ledger.open_faults() if IntentData.of(intent).is_held]
     cards = [
         MonkeyCard(
             section=section,
@@ -162,6 +167,7 @@ def _read(button: RunButton, _query: Mapping[str, str]) -> Mapping[str, object]:
             is_dry_run=settings.is_dry_run(section.name),
             next_run=upcoming.get(section.name),
             latest=_latest_run(button.console, section.name, button.latest.get(section.name)),
+            held=list(dict.fromkeys(intent.run for intent in held if intent.entry == section.name)),
         )
         for section in settings.monkeys
     ]

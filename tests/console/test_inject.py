@@ -217,3 +217,15 @@ def test_parameters_that_run_code_need_the_command(shop: Shop) -> None:
             assert "runs code" in visitor.post(path, target=WEB, fault="pod-failure", **{"set-image": "mine"}).text
             assert "runs code" in visitor.post(path, target=WEB, fault="exec", **{"set-argv": "sync"}).text
     assert events(shop, Phase.FIRED) == []
+
+
+@with_and_without_agent
+def test_pending_fault_can_be_rejected(shop, agent):
+    shop.configure(safety="by_hand: {approval: {}}", more=MAY_INJECT)
+    with agent_if(shop, agent), visiting(shop) as visitor:
+        assert "Awaiting approval" in confirm(visitor, preview(visitor, fault="pod-delete")).text
+        (pending,) = events(shop, Phase.PENDING)
+        visitor.post(f"/revert?run={pending.run}")
+    (denied,) = events(shop, Phase.DENIED)
+    assert denied.data["reason"] == "rejected by Ada (console)"
+    assert events(shop, Phase.INTENDED) == []

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 
 from msgspec import Struct
 
@@ -11,13 +12,16 @@ from simian_army.actions.check.identities import check_identities
 from simian_army.actions.lead_fleet import leading, start_run
 from simian_army.actions.runs.client import ask_agent_or_run_here, sending
 from simian_army.actions.runs.request import RunRequest
+from simian_army.agent.approvals import POLL_INTERVAL as APPROVALS_INTERVAL
 from simian_army.agent.client import POLL_INTERVAL, AgentClient, AgentWatch
-from simian_army.app.build import build_app
+from simian_army.app.build import App, build_app
 from simian_army.app.context import Context
+from simian_army.core.approvals import deny_pending
 from simian_army.core.errors import LedgerError, PlatformError
 from simian_army.core.events import AuditEvent
 from simian_army.core.ledger_outage import LedgerOutage, ledger_gone
 from simian_army.core.payloads.fleet import RequestData
+from simian_army.core.threads import PeriodicTask
 from simian_army.results.record import RunRecord, read_record
 
 
@@ -26,7 +30,7 @@ class WholeRun(Struct):
 
     - ``stop``: withdraws the request or reverts its faults, except that a monkey's run continues in the agent once it
       has begun. ``why_stopped`` is the reason to record for the reverts.
-    - ``on_start``: receives the run's state once its faults have been injected or denied.
+    - ``on_start``: receives the run's state once its faults have been injected or denied, or await approval.
     - ``on_progress``: receives that state after each later change.
     """
 
@@ -69,8 +73,22 @@ class WholeRun(Struct):
                 fired = start_run(app, leadership, monkey, target)
                 if fired.error:
                     raise PlatformError(f"the run did not start: {fired.error}")
-                self._follow(fired.run.id)
+                if fired.waiting and self.request.is_injection:
+                    self._follow_pending(app, fired.run.id)
+                else:
+                    self._follow(fired.run.id)
         return fired.run.id
+
+    def _follow_pending(self, app: App, run: str) -> None:
+        """Follow a run whose faults await approval. No agent is running, so this process injects them."""
+        approvals = PeriodicTask(app.approval_watcher(run), self.context.clock, APPROVALS_INTERVAL)
+        approvals.start()
+        try:
+            self._follow(run)
+        finally:
+            approvals.stop()
+        with suppress(LedgerError):  # the next leader would deny them too
+            deny_pending(self.context.ledger, self.context.event_factory, run, self.why_stopped)
 
     def _follow(self, run: str) -> None:
         try:
@@ -91,7 +109,8 @@ class WholeRun(Struct):
                     events += new
                     record = read_record(events, all_injected=True)
                     self.on_progress(record)
-                if all(fault.over for fault in record.injected):
+                is_waiting = record.pending and self.request.is_injection  # a monkey's run can wait without its sender
+                if not is_waiting and all(fault.over for fault in record.injected):
                     return
             if context.clock.wait(stop, POLL_INTERVAL):
                 return
