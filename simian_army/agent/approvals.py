@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from functools import partial
-from typing import TYPE_CHECKING
+from functools import cache, partial
+from typing import TYPE_CHECKING, TypeAlias
 
 from msgspec import Struct, field
 
@@ -28,16 +28,18 @@ from simian_army.core.denial_keys import explain
 from simian_army.core.errors import LedgerError, PlatformError
 from simian_army.core.events import Phase
 from simian_army.core.fault_events import decision_rows
-from simian_army.core.model import Decision
+from simian_army.core.model import Decision, Halt
 from simian_army.core.payloads.faults import CheckedData
-from simian_army.core.payloads.fleet import RequestData
+from simian_army.core.payloads.fleet import HaltData, RequestData
 from simian_army.core.protocols import ConfiguredMonkey
+from simian_army.core.reasons import Code
 from simian_army.core.times import format_time
 from simian_army.core.values import replace
 from simian_army.engine.decisions.guards import denials
 from simian_army.engine.engine import Engine
 from simian_army.engine.find import find_targets
 from simian_army.engine.model import DRY_RUN, Candidates, CheckedFault, Neighbours
+from simian_army.results.authors import author_of
 from simian_army.results.retest_requests import read_requested_retest
 from simian_army.scheduler.monkeys import Monkeys
 
@@ -52,6 +54,8 @@ GUARD = "approval"
 
 It is also used if an approved fault can no longer be injected.
 """
+
+_ReadApproval: TypeAlias = Callable[[str, ApprovalObject, str], Approval | None]
 
 
 class ApprovalWatcher(Struct):
@@ -72,15 +76,21 @@ class ApprovalWatcher(Struct):
     _errors: dict[ApprovalObject, str] = field(default_factory=dict)
 
     def run_once(self) -> None:
-        """Inject the pending faults that have been approved, and deny those whose approval deadline has passed.
+        """Inject the pending faults that have been approved, and deny those that have expired or were halted.
 
         If the ledger is down, the next call retries.
         """
-        approvals: dict[ApprovalObject, Approval | None] = {}
+        read_approval = cache(self._read_approval)  # a run's faults can depend on the same object
+        read_halts = cache(self.engine.context.halts.read_now)
         with suppress(LedgerError):
             self._read_ledger()
             for pending in list(self._pending.values()):
-                self._handle(pending, approvals)
+                target = pending.fault.target
+                halt = self._halt_since_request(pending)
+                halt = halt or read_halts(target.platform, (target.scope,) if target.scope else ()).halt_for(
+                    target.scope
+                )
+                self._handle(pending, halt, read_approval)
 
     def waiting(self, run: str = "") -> list[PendingApproval]:
         """Return the faults that were awaiting approval at the last check, optionally filtered by ``run``."""
@@ -95,43 +105,54 @@ class ApprovalWatcher(Struct):
         self._pending |= {pending.key: pending for pending in still_pending(ledger, events)}
         self._last_seq = last_seq
 
-    def _handle(self, pending: PendingApproval, approvals: dict[ApprovalObject, Approval | None]) -> None:
-        """Inject a pending fault if it is approved, or deny it if its deadline has passed or its run was stopped."""
+    def _halt_since_request(self, pending: PendingApproval) -> Halt | None:
+        """Return the first halt that was recorded while a fault waited, even if the halt has since been lifted."""
+        ledger = self.engine.context.ledger
+        row = min((event.seq for event in ledger.query(run=pending.run.id, phase=Phase.PENDING)), default=0)
+        for event in ledger.query(phase=Phase.HALTED, after=row):
+            data = HaltData.of(event)
+            if data.scope in ("", pending.fault.target.scope):
+                return Halt(author_of(event), data.reason, event.at, scope=data.scope)
+        return None
+
+    def _handle(self, pending: PendingApproval, halt: Halt | None, read_approval: _ReadApproval) -> None:
+        """Inject a pending fault if it is approved, or deny it if it has expired, or was halted or stopped.
+
+        While a halt source is unreadable, the fault keeps waiting, even if it is approved.
+        """
+        is_halted = halt is not None and not halt.doubt
         too_late = self.engine.context.clock.now() >= pending.until
         stopped = self.engine.fault_holder.active.why_ended(pending.run.id)
         if not stopped and self._is_abandoned(pending):
             stopped = ABANDONED
-        approval = None if too_late else self._find_approval(pending, approvals)
-        approved = approval is not None and pending.run.id in approval.runs
-        if not (too_late or approved or stopped):
+        approval = None if too_late else self._find_approval(pending, read_approval)
+        approved = approval is not None and pending.run.id in approval.runs and not halt
+        if not (too_late or approved or stopped or is_halted):
             return
         if self._is_answered(pending):
             # already handled by another process, or by us if the response to our write was lost
             self._pending.pop(pending.key, None)
+        elif halt and is_halted:
+            decision = Decision("halt", allowed=False, reason=str(halt), code=Code.HALTED, scope=halt.scope)
+            self._deny(pending, f"rejected while awaiting approval: {halt}", [decision])
         elif stopped:
             self._deny(pending, f"the run was stopped: {stopped}")
         elif too_late:
             error = self._errors.get(pending.annotated, "")
             details = f"; the approval could not be read: {error}" if error else ""
+            details += f"; no approval can take effect: {halt}" if halt else ""
             self._deny(pending, f"the fault was not approved before {format_time(pending.until)}{details}")
         elif approval:
             self._inject_approved(pending, approval)
 
-    def _find_approval(
-        self, pending: PendingApproval, annotations: dict[ApprovalObject, Approval | None]
-    ) -> Approval | None:
-        """Return the kind of approval that a fault needs, if there is one. An annotation may name only other runs.
-
-        Several faults can depend on the same object, so ``annotations`` caches them for one ``run_once`` call.
-        """
+    def _find_approval(self, pending: PendingApproval, read_approval: _ReadApproval) -> Approval | None:
+        """Return the kind of approval that a fault needs, if there is one. An annotation may name only other runs."""
         monkey = self._monkey_of(pending)  # its configuration may have become stricter since the request
         if pending.needs_operator or (monkey and monkey.needs_operator):
             approvers = read_approvers(self.engine.context.ledger, pending.run.id)
             is_approved = len(approvers) >= pending.approvers_needed
             return Approval(frozenset({pending.run.id}), " and ".join(approvers)) if is_approved else None
-        if pending.annotated not in annotations:
-            annotations[pending.annotated] = self._read_approval(pending, pending.annotated)
-        return annotations[pending.annotated]
+        return read_approval(pending.fault.target.platform, pending.annotated, pending.run.id)
 
     def _is_abandoned(self, pending: PendingApproval) -> bool:
         """Return True if a fault needs the command that requested it, and that command is gone.
@@ -145,12 +166,12 @@ class ApprovalWatcher(Struct):
         senders = [RequestData.of(request) for request in requests if request.at == run.at]
         return not any(sender.lock and self.is_attended(sender) for sender in senders)
 
-    def _read_approval(self, pending: PendingApproval, annotated: ApprovalObject) -> Approval | None:
-        reader = self.readers.get(pending.fault.target.platform)
+    def _read_approval(self, platform: str, annotated: ApprovalObject, run: str) -> Approval | None:
+        reader = self.readers.get(platform)
         if reader is None:
             return None
         try:
-            approval = reader.read_approval(annotated)
+            approval = reader.read_approval(annotated, run)
         except PlatformError as error:
             self._errors[annotated] = str(error)
             return None
@@ -161,7 +182,7 @@ class ApprovalWatcher(Struct):
         """Return the callers that an approved request named, and whose own namespace has approved the run."""
         approving = {pending.annotated}
         for namespace in set(map(approval_object_of, pending.restarts)) - approving:
-            approval = self._read_approval(pending, namespace)
+            approval = self._read_approval(pending.fault.target.platform, namespace, pending.run.id)
             if approval and pending.run.id in approval.runs:
                 approving.add(namespace)
         return frozenset(caller for caller in pending.restarts if approval_object_of(caller) in approving)

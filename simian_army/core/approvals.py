@@ -20,7 +20,8 @@ from simian_army.core.values import Value, replace
 APPROVE = "simian-army/approve"
 """The annotation that approves runs. Its value is a list of run IDs, separated by commas or spaces.
 
-The annotation is set on the target's namespace, or on the target itself if the target is a node.
+The annotation is set on the target's namespace, or on the target itself if the target is a node. Two users who set it
+overwrite each other's approvals, so the commands that we print set ``approval_key`` instead.
 """
 
 ANSWERED = frozenset({Phase.INTENDED, Phase.DENIED})
@@ -105,7 +106,7 @@ class PendingApproval(Value):
         others = sorted({approval_object_of(caller).name for caller in self.restarts} - {name})
 
         def annotate(names: Sequence[str]) -> str:
-            return kubectl("annotate --overwrite {} {} {}", kind, names, f"{APPROVE}={self.run.id}")
+            return kubectl("annotate --overwrite {} {} {}", kind, names, f"{approval_key(self.run.id)}=true")
 
         # The fault's own approval comes last, because it starts the fault.
         if not self.needs_operator:
@@ -124,6 +125,11 @@ class PendingApproval(Value):
         fields = {"run": self.run.id, "monkey": self.run.entry, "target": str(target), "kind": self.fault.kind}
         restarts = {"restarts": list(self.restarts)} if self.restarts else {}
         return {**fields, "until": self.until.isoformat(), "approve": self.command, **restarts}
+
+
+def approval_key(run: str) -> str:
+    """Return the annotation that approves one run if its value is ``true``."""
+    return f"{APPROVE}-{run}"
 
 
 def approval_object_of(caller: str) -> ApprovalObject:

@@ -5,11 +5,13 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import Locator, expect
 
+from simian_army.core.approvals import approval_key
 from simian_army.core.events import Phase
 from tests.chromium import PHONE, Tabs, barriers
-from tests.console.runs import events
+from tests.console.runs import events, with_and_without_agent
 from tests.console.visitor import visiting
-from tests.stories.shop import ALWAYS_BLACKOUT, Shop
+from tests.stories.shop import ALWAYS_BLACKOUT, Shop, agent_if
+from tools.cluster.waiting import until
 
 pytestmark = pytest.mark.real
 
@@ -59,3 +61,28 @@ def test_inject_analyse_and_retest(shop: Shop, tabs: Tabs) -> None:
         expect(page.locator("#injection")).to_contain_text("Passed")
         expect(retest).to_have_count(0)
         expect(page.locator("main")).not_to_contain_text("open weakness")
+
+
+@with_and_without_agent
+def test_fault_waits_for_its_approval(shop, tabs, agent):
+    shop.configure(safety="by_hand: {approval: {}}", more="console: {start: true, faults: [scale-down]}")
+    shop.change("Service", "web", {"spec": {"clusterIP": "None"}})
+    with agent_if(shop, agent), visiting(shop) as visitor:
+        page = tabs.open(visitor.link("/workload?id=shop/web"), "Ada")
+        form = page.locator("#inject-scale-down")
+        form.locator("summary").click()
+        form.locator("[name=set-to]").fill("3")
+        check_guards(form)
+        page.get_by_role("button", name="Inject scale-down").click()
+        expect(page.locator("#injection")).to_contain_text("Awaiting approval")
+
+        page.wait_for_timeout(5000)  # the leader checks twice whether the sender is still there
+        assert events(shop, Phase.DENIED) == []
+        assert events(shop, Phase.INTENDED) == []
+
+        (pending,) = events(shop, Phase.PENDING)
+        shop.annotate("Namespace", "shop", approval_key(pending.run), "true")
+        expect(page.locator("#injection")).to_contain_text("Running: scale-down")
+        until("the fault", lambda: shop.get("Deployment", "web")["spec"]["replicas"] == 3)
+        page.get_by_role("button", name="Stop this").click()
+        expect(page.locator("#answer")).to_contain_text("Stopped")

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
-from simian_army.core.approvals import APPROVE, from_event
+from simian_army.core.approvals import approval_key, from_event
 from simian_army.core.callers import MOST_NAMED
 from simian_army.core.causes import CauseCode
 from simian_army.core.events import AuditEvent, EventFactory, Phase, owners_by_workload, target_name
@@ -339,7 +339,8 @@ def _owners_step(event: AuditEvent) -> str:
         pending = from_event(event)
         if not pending.needs_operator:  # the ``edit`` role may annotate neither a namespace nor a node
             place = plain(" ".join(pending.annotated))
-            return f"a user who may annotate the {place} can approve the fault by setting {APPROVE}={plain(event.run)}."
+            key = approval_key(plain(event.run))
+            return f"a user who may annotate the {place} can approve the fault by setting {key}=true."
     return "the fault is injected only if an operator approves it."
 
 

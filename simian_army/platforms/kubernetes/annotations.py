@@ -9,7 +9,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 from msgspec import Struct, field, structs
 
-from simian_army.core.approvals import APPROVE, Approval, ApprovalObject
+from simian_army.core.approvals import APPROVE, Approval, ApprovalObject, approval_key
 from simian_army.core.conversion import create_decoder
 from simian_army.core.errors import Gone
 from simian_army.core.remote_user import unknown_user
@@ -81,20 +81,25 @@ def _has_written(entry: ManagedFields, key: str) -> bool:
 
 
 class ApprovalAnnotations(Value):
-    """Reads the ``simian-army/approve`` annotation, which users set to approve a run.
+    """Reads the annotations that users set to approve a run.
 
     Failed reads are not retried, because callers poll.
     """
 
     client: KubernetesClient
 
-    def read_approval(self, annotated: ApprovalObject) -> Approval | None:
-        """Return the approval in an object's annotation; None if the annotation or the object does not exist.
+    def read_approval(self, annotated: ApprovalObject, run: str) -> Approval | None:
+        """Return the approval in the run's own annotation, or else in the shared one, which may name only other runs.
+
+        Return None if the object does not exist, or has neither annotation.
 
         Raises:
             Forbidden, PlatformError: the object cannot be read.
         """
         metadata = read_metadata(self.client, Call("get", find_kind(annotated.kind), name=annotated.name, partial=True))
+        if metadata and text_under(metadata, approval_key(run)) == "true":
+            writer = last_writer(metadata, approval_key(run))
+            return Approval(frozenset({run}), writer.manager, writer.time)
         value = text_under(metadata, APPROVE) if metadata else None
         if metadata is None or value is None:
             return None

@@ -126,7 +126,7 @@ def test_an_answer_that_cannot_be_read_is_an_error_and_never_no_halt(answer: Rep
 def approval(answer: Reply) -> Approval | None:
     """Return the approval that is read from this answer."""
     with serving(lambda _: answer) as server, connected(server.url) as cluster:
-        found = ApprovalAnnotations(cluster.client).read_approval(ApprovalObject("namespace", "shop"))
+        found = ApprovalAnnotations(cluster.client).read_approval(ApprovalObject("namespace", "shop"), "abc")
         assert server.lines() == ["GET /api/v1/namespaces/shop"]
         return found
 
@@ -156,7 +156,11 @@ def test_an_approval_has_its_runs_author_and_time() -> None:
 
 
 def test_without_the_annotation_nothing_is_approved() -> None:
-    for answer in (annotated(None), annotated({"simian-army/approved": "abc"}), status(404, "gone")):
+    for answer in (
+        annotated(None),
+        annotated({f"{APPROVE}-abc": "false", f"{APPROVE}-d": "true"}),
+        status(404, "gone"),
+    ):
         assert approval(answer) is None
     with pytest.raises(Forbidden, match=r'resources: \["namespaces"\], verbs: \["get"\]'):
         approval(status(403, "no"))

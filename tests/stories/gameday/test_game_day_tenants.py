@@ -204,7 +204,7 @@ def test_an_approved_fault_is_checked_for_its_namespace_again(
     with team.agent() as app:
         team.apply(HOLD)
         run = until("the fault to wait", lambda: pending_run(shop), 30, 0.02)
-        team.wait("Running", saying=f"{APPROVE}={run}")
+        team.wait("Running", saying=f"{APPROVE}-{run}=true")
         reach_into_bank(monkeypatch)
         shop.annotate("Namespace", "shop", APPROVE, run)
         assert team.wait()["result"] == "not tested"

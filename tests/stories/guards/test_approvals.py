@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from simian_army.actions.halt import halt_fleet
 from simian_army.actions.runs.client import sending
 from simian_army.actions.runs.request import RunRequest
 from simian_army.agent.client import AgentClient
@@ -16,10 +17,15 @@ from simian_army.agent.fault_request import FaultRequest
 from simian_army.app.build import App
 from simian_army.cli.once import once
 from simian_army.cli.status import status
-from simian_army.core.approvals import APPROVE
+from simian_army.core.approvals import APPROVE, approval_key
 from simian_army.core.errors import LedgerError, UsageError
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.model import Fault
+from simian_army.core.targets import HALT
+from simian_army.results.game_days import halted_scopes
+from simian_army.results.record import read_record
+from simian_army.safety.halts.file import FileSource
+from simian_army.safety.halts.sources import Unreadable
 from tests.stories.failures import find_targets, record_failure
 from tests.stories.shop import (
     DONE,
@@ -90,7 +96,7 @@ def test_the_namespace_of_a_pod_approves_by_the_printed_command(shop: Shop) -> N
         (waiting,) = outcome.waiting
         run = outcome.run.id
         (pending,) = events(app, Phase.PENDING)
-        command = f"kubectl --context here annotate --overwrite namespace shop {APPROVE}={run}"
+        command = f"kubectl --context here annotate --overwrite namespace shop {APPROVE}-{run}=true"
         assert pending.data["approve"] == command
         expires = datetime.fromisoformat(pending.data["until"]) - pending.at
         assert expires == pytest.approx(timedelta(hours=4), abs=timedelta(minutes=1))
@@ -202,7 +208,7 @@ def test_a_ledger_that_fails_after_the_injection_makes_no_second_one(
 @pytest.mark.slow
 def test_once_and_status_print_the_command_that_approves(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
     assert once("pods", config=shop.config, wait="0s") == REFUSED
-    command = f"kubectl --context here annotate --overwrite namespace shop {APPROVE}={pending_run(shop)}"
+    command = f"kubectl --context here annotate --overwrite namespace shop {APPROVE}-{pending_run(shop)}=true"
     assert command in capsys.readouterr().out
     status(config=shop.config)
     assert command in capsys.readouterr().out
@@ -220,4 +226,56 @@ def test_once_waits_until_its_fault_is_approved_and_injected(shop: Shop, agent_r
             stack.enter_context(running_agent(stack.enter_context(shop.app())))
         stack.enter_context(approved_meanwhile(shop))
         assert once("pods", config=shop.config, wait="90s") == DONE
+    assert shop.evictions() == 1
+
+
+@pytest.mark.slow
+def test_two_approvals_in_one_namespace_both_count(shop):
+    with shop.app() as app:
+        runs = [run_monkey(app, "pods", hour).run.id for hour in range(2)]
+        for run in runs:
+            shop.annotate("Namespace", "shop", approval_key(run), "true")
+        inject_approved(app)
+        assert [event.run for event in events(app, Phase.INTENDED)][:1] == runs[:1]
+        assert events(app, Phase.INTENDED, Phase.DENIED, run=runs[1])  # the budget may deny it
+
+
+@pytest.mark.slow
+def test_halt_rejects_a_pending_run_even_after_it_is_lifted(shop):
+    with shop.app() as app:
+        run = run_monkey(app, "pods").run.id
+        halt_fleet(app.context.loaded, "incident 7", look_for_agent=False)
+        app.context.ledger.append(app.context.event_factory.create(Phase.RESUMED, reason="over"))
+        later = run_monkey(app, "nodes").run.id
+        shop.annotate("Namespace", "shop", APPROVE, run)
+        inject_approved(app)
+        assert "incident 7" in reason_for_denial(app, run)
+        assert halted_scopes(read_record(app.context.ledger.query(run=run))) == [""]
+        assert events(app, Phase.DENIED, run=later) == []
+    assert shop.evictions() == 0
+
+
+@pytest.mark.slow
+def test_namespace_halt_rejects_only_the_runs_in_it(shop):
+    with shop.app() as app:
+        in_shop, _ = (run_monkey(app, name).run.id for name in ("pods", "nodes"))
+        shop.annotate("Namespace", "shop", HALT, "incident 7")
+        inject_approved(app)
+        assert [event.run for event in events(app, Phase.DENIED)] == [in_shop]
+        assert halted_scopes(read_record(app.context.ledger.query(run=in_shop))) == ["shop"]
+
+
+@pytest.mark.slow
+def test_unreadable_halt_source_only_delays_an_approved_run(shop, monkeypatch):
+    def fail(*_):
+        raise Unreadable("the disk is gone")
+
+    with shop.app() as app:
+        run = run_monkey(app, "pods").run.id
+        shop.annotate("Namespace", "shop", APPROVE, run)
+        with monkeypatch.context() as patch:
+            patch.setattr(FileSource, "read", fail)
+            inject_approved(app)
+        assert events(app, Phase.INTENDED, Phase.DENIED) == []
+        inject_approved(app)
     assert shop.evictions() == 1

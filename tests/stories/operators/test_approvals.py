@@ -223,7 +223,7 @@ def test_restarts_in_other_namespaces_still_need_their_annotation(app):
     callers = ("shop/Deployment/cart", "mail/Deployment/sender")
     command = PendingApproval(waiting.run, waiting.fault, waiting.until, callers, needs_operator=True).command
     annotate, approve = command.split(" && ")
-    assert f"namespace mail {APPROVE}={waiting.run.id}" in annotate
+    assert f"namespace mail {APPROVE}-{waiting.run.id}=true" in annotate
     assert approve == waiting.command
 
 
