@@ -235,8 +235,9 @@ def test_an_approval_and_a_halted_namespace_come_with_their_commands(shop: Shop)
         run = run_monkey(app, "pods").run.id
         shop.annotate("Namespace", "shop", "simian-army/halt", "<b>sale</b>")
         page = visitor.get()
-    assert f"To approve it: kubectl --context here annotate --overwrite namespace shop simian-army/approve={run}" in (
-        page.text
+    assert (
+        f"To approve it: kubectl --context here annotate --overwrite namespace shop simian-army/approve-{run}=true"
+        in (page.text)
     )
     assert "Namespace shop is halted: <b>sale</b>" in page.text
     assert "<b>" not in page.html
