@@ -1,19 +1,22 @@
-"""The coverage table on the console's home page, and its filter."""
+"""The console's coverage: the map on the home page, and the page with the matrix and its filter."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from functools import lru_cache
+from functools import lru_cache, partial
+
+from markupsafe import Markup
 
 from simian_army.app.cached_read import CachedRead
 from simian_army.app.coverage import read_coverage
-from simian_army.console.model import Console
+from simian_army.console.model import Console, View
 from simian_army.core.events import Phase
 from simian_army.core.text import MAX_NAME, one_line
 from simian_army.core.values import Value, replace
 from simian_army.report import coverage as text
+from simian_army.report.fleet_map import map_of
 from simian_army.report.matrix import matrix_of
-from simian_army.report.web_page import render_matrix
+from simian_army.report.web_page import render_map, render_matrix
 from simian_army.results.coverage import OVERALL_STATES, Coverage, WorkloadCoverage
 
 MAX_AGE = 60.0
@@ -26,29 +29,32 @@ The page must load quickly, because it also has the buttons that stop faults.
 """
 
 MAX_ROWS = 250
-"""The maximum number of rows to show. It is limited because the whole page is resent whenever a countdown changes."""
+"""The maximum number of rows in the matrix. The filter finds the others."""
 
 RESULT_PHASES = (Phase.JUDGED, Phase.TESTED, Phase.DENIED)
 
-_render_matrix = lru_cache(maxsize=4)(render_matrix)
-"""An open page is rendered again and again, while its matrix rarely changes. A few pages may use different filters."""
+
+class _Reading(Value, eq=False):
+    """One read of the coverage. It is hashed by identity, so that looking up its rendering costs nothing."""
+
+    coverage: Coverage
 
 
 class CoverageSource(Value):
     """A cache of the coverage table, shared by all open pages."""
 
     console: Console
-    cache: CachedRead[Coverage]
+    cache: CachedRead[_Reading]
 
     @classmethod
     def of(cls, console: Console) -> CoverageSource:
         """Create the coverage cache for a console. Nothing is read until a page is opened."""
 
-        def read() -> Coverage:
+        def read() -> _Reading:
             with console.fleet() as fleet:
-                return read_coverage(fleet)
+                return _Reading(read_coverage(fleet))
 
-        cache = CachedRead(read, console.context.clock, is_partial=lambda coverage: bool(coverage.gaps))
+        cache = CachedRead(read, console.context.clock, is_partial=lambda reading: bool(reading.coverage.gaps))
         console.closing.callback(cache.close)
         return cls(console, cache)
 
@@ -61,31 +67,60 @@ class CoverageSource(Value):
 
         The table is None if the read failed, or if the first read has not finished yet.
         """
-        return self.cache.get(PATIENCE)
+        reading, error = self.cache.get(PATIENCE)
+        return reading.coverage if reading else None, error
 
 
-def table_values(source: CoverageSource, query: Mapping[str, str]) -> Mapping[str, object]:
-    """Return the values for ``coverage_section.html``, filtered by the URL parameters ``q`` (search) and ``state``."""
-    coverage, error = source.get()
+def coverage_view(source: CoverageSource) -> View:
+    """Create the page with the matrix, which the URL parameters ``q`` (search) and ``state`` filter."""
+    read = partial(_read, source)
+    return View("/coverage", "Coverage", "matrix_page.html", read, is_live=True, in_navigation=False)
+
+
+def map_values(source: CoverageSource, active: frozenset[str]) -> Mapping[str, object]:
+    """Return the home page's values for the map. ``active`` has the IDs of the workloads that a fault affects."""
+    reading, error = source.cache.get(PATIENCE)
+    fleet_map, ids = _render_map(reading, active) if reading else ("", frozenset())
+    return {"coverage": reading and reading.coverage, "coverage_error": error, "map": fleet_map, "workload_ids": ids}
+
+
+def _read(source: CoverageSource, query: Mapping[str, str]) -> Mapping[str, object]:
+    source.refresh()
+    reading, error = source.cache.get(PATIENCE)
     search = one_line(query.get("q", ""), MAX_NAME)
     state = query.get("state", "")
-    words = search.lower().split()
-    workloads = coverage.workloads if coverage else ()
-    matching = [row for row in workloads if state in ("", row.state) and _has_words(row, words)]
-    shown = matching[:MAX_ROWS]
     return {
-        "coverage": coverage,
+        "coverage": reading and reading.coverage,
         "coverage_error": error,
-        "workload_ids": {row.id for row in workloads},
-        "shown": coverage and replace(coverage, workloads=shown),
-        "matrix": coverage and _render_matrix(matrix_of(coverage, shown), coverage.fleet),
-        "matches": len(matching),
         "search": search,
         "state": state,
         "states": OVERALL_STATES,
         "text": text,
+        **(_filter_matrix(reading, search, state) if reading else {}),
+    }
+
+
+# An open page is rendered every second, while its map or matrix rarely changes.
+@lru_cache(maxsize=1)
+def _render_map(reading: _Reading, active: frozenset[str]) -> tuple[Markup, frozenset[str]]:
+    """Return the map's HTML, and the IDs of its workloads."""
+    coverage = reading.coverage
+    html = render_map(map_of(coverage, active), coverage.fleet, in_console=True)
+    return html, frozenset(row.id for row in coverage.workloads)
+
+
+@lru_cache(maxsize=4)  # a few pages may use different filters
+def _filter_matrix(reading: _Reading, search: str, state: str) -> Mapping[str, object]:
+    coverage = reading.coverage
+    words = search.lower().split()
+    matching = [row for row in coverage.workloads if state in ("", row.state) and _has_words(row, words)]
+    shown = matching[:MAX_ROWS]
+    return {
+        "shown": replace(coverage, workloads=shown),
+        "matrix": render_matrix(matrix_of(coverage, shown), coverage.fleet, in_console=True),
+        "matches": len(matching),
     }
 
 
 def _has_words(row: WorkloadCoverage, words: list[str]) -> bool:
-    return all(word in " ".join((row.name, *row.owners)).lower() for word in words)
+    return all(word in " ".join((row.name, row.id, *row.owners)).lower() for word in words)

@@ -1,7 +1,7 @@
 """The console's home page, titled "Now".
 
-It opens with the fleet's summary and the active faults. The failing workloads, the runs that ended recently and the
-coverage follow.
+It opens with the fleet's summary and the active faults. The map of all workloads, the failures and the runs that ended
+recently follow.
 """
 
 from __future__ import annotations
@@ -20,11 +20,12 @@ from simian_army.app.context import Context
 from simian_army.app.current_blackout import CurrentBlackout, read_blackout
 from simian_army.app.failing_workloads import FailingWorkloads, read_failing
 from simian_army.console.attribution import groups_around, has_lasting_harm, namespaces_of, who_is_behind
-from simian_army.console.coverage import MAX_AGE, CoverageSource, table_values
+from simian_army.console.coverage import MAX_AGE, CoverageSource, map_values
 from simian_army.console.model import Answer, Console, View
 from simian_army.console.runs import RunReader, cached_reader, group_by_run
 from simian_army.console.stopping import ACTIONS, describe_ending
 from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.grouping import group_by
 from simian_army.core.payloads.faults import EndData
 from simian_army.core.text import counted, join_first, one_line
 from simian_army.core.times import TimeForm, format_time
@@ -46,7 +47,7 @@ LATELY = timedelta(hours=1)
 """How long a fault remains listed after it has ended."""
 
 MOST = 20
-"""The maximum number of failures, and of ended faults, to list. Whatever is active or waiting is always listed."""
+"""The maximum number of failing workloads, and of ended faults, to list. Active and waiting runs are all listed."""
 
 PATIENCE = 1.0
 """Seconds to wait for each slow source. The page has the buttons that stop faults, so it must be quick."""
@@ -129,7 +130,7 @@ def now_view(console: Console, coverage: CoverageSource) -> View:
     return View("/", "Now", "now.html", values, is_live=True, actions=ACTIONS)
 
 
-def _read(console: Console, sources: _Sources, read: RunReader, query: Mapping[str, str]) -> Mapping[str, object]:
+def _read(console: Console, sources: _Sources, read: RunReader, _query: Mapping[str, str]) -> Mapping[str, object]:
     context = console.context
     now = context.clock.now()
     failures_version = [context.ledger.last_seq(phase) for phase in FAILURE_PHASES]
@@ -152,7 +153,8 @@ def _read(console: Console, sources: _Sources, read: RunReader, query: Mapping[s
     explained = {*stuck, *(row.failure.run for row in summary.failures)}
     endings = {run: lines for run, lines in _endings(context).items() if run not in explained}
     return {
-        **table_values(sources.coverage, query),
+        **map_values(sources.coverage, _affected_workloads(runs)),
+        "failures": list(group_by(reversed(summary.failures), lambda row: row.failure.workload).values()),
         "line": _line(context, summary, runs, list(_harm_left(context))),
         "summary": summary,
         "figures": report and list(key_figures(replace(report, failing=tuple(summary.failing)))),
@@ -170,6 +172,11 @@ def _read(console: Console, sources: _Sources, read: RunReader, query: Mapping[s
         "tasks": [*_overdue_tasks(overdue), *_approval_tasks(context), *_tasks_of_days(around.days)],
         "agent": _agent_text(around, holds_faults=any(run.ends for run in runs), is_overdue=bool(overdue)),
     }
+
+
+def _affected_workloads(runs: Sequence[OpenRun]) -> frozenset[str]:
+    targeted = {fault.group for run in runs for fault in run.faults}
+    return frozenset(targeted.union(*(run.around for run in runs)))
 
 
 def _blackout(source: CachedRead[list[CurrentBlackout]]) -> CurrentBlackout | None:

@@ -12,7 +12,7 @@ from starlette.types import ASGIApp
 from simian_army.agent.web.server import serving
 from simian_army.app.context import Context
 from simian_army.app.fleet import Fleet
-from simian_army.console.coverage import CoverageSource
+from simian_army.console.coverage import CoverageSource, coverage_view
 from simian_army.console.dependency import dependency_view
 from simian_army.console.fleet_state import Readings
 from simian_army.console.game_day.view import game_day_view
@@ -63,6 +63,7 @@ def _views(console: Console) -> list[View]:
     coverage = CoverageSource.of(console)
     return [
         now_view(console, coverage),
+        coverage_view(coverage),
         history_view(console),
         monkeys_view(console),
         game_day_view(console),

@@ -150,10 +150,12 @@ def owners_text(workload: WorkloadCoverage) -> str:
 
 
 def weakness_rows(workloads: Sequence[WorkloadCoverage]) -> list[list[str]]:
-    """Return a table row for each unresolved weakness that tests found in these workloads.
+    """Return a table row for each unresolved weakness that tests found in these workloads, newest first.
 
     ``WEAKNESS_HEADS`` has the column headings.
     """
+    found = [(workload, weakness) for workload in workloads for weakness in workload.weaknesses]
+    found.sort(key=lambda pair: pair[1].at, reverse=True)
     return [
         [
             workload.name,
@@ -163,8 +165,7 @@ def weakness_rows(workloads: Sequence[WorkloadCoverage]) -> list[list[str]]:
             weakness.run,
             short_names(weakness.evidence),
         ]
-        for workload in workloads
-        for weakness in workload.weaknesses
+        for workload, weakness in found
     ]
 
 

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 from simian_army.core.grouping import group_by
 from simian_army.core.text import counted, one_line
 from simian_army.core.values import Value
 from simian_army.report.coverage import NO_OWNER, cell_text, overall_text
 from simian_army.results.coverage import (
+    OVERALL_STATES,
     STATES,
     Cell,
     Coverage,
@@ -75,7 +76,7 @@ class Group(Value):
 
 
 class Matrix(Value):
-    """The workloads to show, with failures first. A matrix is hashable, so that a page can cache its rendering.
+    """The workloads to show, with failures first.
 
     ``unused_columns`` have never run on any workload. ``folded`` has the workloads that are not expected to be tested.
     """
@@ -103,27 +104,35 @@ class Matrix(Value):
 
 
 def matrix_of(coverage: Coverage, shown: Sequence[WorkloadCoverage] | None = None) -> Matrix:
-    """Return the matrix of all workloads, or of the ``shown`` ones. A filter does not change the columns."""
+    """Return the matrix of all workloads, or of the ``shown`` ones. A filter changes neither columns nor totals."""
     used = {name for workload in coverage.workloads for name, cell in workload.cells.items() if cell.run}
     columns = tuple(column for column in coverage.shown_columns if column in used)
     workloads = coverage.workloads if shown is None else shown
     expected = [workload for workload in workloads if workload.state in STATES]
     others = [workload for workload in workloads if workload.state not in STATES]
-    groups = sorted(_groups(expected, columns), key=lambda group: (-group.totals.failed, group.owner == NO_OWNER))
     return Matrix(
         columns=columns,
         unused_columns=tuple(column for column in coverage.shown_columns if column not in used),
-        groups=tuple(groups),
+        groups=group_by_owner(coverage, expected, columns),
         folded=tuple(_line(workload, columns) for workload in others),
     )
 
 
-def _groups(workloads: Sequence[WorkloadCoverage], columns: Sequence[str]) -> Iterator[Group]:
-    by_owner = group_by(workloads, lambda workload: ", ".join(workload.owners) or NO_OWNER)
-    for owner, owned in sorted(by_owner.items()):
-        lines = [_line(workload, columns) for workload in owned]
-        lines.sort(key=lambda line: (line.overall.state != "failed", line.name))
-        yield Group(owner, Totals.of(owned), tuple(lines))
+def group_by_owner(
+    coverage: Coverage, shown: Sequence[WorkloadCoverage], columns: Sequence[str] = ()
+) -> tuple[Group, ...]:
+    """Group the ``shown`` workloads, with failures first. An owner's totals also count those that are not shown."""
+    all_owned = group_by(coverage.workloads, _owner)
+    groups = []
+    for owner, owned in group_by(shown, _owner).items():
+        ordered = sorted(owned, key=lambda workload: (OVERALL_STATES.index(workload.state), workload.name))
+        lines = tuple(_line(workload, columns) for workload in ordered)
+        groups.append(Group(owner, Totals.of(all_owned[owner]), lines))
+    return tuple(sorted(groups, key=lambda group: (-group.totals.failed, group.owner == NO_OWNER, group.owner)))
+
+
+def _owner(workload: WorkloadCoverage) -> str:
+    return ", ".join(workload.owners) or NO_OWNER
 
 
 def _line(workload: WorkloadCoverage, columns: Sequence[str]) -> Line:

@@ -15,6 +15,7 @@ from simian_army.report import words
 from simian_army.report.charts import Axis, Plot, axis_of, fault_chart, probe_chart, values_in_words
 from simian_army.report.comparison_charts import comparison_axis, metric_charts
 from simian_army.report.findings.recorded import split_info
+from simian_army.report.fleet_map import MAP_SYMBOLS, FleetMap, map_of
 from simian_army.report.matrix import CELL_SYMBOLS, Matrix, matrix_of
 from simian_army.report.model import (
     STATUS_OF_METRIC,
@@ -133,31 +134,38 @@ def write_period(report: PeriodReport) -> str:
     """Return the HTML report for a period."""
     tested = [words.subject_row(workload.tested) for workload in report.workloads]
     latest_runs = {workload.name: workload.latest_run for workload in report.workloads}
-    matrix = _matrix_in_file(report.coverage, latest_runs) if report.coverage else ""
-    return render("period.html", report=report, words=words, tested=tested, matrix=matrix, text=coverage_text)
+    fleet_map, matrix = _render_in_file(report.coverage, latest_runs) if report.coverage else ("", "")
+    return render(
+        "period.html", report=report, words=words, tested=tested, map=fleet_map, matrix=matrix, text=coverage_text
+    )
 
 
 def write_coverage(fleets: Sequence[Coverage]) -> str:
-    """Return an HTML page with each fleet's coverage table."""
-    return render("coverage.html", fleets=fleets, matrices=list(map(_matrix_in_file, fleets)), text=coverage_text)
+    """Return an HTML page with each fleet's map and coverage table."""
+    return render("coverage.html", fleets=fleets, rendered=list(map(_render_in_file, fleets)), text=coverage_text)
 
 
-def render_matrix(
-    matrix: Matrix, fleet: str, listed_runs: frozenset[str] | None = None, latest_runs: Mapping[str, str] = {}
-) -> Markup:
-    """Return the HTML of a coverage matrix, whose cells link to the console's pages.
+def render_map(fleet_map: FleetMap, fleet: str, *, in_console: bool) -> Markup:
+    """Return the HTML of a fleet's map, whose squares link to the console's pages or else to rows of the same file."""
+    html = render("map.html", map=fleet_map, fleet=fleet, symbols=MAP_SYMBOLS, in_console=in_console)
+    return Markup(html)  # noqa: S704 - escaped
 
-    A file has no other pages. There, pass the ``listed_runs`` that the file itself describes, and cells link to those.
-    If it has a row for each workload's last test, also pass those ``latest_runs`` by workload ID.
+
+def render_matrix(matrix: Matrix, fleet: str, *, in_console: bool, latest_runs: Mapping[str, str] = {}) -> Markup:
+    """Return the HTML of a coverage matrix, whose cells link to the console's pages or else to rows of the same file.
+
+    If the file has a row for each workload's last test, pass those ``latest_runs`` by workload ID.
     """
-    links = {"in_console": listed_runs is None, "listed_runs": listed_runs, "latest_runs": latest_runs}
+    links = {"in_console": in_console, "latest_runs": latest_runs}
     html = render("matrix.html", matrix=matrix, fleet=fleet, symbols=CELL_SYMBOLS, **links)
     return Markup(html)  # noqa: S704 - escaped
 
 
-def _matrix_in_file(coverage: Coverage, latest_runs: Mapping[str, str] = {}) -> Markup:
-    runs = frozenset(weakness.run for workload in coverage.failed for weakness in workload.weaknesses)
-    return render_matrix(matrix_of(coverage), coverage.fleet, runs, latest_runs)
+def _render_in_file(coverage: Coverage, latest_runs: Mapping[str, str] = {}) -> tuple[Markup, Markup]:
+    return (
+        render_map(map_of(coverage), coverage.fleet, in_console=False),
+        render_matrix(matrix_of(coverage), coverage.fleet, in_console=False, latest_runs=latest_runs),
+    )
 
 
 def _facts(report: Report) -> Mapping[str, str]:

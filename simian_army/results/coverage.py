@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
+from functools import cached_property
 from typing import Any, Literal, TypeAlias
 
 from msgspec import to_builtins
@@ -214,7 +215,7 @@ class Totals(Value):
         return "; ".join(filter(None, parts))
 
 
-class Coverage(Value):
+class Coverage(Value, dict=True):
     """A fleet's coverage table, with failed workloads first and then the other opted-in ones.
 
     ``gaps`` lists the namespaces, regions or servers that could not be read. ``cluster`` is a UID, or empty.
@@ -227,9 +228,9 @@ class Coverage(Value):
     gaps: Sequence[str] = ()
     cluster: str = ""
 
-    @property
+    @cached_property
     def totals(self) -> Totals:
-        """The counts of all workloads."""
+        """The counts of all workloads. They are cached, because an open console needs them every second."""
         return Totals.of(self.workloads)
 
     @property

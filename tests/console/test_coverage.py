@@ -1,4 +1,4 @@
-"""The coverage table on the console's home page, and the workload page."""
+"""The map on the console's home page, the coverage matrix, and the workload page."""
 
 from __future__ import annotations
 
@@ -25,32 +25,53 @@ def listed(page: Reply) -> list[str]:
     return re.findall(r'<th scope="row"><a [^>]*>([^<]*)', page.html)
 
 
-def test_first_page_lists_workloads_with_a_filter(shop: Shop, visitor: Visitor) -> None:
+def squares(page: Reply) -> list[str]:
+    return re.findall(r'<a class="mark [^"]*" href="/workload[^"]*" aria-label="([^"]*)"', page.html)
+
+
+@pytest.mark.slow
+def test_map_marks_a_workload_while_its_fault_is_active(shop: Shop, visitor: Visitor) -> None:
+    assert {"shop/web: never run", "shop/cart: not opted in"} <= set(squares(visitor.get()))
+    with shop.app() as app:
+        run_monkey(app, "pods", only=WEB)
+        assert [label for label in squares(visitor.get()) if "active" in label] == ["shop/web: fault active, never run"]
+        finish(app)
+    assert [label for label in squares(visitor.get()) if "active" in label] == []
+
+
+def test_unchanged_map_is_rendered_once(visitor: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+    first = until("the map", lambda: squares(visitor.get()), 60)
+    monkeypatch.delattr(coverage, "map_of")
+    assert squares(visitor.get()) == first
+
+
+def test_matrix_lists_workloads_with_a_filter(shop: Shop, visitor: Visitor) -> None:
     shop.label("Deployment", "cart", "simian-army/owner", "basket")
-    assert {"shop/web", "shop/cart", "kube-system/dns"} <= set(listed(visitor.get()))
-    assert listed(visitor.get(q="BASKET")) == ["shop/cart"]
-    assert listed(visitor.get(q="shop/", state="never run")) == ["shop/checkout", "shop/web"]
+    assert {"shop/web", "shop/cart", "kube-system/dns"} <= set(listed(visitor.get("/coverage")))
+    assert listed(visitor.get("/coverage", q="BASKET")) == ["shop/cart"]
+    assert listed(visitor.get("/coverage", q=WEB)) == ["shop/web"]
+    assert listed(visitor.get("/coverage", q="shop/", state="never run")) == ["shop/checkout", "shop/web"]
 
 
 @pytest.mark.slow
 def test_long_table_is_cut_off(visitor: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(coverage, "MAX_ROWS", 2)
-    page = visitor.get(q="shop/")
+    page = visitor.get("/coverage", q="shop/")
     assert (len(listed(page)), "2 of 5" in page.text) == (2, True)
 
 
 @pytest.mark.slow
 def test_new_result_appears_with_its_plot_and_report(shop: Shop, visitor: Visitor) -> None:
-    assert listed(visitor.get(state="passed")) == []
+    assert listed(visitor.get("/coverage", state="passed")) == []
     with shop.app() as app:
         run = run_monkey(app, "pods", only=WEB).run.id
         finish(app)
 
     page = visitor.get("/workload", id=WEB)
 
-    first_page = visitor.get(state="passed")
-    assert listed(first_page) == ["shop/web"]
-    assert f"/report?run={run}" in first_page.html.partition('class="matrix')[2]
+    matrix = visitor.get("/coverage", state="passed")
+    assert listed(matrix) == ["shop/web"]
+    assert f"/report?run={run}" in matrix.html.partition('class="matrix')[2]
     assert 'aria-label="Timeline of pod-evict"' in page.html
     assert f"/report?run={run}" in page.html
     assert re.search(r'id="next-run".*<time.*Monkey pods', page.html, re.DOTALL)
@@ -70,7 +91,7 @@ def test_verified_patch(shop: Shop, visitor: Visitor) -> None:
 def test_unreadable_cluster_leaves_the_rest_of_the_page(shop: Shop, visitor: Visitor) -> None:
     with shop.refusing("GET", "/apis/apps/"):
         page = visitor.get()
-    assert (listed(page), "Coverage is unknown" in page.text, 'id="line"' in page.html) == ([], True, True)
+    assert (squares(page), "Coverage is unknown" in page.text, 'id="line"' in page.html) == ([], True, True)
 
 
 @pytest.mark.slow
@@ -118,7 +139,7 @@ def test_outdated_result_is_not_shown_as_a_pass(shop: Shop, visitor: Visitor) ->
 def test_label_of_a_fault_that_no_monkey_uses_is_an_opt_in(shop: Shop, visitor: Visitor) -> None:
     shop.label("Deployment", "search", "simian-army/chaos.scale-down", "enabled")
 
-    assert "shop/search" not in listed(visitor.get(state="not opted in"))
+    assert "shop/search" not in listed(visitor.get("/coverage", state="not opted in"))
     assert "Not opted in" not in visitor.get("/workload", id="shop/search").text
 
 

@@ -1,4 +1,4 @@
-"""The coverage table and a workload's page in a real Chromium."""
+"""The fleet's map, the coverage matrix and a workload's page in a real Chromium."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
+from simian_army.console import coverage
 from simian_army.report.web_page import write_coverage
 from simian_army.results.coverage import Cell
 from tests.chromium import DESKTOP, PHONE, Tabs, barriers
@@ -30,6 +31,10 @@ def test_from_the_table_to_the_analysis(shop: Shop, tabs: Tabs, size, scheme) ->
     record_test(shop, DROPS_REQUESTS)
     with visiting(shop) as visitor:
         page = tabs.open(visitor.link(), "Ada", size, scheme)
+        squares = page.locator(".teams a")
+        expect(squares).to_have_count(6)
+        assert barriers(page) == ""
+        page.get_by_role("link", name="Search the results").click()
         rows = page.locator("#coverage th[scope=row]")
         expect(rows).to_have_count(6)
         assert barriers(page) == ""
@@ -58,7 +63,25 @@ def test_from_the_table_to_the_analysis(shop: Shop, tabs: Tabs, size, scheme) ->
         expect(page.locator("main")).to_contain_text("the page has one replica")
         assert barriers(page) == ""
         page.get_by_role("link", name="Back to the console").click()
-        expect(rows).to_have_count(6)
+        expect(squares).to_have_count(6)
+
+
+@pytest.mark.parametrize(("size", "owners"), [(200, 10), (200, 30), (2000, 18), (2000, 100)])
+def test_map_fits_on_one_screen(shop: Shop, tabs: Tabs, monkeypatch: pytest.MonkeyPatch, size, owners) -> None:
+    cells = [Cell("failed" if number % 25 == 0 else "passed", run="run") for number in range(size)]
+    workloads = [row(f"api-{number}", f"team-{number % owners}", evict=cell) for number, cell in enumerate(cells)]
+    monkeypatch.setattr(coverage, "read_coverage", lambda _fleet: coverage_of(*workloads))
+
+    with visiting(shop) as visitor:
+        page = tabs.open(visitor.link())
+        expect(page.locator(".teams a")).to_have_count(size)
+        box = page.locator(".teams").bounding_box()
+        page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
+        assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+
+    assert box
+    summary_height = box["y"] if size == 200 else 0
+    assert summary_height + box["height"] <= DESKTOP[1]
 
 
 @pytest.mark.parametrize("faults", [10, 40])

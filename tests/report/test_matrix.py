@@ -20,6 +20,10 @@ FAILED = Cell("failed", "2 of 3 pods were ready", "run-2")
 NEVER = Cell("never run")
 
 
+def cell_links(page: str) -> list[str]:
+    return list(map(unquote, re.findall(r'<td><a [^>]*href="#([^"]*)"', page)))
+
+
 def test_workloads_are_grouped_by_owner_with_failures_first() -> None:
     coverage = coverage_of(
         row("ads", "growth", evict=PASSED),
@@ -39,7 +43,8 @@ def test_workloads_are_grouped_by_owner_with_failures_first() -> None:
 def test_unused_columns_and_workloads_without_opt_in_are_folded() -> None:
     coverage = coverage_of(row("web", evict=PASSED, drain=NEVER), row("cart", opted_in=False))
 
-    unfolded = re.sub(r"(?s)<details.*?</details>", "", web_page.write_coverage([coverage]))
+    matrix = web_page.render_matrix(matrix_of(coverage), "prod", in_console=False)
+    unfolded = re.sub(r"(?s)<details.*?</details>", "", matrix)
     table = "\n".join(line for line in markdown.write_coverage([coverage]).splitlines() if line.startswith("|"))
 
     for shown in (unfolded, table):
@@ -57,9 +62,17 @@ def test_each_result_has_its_own_symbol() -> None:
     assert len({mark.symbol for mark in group.lines[0].marks if mark}) == len(cells)
 
 
-def test_failed_cell_in_a_file_links_to_its_weakness() -> None:
-    page = web_page.write_coverage([coverage_of(row("web", evict=FAILED, delete=PASSED))])
-    assert re.findall(r'href="#([^"]*)"', page) == re.findall(r'<tr id="([^"]*)"', page) == ["run-run-2"]
+def test_filter_keeps_the_owners_totals() -> None:
+    coverage = coverage_of(row("web", "store", evict=PASSED), row("cart", "store", evict=NEVER))
+    (group,) = matrix_of(coverage, coverage.workloads[:1]).groups
+    assert (group.totals.tested, group.totals.opted_in) == (1, 2)
+
+
+def test_failed_cell_in_a_file_links_to_its_own_workloads_weakness() -> None:
+    page = web_page.write_coverage([coverage_of(row("cart", evict=FAILED), row("web", evict=FAILED, delete=PASSED))])
+    failures = ["prod-failure-shop/cart", "prod-failure-shop/web"]
+    assert cell_links(page) == failures
+    assert re.findall(r'<tr id="(prod-failure[^"]*)"', page) == failures
 
 
 def test_cell_in_a_period_report_links_only_to_a_row_about_its_run(tmp_path: Path) -> None:
@@ -71,8 +84,7 @@ def test_cell_in_a_period_report_links_only_to_a_row_about_its_run(tmp_path: Pat
         record_eviction(Recorder(ledger), PASSED.run)
         page = web_page.write_period(read_period(ledger, NOON, NOON, "prod", coverage=coverage))
 
-    links = list(map(unquote, re.findall(r'href="#([^"]*)"', page)))
-    assert links == re.findall(r'<tr id="([^"]*)"', page) == ["target-shop/Deployment/web"]
+    assert cell_links(page) == re.findall(r'<tr id="(target[^"]*)"', page) == ["target-shop/Deployment/web"]
 
 
 def test_names_and_details_stay_text() -> None:

@@ -1,0 +1,64 @@
+"""Lay out the map of a fleet for the console and the reports: a square for each workload, grouped by owner."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection
+
+from simian_army.core.values import Value
+from simian_army.report.matrix import CELL_SYMBOLS, NOT_EXPECTED, Group, Line, group_by_owner
+from simian_army.results.coverage import NOT_OPTED_IN, PROTECTED, Coverage
+
+ACTIVE = "fault active"
+
+MAP_SYMBOLS = {ACTIVE: "!", **CELL_SYMBOLS, NOT_OPTED_IN: NOT_EXPECTED, PROTECTED: NOT_EXPECTED}
+
+MAX_LARGE_SQUARES = 300
+"""A map with more workloads has smaller squares and a row for each owner, so that 2,000 fit on a laptop's screen."""
+
+MAX_OWNERS = 18
+"""A map with more owners has narrow columns instead of rows, for the same reason."""
+
+MAX_IN_COLUMN = 50
+"""An owner with more workloads gets a whole row, because its column would be much taller than its neighbours."""
+
+
+class FleetMap(Value):
+    """Every workload of a fleet, with failures first. A fault affects those whose IDs are in ``active``."""
+
+    groups: tuple[Group, ...]
+    active: Collection[str] = ()
+
+    @property
+    def counts(self) -> Counter[str]:
+        """The number of workloads in each state. One with an active fault also counts for its last result."""
+        lines = [line for group in self.groups for line in group.lines]
+        return Counter(line.overall.state for line in lines) + Counter(ACTIVE for line in lines if self.is_active(line))
+
+    @property
+    def size(self) -> int:
+        """The number of workloads."""
+        return sum(len(group.lines) for group in self.groups)
+
+    @property
+    def is_dense(self) -> bool:
+        """True if the map needs small squares."""
+        return self.size > MAX_LARGE_SQUARES
+
+    @property
+    def is_crowded(self) -> bool:
+        """True if the map needs narrow columns."""
+        return len(self.groups) > MAX_OWNERS
+
+    def is_active(self, line: Line) -> bool:
+        """Return True if a fault affects this workload."""
+        return line.id in self.active
+
+    def is_wide(self, group: Group) -> bool:
+        """Return True if an owner has too many workloads for one column."""
+        return len(group.lines) > MAX_IN_COLUMN
+
+
+def map_of(coverage: Coverage, active: Collection[str] = ()) -> FleetMap:
+    """Return a fleet's map. ``active`` has the IDs of the workloads that a fault affects."""
+    return FleetMap(group_by_owner(coverage, coverage.workloads), active)

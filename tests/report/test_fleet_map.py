@@ -1,0 +1,39 @@
+"""The map of a fleet in the period report."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from urllib.parse import unquote
+
+import pytest
+
+from simian_army.ledger.ledger import SqlLedger
+from simian_army.report import web_page
+from simian_army.report.periods import read_period
+from simian_army.results.coverage import Cell
+from tests.report.coverage_rows import coverage_of, row
+from tests.report.recording import NOON
+
+
+@pytest.fixture
+def page(tmp_path: Path) -> str:
+    coverage = coverage_of(
+        row("ads", "growth", evict=Cell("passed", run="run-1")),
+        row("cart", "store", opted_in=False),
+        row("web", "store", evict=Cell("failed", "2 of 3 pods were ready", "run-2")),
+    )
+    with SqlLedger.open(f"sqlite:///{tmp_path}/simian.db", b"a key of 16 bytes") as ledger:
+        return web_page.write_period(read_period(ledger, NOON, NOON, "prod", coverage=coverage))
+
+
+def test_each_workload_has_a_labelled_link_to_its_row(page: str) -> None:
+    squares = re.findall(r'(?<!<td>)<a class="mark [^"]*" href="#([^"]*)" aria-label="([^"]*)"', page)
+
+    assert [label for _, label in squares] == ["shop/web: failing", "shop/cart: not opted in", "shop/ads: passed"]
+    assert {unquote(address) for address, _ in squares} <= set(re.findall(r'<tr id="([^"]*)"', page))
+
+
+def test_report_opens_with_the_map_the_failures_and_the_totals(page: str) -> None:
+    parts = ['class="teams"', "2 of 3 pods were ready", "Totals per owner", 'class="matrix"']
+    assert sorted(parts, key=page.index) == parts
