@@ -207,5 +207,9 @@ def test_every_output_shows_the_same_run(fleet: Fleet, result: str, start: Calla
     for output in REPORT_ONLY_FAILURES:  # these are sent in the background
         wait_for(fleet, output, run, "failed" if result == "failed" else run)
 
-    shown = {output.__name__: read(fleet, output, run) for output in OUTPUTS}
-    assert shown == {output.__name__: expected(output, result, starter) for output in OUTPUTS}
+    wanted = {output.__name__: expected(output, result, starter) for output in OUTPUTS}
+    if (start, result) == (retest, "passed"):  # the Event that closes the failure names the pass
+        wait_for(fleet, kubernetes_events, run, "ChaosTestFixed")
+        wanted["kubernetes_events"].results.add("passed")
+
+    assert {output.__name__: read(fleet, output, run) for output in OUTPUTS} == wanted
