@@ -137,7 +137,10 @@ class Shop:
             if not watchdog:
                 app.fault_holder.watchdog = FakeWatchdog()
             context.lease.acquire()
-            yield app
+            try:
+                yield app
+            finally:
+                app.fault_holder._stop.set()  # the threads that follow a held fault would end with the process
 
     def lose_ledger(self) -> None:
         """Delete the ledger and what belongs to it."""
