@@ -141,7 +141,8 @@ class Engine(Value):
         if monkey.announced:
             selection = only_announced(context, monkey, selection, monkey.announced)
         reports_only = not monkey.plugin.needs.faults
-        is_new_run = record_run(context, run, selection, listing.gaps, reports=reports_only)
+        read_only = monkey.plugin if reports_only else None
+        is_new_run = record_run(context, run, selection, listing.gaps, read_only=read_only)
         if not is_new_run:
             fired_before = f"{monkey.name} has already started the run scheduled for {format_time(run.at)}"
             return FiredRun(run, selection.candidates, selection.want, error=fired_before)

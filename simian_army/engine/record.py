@@ -17,12 +17,13 @@ from simian_army.core.errors import AlreadyThere, PlatformError, Refused
 from simian_army.core.events import HeldFault, Phase, Run
 from simian_army.core.fault_events import decision_rows, finding_data, intent_data, subjects_data
 from simian_army.core.model import Decision, Fault, Finding, Halt, Mark
+from simian_army.core.optional_methods import is_skipped_by
 from simian_army.core.origin import ClusterPlatform, cluster_of, seen_from
 from simian_army.core.payloads.faults import CheckedData, IntentData
 from simian_army.core.payloads.results import ResilienceData
 from simian_army.core.payloads.runs import FailureData, RunData
 from simian_army.core.printed_commands import for_others
-from simian_army.core.protocols import ConfiguredMonkey
+from simian_army.core.protocols import ConfiguredMonkey, Monkey
 from simian_army.core.spare import about_fault
 from simian_army.core.subjects import Location
 from simian_army.core.targets import is_harmed
@@ -128,11 +129,12 @@ def recheck_limits(
 
 
 def record_run(
-    context: EngineContext, run: Run, selection: Selection, gaps: Sequence[str] = (), *, reports: bool = False
+    context: EngineContext, run: Run, selection: Selection, gaps: Sequence[str] = (), *, read_only: Monkey | None = None
 ) -> bool:
     """Record in the ledger that a run has started, with a summary of its selection.
 
-    ``gaps`` are the namespaces, regions or servers that could not be read. ``reports`` is True for a read-only monkey.
+    ``gaps`` are the namespaces, regions or servers that could not be read. ``read_only`` is the run's monkey, if that
+    injects no faults.
 
     Return False if the ledger already has a run of this monkey for the same scheduled time.
     """
@@ -152,13 +154,14 @@ def record_run(
         is_single=bool(candidates.around),
         is_rehearsal=not context.leads,
         is_scheduled=run.is_scheduled,
-        reports_only=reports,
+        reports_only=read_only is not None,
+        skipped=sum(is_skipped_by(read_only, target) for target in candidates.eligible),
         announced=list(selection.announced),
         reason=run.reason,
         retest=run.retest,
         must_close=run.must_close,
     )
-    if reports and (location := _inspected_cluster(context, run)):  # other runs record it with their faults
+    if read_only and (location := _inspected_cluster(context, run)):  # other runs record it with their faults
         data |= RunData(location=location)
     # The ledger rejects a duplicate key, so each scheduled run happens once, even after a change of leader.
     key = f"{context.fleet}/{run.entry}/{run.at.isoformat()}"

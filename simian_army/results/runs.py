@@ -9,7 +9,7 @@ from simian_army.core.events import AuditEvent, target_name
 from simian_army.core.payloads.findings import FindingData
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.printed_commands import current_destination, simian
-from simian_army.core.text import join_first, tally
+from simian_army.core.text import counted, join_first, tally
 from simian_army.core.values import replace
 from simian_army.results.advice import RECORD_CAUSE, TO_MEASURE
 from simian_army.results.callers import caller_notes, stranded_callers, traffic_caveats
@@ -124,9 +124,18 @@ def _untested_result(run: RunRecord) -> Result:
         dry_run = result("not tested", f"dry run: the fault would be injected into {names}; nothing was changed")
         return replace(dry_run, exit_code=0).with_notes(sentence(denials_text(run)))
     if run.reports:
-        found = findings_text(FindingData.of(event).state for event in run.findings)
-        return replace(result("not tested", f"found {found}", REPORTED), exit_code=0)
+        return replace(result("not tested", _describe_check(run), REPORTED), exit_code=0)
     return result("not tested", explain_denial(run), REFUSED)
+
+
+def _describe_check(run: RunRecord) -> str:
+    """Count a read-only monkey's findings, and the targets that it skipped."""
+    found = f"found {findings_text(FindingData.of(event).state for event in run.findings)}"
+    if not run.fired.skipped:
+        return found
+    skipped = f"{counted(run.fired.skipped, 'target')} not checked (opted out, scaled to zero or one-off hook)"
+    has_checked = run.findings or run.fired.skipped < run.fired.eligible
+    return f"{found}; {skipped}" if has_checked else skipped
 
 
 def steady_state_result(conclusion: Conclusion | None) -> list[Result]:

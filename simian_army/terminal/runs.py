@@ -173,7 +173,7 @@ def _print_findings(view: RunView, shown: Result, *, verbose: bool) -> None:
 
     findings = [finding_of(event) for event in view.record.findings]
     if len(findings) > MAX_ROWS and not verbose:
-        print_findings_summary(findings, view.record.fired.eligible)
+        print_findings_summary(findings, view.record.fired.eligible - view.record.fired.skipped)
         print_explanation(shown.explanation)
         return
 

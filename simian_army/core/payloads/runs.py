@@ -111,6 +111,7 @@ class RunData(SelectionData):
 
     - ``due``: the groups that were due for a fault. ``announced``: the targets whose owners were notified in advance.
     - ``gaps``: the namespaces, regions or servers that could not be read.
+    - ``skipped``: how many of a read-only monkey's eligible targets it does not check.
     - ``is_single``: the run is for one target or group.
     - ``is_rehearsal``: this is a dry run, started from the CLI by a process that was not the fleet's leader.
     - ``reason``: the ``--reason`` of a command that ran without an agent.
@@ -124,6 +125,7 @@ class RunData(SelectionData):
     due: Sequence[str] = texts("due")
     exposure: Json | None = json_or_none("exposure")
     gaps: Sequence[str] = texts("gaps")
+    skipped: int = integer("skipped", optional=True)
     is_single: bool = flag("single")
     is_rehearsal: bool = flag("rehearsal")
     is_scheduled: bool = flag("scheduled", optional=True)

@@ -7,6 +7,7 @@ import json
 import pytest
 
 from simian_army.core.events import Phase
+from simian_army.results.runs import result_of
 from tests.stories.shop import EVICT_PODS, Shop, denials, events, run_monkey
 from tools.command import run_simian
 
@@ -37,6 +38,14 @@ def test_only_selected_workloads_are_checked(shop: Shop, select: str, name: str)
 
     assert printed["checked"] == 1
     assert recorded == {name}
+
+
+def test_monkey_reports_an_opted_out_workload_as_not_checked(shop: Shop) -> None:
+    shop.label("Deployment", "search", "simian-army/opt-out", "true")
+    shop.configure(rules("{namespaces: [shop]}"))
+    with shop.app() as app:
+        run = run_monkey(app, "rules", only="shop/Deployment/search").run.id
+        assert str(result_of(events(app, run=run))).startswith("1 target not checked")
 
 
 @pytest.mark.parametrize(("owner", "denied"), [("Deployment", []), ("StatefulSet", ["conformity"])])
