@@ -64,11 +64,14 @@ def with_requests(probe: ProbeEvidence, stream: RequestStream, fault: FaultTimel
     probe = replace(probe, workload=totals.group, only_connects=totals.unit == "connections")
     limits = stream.source.limits
     probe = replace(probe, timeout=limits.timeout, tolerance=limits.tolerance, is_cut_off=stream.source.is_cut_off)
-    requests = list(stream.history)
-    probe = with_failures(probe, [request for request in requests if request.pace != "baseline"], fault)
+    history = list(stream.history)
+    own = [request for request in history if request.pace != "baseline" and (not fault or fault.includes(request))]
+    probe = with_failures(probe, own, fault)
     if not totals.is_evidence:
-        return replace(probe, connections=totals.sent if probe.only_connects else 0)
-    probe = compare_requests(replace(probe, requests=totals.sent), requests, fault)
+        return replace(probe, connections=len(own) if probe.only_connects else 0)
+    # Response times are compared with those before the first step, so only the other steps' failures are left out.
+    requests = [request for request in history if not (request.has_failed and fault) or fault.includes(request)]
+    probe = compare_requests(replace(probe, requests=len(own)), requests, fault)
     if fault is None or not probe.failures:
         return probe
     return replace(probe, delay_times=summarise_times(requests, list(stream.source.late), fault, probe.before_ms or 0))

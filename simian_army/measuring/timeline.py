@@ -43,6 +43,7 @@ class FaultTimeline(Value):
     - ``intent``: a time just before the injection. ``injected``: when the injection returned.
     - ``redirected``: a time just before the fault's Service was redirected to proxy pods.
     - ``effect``, ``revert``: when the fault's effect began, and when its revert did. ``ended``: when that finished.
+    - ``follows_step``: the same probes measured an earlier fault of a game day, whose requests are not this one's.
     - ``superseded``: when a game day began its next step, after this fault had got its result.
     - ``observed``: when the engine saw the effect, or else when the fault ended. The allowance counts from then.
     - ``baseline``: earlier requests are not part of the baseline, because callers were being restarted.
@@ -60,6 +61,7 @@ class FaultTimeline(Value):
     revert: float | None = None
     redirected: float | None = None
     ended: float | None = None
+    follows_step: bool = False
     superseded: float = inf
     recovery_limit: float = inf
     baseline: float = 0.0
@@ -121,6 +123,11 @@ class FaultTimeline(Value):
         margin = max(failure.seconds, CLOCK_SKEW if self.has_injectors else 0)
         has_begun = failure.ended_at >= self.intent and failure.at + margin >= self.earliest_harm
         return has_begun and failure.at < self.superseded
+
+    def includes(self, request: SentRequest) -> bool:
+        """Return False if a request belongs to an earlier or a later step of a game day."""
+        is_earlier = self.follows_step and request.ended_at < self.intent
+        return not is_earlier and request.at < self.superseded
 
     def is_failing_over(self, at: float) -> bool:
         """Return True if this fault is a failover that was not yet complete at this time."""

@@ -9,7 +9,7 @@ from simian_army.core.events import EventFactory
 from simian_army.core.fault_evidence import FailedRequests, ProbeEvidence
 from simian_army.core.http_client import HttpClient, HttpError
 from simian_army.core.pass_criteria import PassCriteria
-from simian_army.measuring.exposure import with_failures
+from simian_army.measuring.exposure import with_failures, with_requests
 from simian_army.measuring.partial_outage import HANG
 from simian_army.measuring.request_stream import RequestSource, RequestStream, Response, error_of
 from simian_army.measuring.sampling import SteadyStateRecord
@@ -58,6 +58,17 @@ def test_failures_are_grouped_by_error(injected, onset):
         FailedRequests("refused", 1, 101, 101),
     )
     assert (probe.failed, probe.onset) == (4, onset)
+
+
+def test_game_day_step_counts_only_the_requests_of_its_own_time():
+    source = RequestSource(Answer("route", Sample(0, None, None)), lambda: Response(True, took=5), HANG, rate=0)
+    history = [SentRequest(at, 5, has_failed=at in (10, 60, 110)) for at in range(120)]
+    stream = RequestStream(source, FakeClock(), history=history)
+    step = FaultTimeline(PassCriteria(), intent=50, injected=50, follows_step=True, superseded=100)
+
+    probe = with_requests(ProbeEvidence("route"), stream, step)
+
+    assert (probe.failed, probe.requests, probe.failed_at) == (1, 50, (60,))
 
 
 def test_hang_fails_the_route_but_not_its_later_samples():

@@ -134,7 +134,9 @@ class SteadyStateMonitor(Struct):
     def _start_timeline(self, intent: AuditEvent) -> FaultTimeline:
         timeline = read_timeline(intent)
         settles_within = SETTLES_WITHIN + timeline.criteria.lead_in  # a monitor does not wait for caches to expire
-        return replace(timeline, baseline_end=self.baseline_end, settles_within=settles_within)
+        return replace(
+            timeline, baseline_end=self.baseline_end, settles_within=settles_within, follows_step=bool(self._judged)
+        )
 
     def _stop_sampling(self) -> None:
         self._over.set()
