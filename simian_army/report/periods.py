@@ -45,6 +45,7 @@ from simian_army.report.model import (
 from simian_army.report.period_activities import read_conformity, read_game_days
 from simian_army.report.remedies import causes_of, read_causes, same_causes, same_failures
 from simian_army.report.runs import location_in, subjects_of
+from simian_army.results.closures import closed_workloads
 from simian_army.results.coverage import Coverage, WorkloadCoverage, proves_resilience
 from simian_army.results.explanation import Advice
 from simian_army.results.failures import WRITTEN_OFF, FailureLog, failures_in, read_analyses, retest_command
@@ -80,6 +81,7 @@ class TestedFault(Value):
     ``name`` is the workload. ``tested`` describes its revision, and ``location`` is its cluster, account or server.
     ``report`` is set for resilience tests. ``limit`` says why a pass does not count for the workload, if it does not.
     For a fault, ``still_open`` has the runs in which the workload failed without a retest that closed the failure.
+    ``has_closed`` is True if it closed one of the workload's failures, which may be older than the period.
     """
 
     run: str
@@ -93,6 +95,7 @@ class TestedFault(Value):
     report: ResilienceReport | None = None
     still_open: frozenset[str] = frozenset()
     limit: str = ""
+    has_closed: bool = False
 
 
 class WorkloadTests(Struct):
@@ -109,6 +112,7 @@ class WorkloadTests(Struct):
     problems: list[Problem] = field(default_factory=list)
     unresolved: dict[str, Unsettled] = field(default_factory=dict)
     open_runs: set[str] = field(default_factory=set)
+    has_closed: bool = False
 
     def add(self, found: TestedFault, causes: tuple[Cause, ...]) -> None:
         """Add a result. Results must be added in chronological order.
@@ -127,6 +131,7 @@ class WorkloadTests(Struct):
             self.problems.append(replace(problem, is_weakness=found.report is not None))
         self.result_kinds[result.kind] += 1
         self.kinds[found.kind] = None
+        self.has_closed |= found.has_closed
         self.latest = found
 
     def _update_failures(self, found: TestedFault) -> set[str]:
@@ -247,9 +252,9 @@ def _with_coverage(report: PeriodReport, coverage: Coverage) -> PeriodReport:
 
 
 def _is_fixed(workload: Workload, tested: WorkloadTests) -> bool:
-    """Return True if a retest closed one of the workload's failures, and it is no longer failing."""
+    """Return True if a retest in the period closed one of the workload's failures, and it is no longer failing."""
     closed = (each for each in tested.problems if each.run not in (*tested.open_runs, *tested.unresolved))
-    return workload.status != "failed" and any(problem.retest != NOT_YET for problem in closed)
+    return workload.status != "failed" and (tested.has_closed or any(problem.retest != NOT_YET for problem in closed))
 
 
 def _is_deleted(name: str, latest: TestedFault, listed: Container[str]) -> bool:
@@ -298,11 +303,11 @@ def _fault_results(ledger: SqlLedger, views: RunViews, since: datetime) -> Itera
                 about = attempt.run, attempt.at, attempt.kind, name, attempt.cluster
                 subjects = subjects_of(intent)
                 tested = TestedFault(*about, view.result, subjects[0], location_in([intent]))
-                yield from _by_workload(tested, fault.judged, subjects, failures[attempt.cluster])
+                yield from _by_workload(ledger, tested, fault.judged, subjects, failures[attempt.cluster])
 
 
 def _by_workload(
-    tested: TestedFault, judged: AuditEvent | None, subjects: Sequence[Subject], failures: FailureLog
+    ledger: SqlLedger, tested: TestedFault, judged: AuditEvent | None, subjects: Sequence[Subject], failures: FailureLog
 ) -> Iterator[TestedFault]:
     """Add an outcome to ``failures``, and yield a result for each workload that failed it or had a failure closed.
 
@@ -312,13 +317,17 @@ def _by_workload(
     open_before = {(failure.workload, failure.fault) for failure in failures}
     if judged:
         failures.add(judged, results)
-    closed = open_before - {(failure.workload, failure.fault) for failure in failures}
+    closed = {name for name, _ in open_before - {(failure.workload, failure.fault) for failure in failures}}
+    for name, own_result in results.items():  # `failures` lacks those from before the period
+        retested = (retest.run for retest in own_result.retests or () if retest.state == "closed")
+        if any(name in closed_workloads(ledger, run) for run in retested):
+            closed.add(name)
     failed = [name for name, result in results.items() if result.result == "failed"]
-    names = dict.fromkeys((*(failed or [tested.name]), *sorted(workload for workload, _ in closed)))
+    names = dict.fromkeys((*(failed or [tested.name]), *sorted(closed)))
 
     for name in names:
         still_open = frozenset(failure.judged.run for failure in failures if failure.workload == name)
-        own = replace(tested, name=name, still_open=still_open)
+        own = replace(tested, name=name, still_open=still_open, has_closed=name in closed)
         if name != tested.name:
             own = replace(own, tested=next((each for each in subjects if each.name == name), Subject(name)))
         has_own_result = len(failed) > 1 or name != (failed or [tested.name])[0]

@@ -24,6 +24,7 @@ from simian_army.core.payloads.results import OutcomeData, SteadyStateData
 from simian_army.core.reasons import Code, Reason
 from simian_army.core.values import replace
 from simian_army.core.waivers import Waiver
+from simian_army.report.periods import read_period
 from simian_army.report.remedies import causes_in
 from simian_army.results import retests
 from simian_army.results.runs import result_of
@@ -97,6 +98,10 @@ def test_two_printed_commands_close_a_failure(shop: Shop, has_agent: bool) -> No
         outcome = events(app, Phase.JUDGED)[-1]
         assert outcome.entry == "pods"
         assert [retest.state for retest in OutcomeData.of(outcome).results[WEB].retests] == ["closed"]
+        retest_began = events(app, Phase.INTENDED)[-1].at
+        period = read_period(app.context.ledger, retest_began, outcome.at, "test")
+        assert [(each.name, each.tests) for each in period.workloads] == [(WEB, 1)]
+        assert period.fixed == (WEB,)
     for nothing_to_retest in (run, outcome.run, "unknown"):
         assert simian(shop, "inject", "--retest", nothing_to_retest).returncode == 2
 
