@@ -5,7 +5,6 @@ from __future__ import annotations
 from contextlib import suppress
 
 from simian_army.app.context import Context
-from simian_army.core.analyses import is_analysed
 from simian_army.core.errors import SimianError
 from simian_army.core.events import AuditEvent, HeldFault, Phase
 from simian_army.core.fault_events import fault_of, run_of
@@ -13,7 +12,6 @@ from simian_army.core.origin import was_injected_elsewhere
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.values import replace
 from simian_army.ledger.checked_ledger import CheckedLedger
-from simian_army.results.failures import read_analyses
 
 
 def with_health_check(context: Context) -> Context:
@@ -29,26 +27,24 @@ def close_recovered_faults(context: Context) -> None:
 
 
 def check_recoveries(context: Context) -> list[AuditEvent]:
-    """Return an unsaved end for each analysed momentary fault whose workload is healthy, unless there is a leader.
+    """Return an unsaved end for each failed momentary fault whose workload is healthy, unless there is a leader.
 
     A fault whose workload cannot be read stays open.
     """
     with suppress(SimianError):
-        intents = _find_analysed(context)
+        intents = _find_unrecovered(context)
         is_reachable = not context.loaded.settings.platforms.embedded  # those platforms belong to another process
         if intents and is_reachable and context.is_led() is False:
             return _check(context, intents)
     return []
 
 
-def _find_analysed(context: Context) -> list[AuditEvent]:
-    """Return the intents of the open momentary faults that have an outcome, and whose failures have been analysed."""
+def _find_unrecovered(context: Context) -> list[AuditEvent]:
+    """Return the intents of the open momentary faults that have an outcome."""
     ledger = context.ledger
     momentary = [intent for intent, _ in ledger.open_faults() if not IntentData.of(intent).is_held]
-    analyses = read_analyses(ledger) if momentary else []
-    analysed = [intent for intent in momentary if is_analysed(IntentData.of(intent).group, intent, analyses)]
-    judged = {(event.run, event.target) for event in ledger.read_runs({each.run for each in analysed}, Phase.JUDGED)}
-    return [intent for intent in analysed if (intent.run, intent.target) in judged]
+    judged = {(event.run, event.target) for event in ledger.read_runs({each.run for each in momentary}, Phase.JUDGED)}
+    return [intent for intent in momentary if (intent.run, intent.target) in judged]
 
 
 def _check(context: Context, intents: list[AuditEvent]) -> list[AuditEvent]:

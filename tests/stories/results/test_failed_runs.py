@@ -8,12 +8,14 @@ from datetime import timedelta
 
 import pytest
 
+from simian_army.actions.recovered_faults import check_recoveries
+from simian_army.app.context import open_context, read_config
 from simian_army.app.notices import sending_notices
 from simian_army.forecast.one_run import forecast
 from tests.monitoring.notifications.receiver import receiver
 from tests.stories.failures import DELETE_WEB, run_that_fails, simian
 from tests.stories.notifications import notices
-from tests.stories.shop import NOON, Shop, denials, finish, monkey, result, run_monkey
+from tests.stories.shop import NOON, Shop, denials, finish, monkey, result, run_monkey, skip_time
 
 
 @pytest.mark.slow
@@ -135,3 +137,20 @@ def test_an_analysis_is_told_by_the_command_unless_a_leader_does(shop: Shop, is_
                 simian(shop, "analyse", run, typed="no room\nadd a node\nann\n\n")
     (notice,) = web_hook.got
     assert "What: no room (remedy: add a node; owner: ann)" in notice["message"]
+
+
+@pytest.mark.slow
+def test_repaired_workload_is_seen_to_recover_without_a_leader_or_an_analysis(shop: Shop) -> None:
+    shop.configure(DELETE_WEB)
+    shop.change("Node", "node-a", {"spec": {"unschedulable": True}})  # the only node where web may run
+    with shop.app() as app:
+        run = run_monkey(app, "pods").run.id
+        app.fault_holder.tick()
+        skip_time(shop, app, 301)
+        assert result(app, run)["outcome"] == "bad"
+
+    with open_context(read_config(shop.config), clock=shop.clock) as context:
+        assert check_recoveries(context) == []
+        shop.change("Node", "node-a", {"spec": {"unschedulable": None}})
+        assert shop.server.settle(60)
+        assert [end.run for end in check_recoveries(context)] == [run]
