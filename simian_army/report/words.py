@@ -72,6 +72,9 @@ ENDS = {
     Phase.UNKNOWN: "outcome unknown",
 }
 
+SLOW_REVERT = 10.0
+"""A revert that takes more seconds than this prolongs its fault noticeably, so a timeline shows both times."""
+
 
 class KeyFigure(Value):
     """A count that opens a period's report, such as 3 workloads failing. ``tone`` colours it, unless it is 0.
@@ -147,7 +150,10 @@ def end_text(fault: InjectedFault, *, is_short: bool = False) -> str:
     if fault.stopped_early and fault.ended:
         planned, held = (span(timedelta(seconds=seconds)) for seconds in (fault.hold_seconds, fault.seconds))
         why = "" if is_short else f": {fault.stopped_early}"
-        end = f"planned {planned}, stopped after {held}{why}; {end}"
+        active = fault.ended - fault.injected
+        is_delayed = fault.seconds and not fault.has_restarts and active.total_seconds() > fault.seconds + SLOW_REVERT
+        stopped = f"revert began after {held} and ended after {span(active)}" if is_delayed else f"stopped after {held}"
+        end = f"planned {planned}, {stopped}{why}; {end}"
     return f"{end}: {fault.proof}" if fault.proof else end
 
 

@@ -20,6 +20,7 @@ from simian_army.core.fault_events import fault_json, subjects_data
 from simian_army.core.kubernetes.pods import PodChange, PodEvent, PodReport
 from simian_army.core.model import Fault, Target
 from simian_army.core.subjects import Subject
+from simian_army.core.values import replace
 from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.report import read_game_day, read_report
 from simian_army.features.resilience.report.formats import write
@@ -30,6 +31,7 @@ from simian_army.report.markdown import FAULT, PAUSE, PLANNED, advice_list
 from simian_army.report.model import Status
 from simian_army.report.periods import read_period
 from simian_army.report.runs import report_run
+from simian_army.report.words import end_text
 from simian_army.results.explanation import Advice
 from simian_army.results.measurements import (
     Conclusion,
@@ -345,6 +347,14 @@ def test_a_fault_that_ended_early_says_why(ledger: SqlLedger) -> None:
     recorder = Recorder(ledger)
     recorder.fault("run", outcome="clean", seconds=20)
     assert "planned 1 min, stopped after 20 s: it is slow" in write(recorder.report("run"), Format.MARKDOWN)
+
+
+def test_delayed_revert_shows_how_long_the_fault_was_active(ledger: SqlLedger) -> None:
+    recorder = Recorder(ledger)
+    recorder.fault("run", outcome="clean", seconds=2)
+    (fault,) = recorder.report("run").runs[0].faults
+    delayed = replace(fault, ended=fault.injected + timedelta(minutes=2))
+    assert "revert began after 2 s and ended after 2 min" in end_text(delayed)
 
 
 @pytest.mark.slow

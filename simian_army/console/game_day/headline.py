@@ -47,7 +47,10 @@ def headline_of(shown: ShownDay) -> Headline:
         return Headline("inconclusive", "Interrupted", text)
     if day.stopped or ending_step(day):
         why = f"Stopped by {day.stopped.by}." if day.stopped else sentence(state_text(day))
-        return Headline(WAITING, "Stopping", f"{why} The game day's faults are being reverted.")
+        faults = (fault for view in shown.steps.values() for fault in view.record.injected)
+        if any(fault.is_held and not fault.end for fault in faults):
+            why += " The game day's faults are being reverted."
+        return Headline(WAITING, "Stopping", why)
     running = [step for _, step in sorted(day.steps.items()) if step.is_running]
     if day.wait and day.next_step:
         waiting = _waiting(shown, day.wait)
