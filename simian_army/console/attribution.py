@@ -24,13 +24,13 @@ from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.reasons import Code
 from simian_army.core.severity import is_bad_outcome
 from simian_army.core.targets import NamedScope, group_as_target, is_called, resolve
-from simian_army.core.text import join_first
+from simian_army.core.text import join_first, span
 from simian_army.core.values import Value
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.recovery.watchdog.state import WatchdogState
 from simian_army.results.affected_callers import affected_callers, call_path, describe_path, indirect_callers
 from simian_army.results.measurements import measurements_in
-from simian_army.results.phrases import monkey_text
+from simian_army.results.phrases import monkey_text, short_names
 from simian_army.results.real_work import stalled_workers
 from simian_army.results.record import FaultRecord
 from simian_army.results.view_reader import RunViews
@@ -113,7 +113,8 @@ class Asked(Value):
         names = {(target.kind, target.scope, target.name) for target in self.targets}
         if data.group in groups or (data.target_kind, data.scope, data.name) in names:
             return "directly"
-        return "indirectly" if groups.intersection(groups_around(intent)) else ""
+        is_on_node = any(("node", "", node) in names for node in data.places.get("node", ()))
+        return "indirectly" if is_on_node or groups.intersection(groups_around(intent)) else ""
 
     def may_be_affected_by(self, intent: AuditEvent, callers: FaultCallers) -> bool:
         """Return True if a fault could have affected these targets in a way that the ledger does not record.
@@ -174,6 +175,13 @@ class PastFault(Value):
         """Return the time between ``moment`` and the fault's active period; zero if the fault was active then."""
         return max(self.intent.at - moment, moment - (self.until or moment), timedelta(0))
 
+    def describe_time(self, moment: datetime) -> str:
+        """Return a phrase such as ``was active at that time`` or ``ended 2 min earlier``."""
+        distance = self.distance(moment)
+        if distance < timedelta(seconds=1):
+            return "was active at that time"
+        return f"began {span(distance)} later" if self.intent.at > moment else f"ended {span(distance)} earlier"
+
 
 def read_intents(ledger: SqlLedger, moment: datetime) -> list[AuditEvent]:
     """Return the initial (INTENDED) ledger event of each fault that may have been active around ``moment``.
@@ -228,12 +236,17 @@ def combine_callers(intent: AuditEvent, outcomes: Sequence[AuditEvent], current:
 def targets_in(intents: Sequence[AuditEvent], outcomes: Mapping[int, Sequence[AuditEvent]]) -> Iterator[Target]:
     """Yield the targets affected by the faults in ``intents``, for matching against a user's search.
 
-    Each fault's target is followed by a minimal ``Target`` for each workload that the fault affected indirectly. The
-    data comes from the ledger, so it includes targets that have since been deleted.
+    Each fault's target is followed by a minimal ``Target`` for its node, for each pod that its outcome names, and for
+    each workload that it affected indirectly. The data comes from the ledger, so it includes deleted targets.
     """
     for intent in intents:
         target = fault_of(intent)[0].target
         yield target
+        for node in IntentData.of(intent).places.get("node", ()):
+            yield Target("kubernetes", "node", node, node, "", "", None, {})
+        for pod, group in (named for outcome in outcomes[intent.seq] for named in _pods_in(outcome)):
+            namespace, _, name = pod.partition("/")
+            yield Target("kubernetes", "pod", pod, name, namespace, group, None, {})
         events = [intent, *outcomes[intent.seq]]
         yield from map(group_as_target, (*affected_callers(events), *indirect_callers(events)))
         for group in groups_around(intent):
@@ -242,25 +255,51 @@ def targets_in(intents: Sequence[AuditEvent], outcomes: Mapping[int, Sequence[Au
             yield Target(target.platform, kind.lower(), group, name, scope, group, None, {})
 
 
+def _pods_in(outcome: AuditEvent) -> Iterator[tuple[str, str]]:
+    """Yield the ``namespace/name`` and the workload of each pod that a fault's outcome names."""
+    data = OutcomeData.of(outcome)
+    yield from ((event.pod, event.group) for event in (data.pods.events if data.pods else ()))
+    for workload in data.evidence.workloads if data.evidence else ():
+        with_problems = (*workload.unschedulable, *(workload.problems.pods if workload.problems else ()))
+        yield from ((pod.name, workload.name) for pod in with_problems)
+        yield from ((replacement.pod, workload.name) for replacement in workload.replacements)
+
+
 def identify(name: str, known: Sequence[Target]) -> Asked:
     """Return the namespace or the targets that a name refers to.
 
-    Several targets can match, because a Service and a Deployment often share a name.
+    Several targets can match, because a Service and a Deployment often share a name. Part of a name, in any
+    case, is enough if it identifies one workload.
 
     Raises:
         UsageError: the name matches nothing, or matches targets in several namespaces; the message suggests names.
     """
+    scopes = {target.scope for target in known}
+    name = name.lower() if name.lower() in scopes else name
     called = [target for target in known if is_called(name, target)]
-    if name in {target.scope for target in known} or not called:
+    if not called and name not in scopes:
+        similar = [target for target in known if is_part_of_name(name, target)]
+        called = similar if len(set(map(_label, similar))) == 1 else []
+    if name in scopes or not called:
         found = resolve(f"namespace {name}" if called else name, known)
         if isinstance(found, NamedScope):
             platform = next(target.platform for target in known if target.scope == found.scope)
             return Asked(f"namespace {found.scope}", namespace=found.scope, platform=platform)
         called = [found]
-    labels = sorted({target.group if target.group and target.kind != "node" else str(target) for target in called})
+    labels = sorted(set(map(_label, called)))
     if len({target.scope for target in called}) > 1:
         raise UsageError(f"{name} is ambiguous; use one of: {join_first(labels, 10)}")
     return Asked(" and ".join(labels), called)
+
+
+def _label(target: Target) -> str:
+    return target.group if target.group and target.kind != "node" else str(target)
+
+
+def is_part_of_name(text: str, target: Target) -> bool:
+    """Return True if the name of a target or its workload contains the text, in any case."""
+    names = (f"{target.scope}/{target.name}", target.group, short_names(target.group))
+    return any(text.lower() in name.lower() for name in names)
 
 
 def read_faults(
@@ -376,7 +415,7 @@ def doubts_about(faults: Sequence[PastFault], asked: Asked, moment: datetime) ->
         elif fault.path and (is_near or fault.may_have_lasted):
             yield f"{about} is a possible cause: {describe_path(fault.path, fault.name)}"
         elif is_near and asked.may_be_affected_by(fault.intent, fault.callers):
-            yield f"{about} was active at that time, and may have affected this target"
+            yield f"{about} {fault.describe_time(moment)}, and may have affected this target"
 
 
 def groups_around(intent: AuditEvent) -> list[str]:

@@ -9,7 +9,6 @@ from typing import TypeAlias
 
 from simian_army.console.model import Answer, Console
 from simian_army.core.events import AuditEvent
-from simian_army.core.targets import group_as_target, is_called
 from simian_army.core.text import join_first
 from simian_army.core.values import Value, replace
 from simian_army.results.model import result
@@ -72,10 +71,12 @@ def group_by_run(ids: Iterable[str], events: Iterable[AuditEvent]) -> dict[str, 
     return groups
 
 
-def show_runs(views: RunViews, runs: Iterable[Sequence[AuditEvent]], workload: str = "") -> list[ShownRun]:
-    """Describe each run, given all of its events. With the name of a ``workload``, the result is that workload's."""
+def show_runs(
+    views: RunViews, runs: Iterable[Sequence[AuditEvent]], is_named: Callable[[str], bool] | None = None
+) -> list[ShownRun]:
+    """Describe each run, given all of its events. If ``is_named`` selects workloads, the result is theirs."""
     found = views.of_several([events for events in runs if events], is_brief=True)
-    return [_as_seen_by(workload, view) if workload else show_run(view) for view in found]
+    return [_as_seen_by(is_named, view) if is_named else show_run(view) for view in found]
 
 
 def show_run(view: RunView) -> ShownRun:
@@ -96,12 +97,8 @@ def show_run(view: RunView) -> ShownRun:
     )
 
 
-def _as_seen_by(name: str, view: RunView) -> ShownRun:
-    """Describe a run by its worst result for the workloads with this name. A namespace's name gets the run's result."""
-
-    def is_named(workload: str) -> bool:
-        return is_called(name, group_as_target(workload))
-
+def _as_seen_by(is_named: Callable[[str], bool], view: RunView) -> ShownRun:
+    """Describe a run by its worst result for the named workloads, or by its own result if it names none."""
     shown = show_run(view)
     reached = list(reached_workloads(view, is_named))
     own = [each.fault for each in reached if each.was_injected and is_named(each.workload)]

@@ -76,6 +76,12 @@ def test_filters_on_a_read_only_ledger(place):
         assert found(monkey="other") == found(workload="shop/we") == found(result="inconclusive") == ""
 
 
+@pytest.mark.parametrize(("text", "runs"), [("shop/web", "eda"), ("ADMIN", "b"), ("Shop/We", "edba"), ("c", "c")])
+def test_search_accepts_a_run_id_and_parts_of_names(ledger, visitor, text, runs):
+    record_all(ledger)
+    assert listed(visitor.get("/history", workload=text)) == runs
+
+
 def test_paging_keeps_the_filters(ledger, visitor, monkeypatch):
     monkeypatch.setattr(history, "PAGE_SIZE", 2)
     record_all(ledger)

@@ -10,7 +10,9 @@ import pytest
 from simian_army.console.was_it_us import parse_time
 from simian_army.core.errors import UsageError
 from simian_army.core.events import Phase, Run
+from simian_army.core.kubernetes.pods import PodChange, PodEvent, PodReport
 from simian_army.core.model import Target
+from simian_army.core.payloads.results import OutcomeData
 from tests.console.faults import INJECTED, REVERTED, WEB, record
 from tests.console.visitor import Visitor, visiting
 from tests.console.was_it_us import ask
@@ -23,9 +25,10 @@ def test_an_eviction_is_a_yes_with_its_report_and_an_hour_later_a_no(shop: Shop,
         outcome = run_monkey(app, "pods")
         result(app, outcome.run.id)
     gone = outcome.taken[0].fault.target
-    for name in ("shop/web", "web", "deploy/web", gone.name):
+    for name in ("shop/web", "web", "deploy/web", "Shop/WE", gone.name):
         assert ask(visitor, name).startswith(f"✗ Yes. pod-evict on {gone} affected shop/Deployment/web, ")
     assert ask(visitor, "shop").startswith(f"✗ Yes. pod-evict on {gone} affected namespace shop, ")
+    assert ask(visitor, gone.facts["places"]["node"][0]).startswith("✗ Yes.")
     link = f"/report?run={outcome.run.id}"
     assert f'href="{link}"' in visitor.get("/was-it-us", workload="shop/web").html
     assert "Passed" in visitor.get(link).html
@@ -40,6 +43,14 @@ def test_an_eviction_is_a_yes_with_its_report_and_an_hour_later_a_no(shop: Shop,
     assert "Faults that affected it within a day of that time pod-evict" in ask(visitor, "shop/web")
     assert ask(visitor, "shop/web", "57m").startswith("✗ Yes.")
     assert "this ledger has no events before" in ask(visitor, "shop/web", "2h")
+
+
+@pytest.mark.slow
+def test_deleted_pod_that_only_the_outcome_names_is_found(shop: Shop, visitor: Visitor) -> None:
+    with shop.app() as app:
+        pods = PodReport((PodEvent(app.context.clock.now(), PodChange.TERMINATED, "shop/web-gone", WEB.group),))
+        record(app, WEB, INJECTED, REVERTED, (Phase.JUDGED, dict(OutcomeData(pods=pods).data)))
+    assert ask(visitor, "web-gone").startswith("✗ Yes.")
 
 
 @pytest.mark.slow
