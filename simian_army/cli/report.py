@@ -26,7 +26,7 @@ from simian_army.results.failures import failures_in, read_analyses
 from simian_army.terminal import output
 from simian_army.terminal.options import DEFAULT_CONFIG, ConfigFile, moment_of
 from simian_army.terminal.personal import KubeContext, config_paths
-from simian_army.terminal.run_report import print_report
+from simian_army.terminal.run_report import print_period, print_report
 
 
 def report(
@@ -44,7 +44,7 @@ def report(
         Format | None,
         typer.Option(
             "--format",
-            help="The output format. Defaults to the file's extension or Markdown. A terminal shows a run as text.",
+            help="The output format. Defaults to the file's extension or Markdown. A terminal shows a summary.",
         ),
     ] = None,
     file: Annotated[
@@ -72,6 +72,8 @@ def report(
         output.save(file, write(found, form or format_of(file)))
     elif form is None and output.is_terminal() and isinstance(found, Report) and _has_faults(found):
         print_report(found, failures)
+    elif form is None and output.is_terminal() and isinstance(found, PeriodReport):
+        print_period(found)
     elif form in (None, Format.MARKDOWN):
         output.document(as_called(write(found, Format.MARKDOWN)))
     else:

@@ -1,16 +1,21 @@
-"""Print the report of a run or a game day for a person at a terminal."""
+"""Print the report of a run, a game day or a period for a person at a terminal."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
 from simian_army.core.times import TimeForm, format_time, zone_name
+from simian_army.report import coverage as coverage_text
 from simian_army.report import words
-from simian_army.report.model import Cause, Report, Section
+from simian_army.report.model import Cause, PeriodReport, Report, Section
 from simian_army.results.explanation import Explanation
 from simian_army.results.failures import WorkloadFailure
 from simian_army.terminal import output
 from simian_army.terminal.result import LABEL_WIDTH, print_explanation
+
+MAX_FAILURES = 5
+MAX_STEPS = 2
+"""With these limits, and ``output.MAX_ROWS`` owners, a period's report fits on one screen."""
 
 
 def print_report(report: Report, failures: Sequence[WorkloadFailure]) -> None:
@@ -32,6 +37,27 @@ def print_report(report: Report, failures: Sequence[WorkloadFailure]) -> None:
             output.say(f"{fact} {names}")
     output.say(words.period_text(report.started, report.ended, report.stage))
     output.say("For every detail, add `--format markdown` or `-o report.html`.")
+
+
+def print_period(report: PeriodReport) -> None:
+    """Print a period's key figures, its newest open failures, the owners' totals and the first next steps."""
+    output.say(report.title, "bold")
+    output.say("; ".join(f"{figure.count} {figure.label}" for figure in words.key_figures(report)))
+    for gap in report.gaps:
+        output.say(gap, "yellow")
+    workloads = report.coverage.workloads if report.coverage else ()
+    failures = [row[:-1] for row in coverage_text.weakness_rows(workloads)]  # without the long evidence
+    _print_first(coverage_text.WEAKNESS_HEADS[:-1], failures, MAX_FAILURES)
+    _print_first(coverage_text.OWNER_HEADS, coverage_text.owner_rows(workloads), output.MAX_ROWS)
+    print_explanation(Explanation("", next=report.advice[:MAX_STEPS]))
+    output.say(report.evidence.verified)
+    output.say("For every detail, add `--format markdown` or `-o report.html`.")
+
+
+def _print_first(heads: Sequence[str], rows: Sequence[Sequence[str]], most: int) -> None:
+    if rows:
+        output.table([head.upper() for head in heads], rows[:most])
+        output.say(f"... and {len(rows) - most} more" if len(rows) > most else "")
 
 
 def _print_result(label: str, explanation: Explanation) -> None:

@@ -16,6 +16,7 @@ SCREENS = [
     ("status", False, "8 failing workloads"),
     ("status", True, "PAUSED"),
     ("coverage", False, "8 failing"),
+    ("report --since 7d", True, "8 workloads failing"),
     ("plan", True, "8 blocked by a failure"),
     ("why payments/api", True, "no room"),
     ("why media/api", True, "paused"),
