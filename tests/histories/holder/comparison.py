@@ -56,12 +56,12 @@ class Comparison:
 
     def is_sound(self, workload: Workload) -> bool:
         plan = workload.plan
-        is_harmed = any(each.plan.harm_at < UNRELATED_AFTER for each in self._harmed(workload))
-        return not (is_harmed or plan.failed_reverts or plan.recovers > RECOVERY_LIMIT)
+        return not (self._harmed(workload) or plan.failed_reverts or plan.recovers > RECOVERY_LIMIT)
 
     def _harmed(self, workload: Workload) -> list[Workload]:
         """Return the workloads whose harm counts against this one. The faults of a run share their probes."""
-        harmed = [each for each in self.disturbed.world.workloads.values() if each.plan.harm_in]
+        workloads = self.disturbed.world.workloads.values()
+        harmed = [each for each in workloads if each.plan.harm_in and each.plan.harm_at < UNRELATED_AFTER]
         probed = [each for each in harmed if (each.plan.harm_in, each.plan.run) == ("probes", workload.plan.run)]
         return [each for each in harmed if each is workload or each in probed]
 
