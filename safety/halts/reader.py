@@ -12,9 +12,9 @@ from simian_army.core.clock import Clock
 from simian_army.core.events import AuditEvent
 from simian_army.core.model import Halt
 from simian_army.core.threads import start_thread
-from simian_army.core.values import Value
+from simian_army.core.values import Value, replace
 from simian_army.safety.halts.recorder import HaltRecorder
-from simian_army.safety.halts.sources import BrokenSource, HaltSource
+from simian_army.safety.halts.sources import BrokenSource, HaltSource, LedgerSource
 from simian_army.safety.halts.state import FLEET, TIMEOUT, SourceReading, SourceState
 
 CLOSING = 2.0
@@ -35,6 +35,17 @@ def unreadable(results: Sequence[SourceAnswer]) -> list[str]:
     If there are any errors, we cannot tell whether the fleet is halted.
     """
     return [result.trouble for result in results if result.trouble and not result.source.platform]
+
+
+def with_earlier_halts(answers: Sequence[SourceAnswer]) -> list[SourceAnswer]:
+    """Add the ledger's earlier halts that are still in force, for display. The guards read only the latest."""
+    result = []
+    for answer in answers:
+        source = answer.source
+        earlier = source.earlier_halts() if isinstance(source, LedgerSource) and answer.halts else []
+        distinct = {(halt.author, halt.reason): halt for halt in [*answer.halts, *earlier]}
+        result.append(replace(answer, halts=tuple(distinct.values())) if earlier else answer)
+    return result
 
 
 class HaltReader(Struct):

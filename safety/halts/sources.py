@@ -32,6 +32,16 @@ class LedgerSource(Value):
         halt = self.ledger.halted()
         return {"": halt} if halt else {}
 
+    def earlier_halts(self) -> list[Halt]:
+        """Return the halts since the last resume, newest first, except the latest. Empty if the read fails."""
+        try:
+            resumed = [event.seq for event in self.ledger.query(phase=Phase.RESUMED) if not HaltData.of(event).place]
+            halted = self.ledger.query(phase=Phase.HALTED, after=max(resumed, default=0))
+        except SimianError:
+            return []
+        halts = [Halt(event.actor, data.reason, event.at) for event in halted if not (data := HaltData.of(event)).place]
+        return list(reversed(halts[:-1]))
+
     def clear(self, halt: Halt, reason: str) -> None:
         del halt
         self.ledger.append(self.event_factory.create(Phase.RESUMED, payload=HaltData(reason=reason, source="cli")))

@@ -19,8 +19,10 @@ from simian_army.results.game_day_progress import DAY_STARTED, REPEAT
 from simian_army.results.pending_runs import PendingRun, pending_runs
 
 
-def check_approval(context: Context, run: str) -> PendingRun:
+def check_approval(context: Context, run: str, *, is_verified: bool = False) -> PendingRun:
     """Return the pending run, if this process's user may approve it.
+
+    Pass ``is_verified`` if the context's actor comes from a valid console ticket.
 
     Raises:
         UsageError: the run is not awaiting approval.
@@ -33,7 +35,8 @@ def check_approval(context: Context, run: str) -> PendingRun:
     if not (pending.needs_operator or _needs_operator_now(context.loaded.settings, pending.run.entry)):
         raise Refused(f"run {run} needs an annotation, because `approval.by` is not set; run `{pending.command}`")
 
-    verified_name("an approval")
+    if not is_verified:
+        verified_name("an approval")
     approver = person_of(context.event_factory.actor)
     if approver in map(person_of, _requesters(context.ledger, run)):
         raise Refused(f"{approver} requested run {run} or led its game day, so another operator must approve it")
@@ -44,12 +47,12 @@ def check_approval(context: Context, run: str) -> PendingRun:
     return found
 
 
-def approve_run(context: Context, run: str, reason: str) -> bool:
+def approve_run(context: Context, run: str, reason: str, *, is_verified: bool = False) -> bool:
     """Record this process's user's approval, and return True if the run needs no other. The leader then injects it.
 
     Raises the same errors as ``check_approval``.
     """
-    pending = check_approval(context, run).faults[0]
+    pending = check_approval(context, run, is_verified=is_verified).faults[0]
     approved = Run(run, pending.run.entry, context.clock.now(), "")
     context.ledger.append(context.event_factory.create(Phase.APPROVED, approved, payload=AnyData(reason=reason)))
     return len(read_approvers(context.ledger, run)) >= pending.approvers_needed

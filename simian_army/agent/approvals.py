@@ -86,10 +86,8 @@ class ApprovalWatcher(Struct):
             self._read_ledger()
             for pending in list(self._pending.values()):
                 target = pending.fault.target
-                halt = self._halt_since_request(pending)
-                halt = halt or read_halts(target.platform, (target.scope,) if target.scope else ()).halt_for(
-                    target.scope
-                )
+                scopes = (target.scope,) if target.scope else ()
+                halt = self._halt_since_request(pending) or read_halts(target.platform, scopes).halt_for(target.scope)
                 self._handle(pending, halt, read_approval)
 
     def waiting(self, run: str = "") -> list[PendingApproval]:

@@ -95,7 +95,7 @@ class FaultRequest(Value):
         if self.restart_callers and not self.measure:
             raise UsageError("--restart-callers restarts only measured callers; omit --no-measure")
         self._check_params(options)
-        self._check_hold(options)
+        self.check_hold(options, "--hold")
 
     def _check_params(self, options: FaultOptions) -> None:
         if is_restricted_session():
@@ -110,12 +110,13 @@ class FaultRequest(Value):
         for typo in options.find_likely_typos(self.fault, self.params):
             raise UsageError(f"--set: {typo.text}; {typo.hint}")
 
-    def _check_hold(self, options: FaultOptions) -> None:
+    def check_hold(self, options: FaultOptions, name: str) -> None:
+        """Raise ``UsageError`` unless the fault accepts the hold. The message calls the hold by this ``name``."""
         if self.hold is None:
             return
         if not options.has_hold:
-            raise UsageError(f"{self.fault} is a one-time action without a duration; omit --hold")
+            raise UsageError(f"{self.fault} is a one-time action without a duration; omit {name}")
         if not timedelta(0) < self.hold <= LONGEST_HOLD:
-            raise UsageError(f"--hold must be longer than 0 s, and at most {span(LONGEST_HOLD)}")
+            raise UsageError(f"{name} must be longer than 0 s, and at most {span(LONGEST_HOLD)}")
         for problem in options.find_hold_problems(self.fault, self.hold):
-            raise UsageError(f"--hold: {problem.text}")
+            raise UsageError(f"{name}: {problem.text}")

@@ -20,7 +20,7 @@ from simian_army.core.values import replace
 from simian_army.engine.conformity.pod_monkeys import pod_of
 from simian_army.forecast.coverage import ANY_FAULT
 from simian_army.results.workload_view import FleetRecords, ScreenedWorkload, WorkloadView, view_workload
-from simian_army.safety.halts.reader import SourceAnswer
+from simian_army.safety.halts.reader import SourceAnswer, with_earlier_halts
 
 
 def read_workload_view(fleet: Fleet, workload: str, monkeys: Iterable[ConfiguredMonkey]) -> WorkloadView:
@@ -67,7 +67,7 @@ def survey_halts(fleet: Fleet) -> list[SourceAnswer]:
     with ExitStack() as closing:
         reader = halt_reader(fleet.context, fleet.platforms, closing)
         closing.callback(reader.close)
-        return reader.survey()
+        return with_earlier_halts(reader.survey())
 
 
 def with_halts(records: FleetRecords, answers: Sequence[SourceAnswer]) -> FleetRecords:

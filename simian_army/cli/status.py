@@ -40,7 +40,7 @@ from simian_army.results.phrases import describe_halt, short_names
 from simian_army.results.ramp_up import Exposure
 from simian_army.results.revert_failures import RevertFailure
 from simian_army.safety.halts.file import FileSource
-from simian_army.safety.halts.reader import SourceAnswer, unreadable
+from simian_army.safety.halts.reader import SourceAnswer, unreadable, with_earlier_halts
 from simian_army.safety.halts.sources import LedgerSource
 from simian_army.terminal import output
 from simian_army.terminal.fleets import FleetResult, for_each_fleet, is_several
@@ -105,7 +105,7 @@ def _status(file: Path, *, as_json: bool, detail: Literal["none", "screen", "all
 def _read(context: Context) -> _Status:
     agent, agent_error = _find_agent(context)
     with output.working("reading the halts ..."), open_halts(context.loaded, context) as halts:
-        answers = halts.survey()
+        answers = with_earlier_halts(halts.survey())
     remote = _find_remote_agent(context, agent, answers)
     if remote:  # that agent reads neither this ledger nor this machine's halt file
         answers = [answer for answer in answers if not isinstance(answer.source, LedgerSource | FileSource)]

@@ -23,6 +23,9 @@ from simian_army.core.text import one_line, split_url
 
 LONGEST_REASON = 200  # characters
 
+LARGEST_FORM = 48 << 10
+"""The most bytes in a form. An analysis has 15 fields of 300 characters, and encoding one can take 9 bytes."""
+
 
 def only_from_here(app: ASGIApp, policy: str) -> ASGIApp:
     """Wrap an ASGI app so that it rejects non-local and cross-site requests, and sends security headers.
@@ -81,7 +84,7 @@ async def read_form(request: Request, token: str) -> Mapping[str, str]:
     Raises:
         HTTPException: the token is missing or invalid.
     """
-    fields = dict(parse_qsl((await read_body(request)).decode(errors="replace")))
+    fields = dict(parse_qsl((await read_body(request, LARGEST_FORM)).decode(errors="replace")))
     if not has_secret(fields.pop("token", ""), token):
         raise HTTPException(HTTPStatus.FORBIDDEN, "the console has restarted since this page loaded; reload the page")
     values = {**fields, **request.query_params}

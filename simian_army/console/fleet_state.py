@@ -31,7 +31,7 @@ from simian_army.core.threads import in_background
 from simian_army.core.values import Value, replace
 from simian_army.ledger.checked_ledger import CheckedLedger
 from simian_army.recovery.watchdog.state import WatchdogState, has_ended
-from simian_army.safety.halts.reader import SourceAnswer
+from simian_army.safety.halts.reader import SourceAnswer, with_earlier_halts
 
 FRESH = 2.0
 """How long to cache the fleet's state, in seconds."""
@@ -111,7 +111,7 @@ class Readings(Value):
         return cls(
             replace(context, ledger=ledger),
             SharedReading(clock, lambda: find_leader(context.fleet_access)),
-            SharedReading(clock, lambda: halts().survey()),
+            SharedReading(clock, lambda: with_earlier_halts(halts().survey())),
             SharedReading(clock, lambda: read_records(loaded, context.ledger, clock, platforms or connected())),
             SharedReading(clock, lambda: list(find_forgotten(context))),
             SharedReading(clock, lambda: list(open_days(context.ledger, context.clock.now(), context.day_locks))),

@@ -11,6 +11,7 @@ from simian_army.actions.lead_fleet import take_over_abandoned_faults
 from simian_army.actions.runs.request import RunRequest
 from simian_army.agent.fault_request import FaultRequest
 from simian_army.agent.retest import check_operators_retest, open_failures
+from simian_army.app.cluster import KUBERNETES
 from simian_army.console.model import Answer, Confirmation, Console, Visit
 from simian_army.console.monkeys import RunButton, read_hold, read_target
 from simian_army.console.runs import NAMED_FAULTS, RunReader
@@ -23,11 +24,12 @@ from simian_army.core.params import Param, admin_params, code_params, declared_p
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.plugins import installed, pick
 from simian_army.core.printed_commands import simian
-from simian_army.core.text import counted, join_first, quoted
+from simian_army.core.text import counted, join_first, quoted, span
 from simian_army.core.values import Value
 from simian_army.core.waivers import needed_waivers
 from simian_army.engine.decisions.guards import denials
 from simian_army.results.model import sentence
+from simian_army.results.pending_runs import describe_fault_params
 from simian_army.results.phrases import describe_measuring_gap
 
 HELPERS = {"show": show}
@@ -35,11 +37,15 @@ HELPERS = {"show": show}
 
 
 class OfferedFault(Value):
-    """A fault's form. ``hold`` is the default, if it has one. A ``command`` is shown instead of the form."""
+    """A fault's form. ``hold`` is the default, if it has one.
+
+    If there is a ``refusal``, it is shown instead of the form, with any ``command`` that does work.
+    """
 
     params: Mapping[str, Param]
     hold: timedelta | None
-    command: str
+    refusal: str = ""
+    command: str = ""
 
 
 class Injection(Value):
@@ -64,6 +70,7 @@ def offered_faults(console: Console, platform: str, workload: str) -> Mapping[st
     """Return the faults that users may inject into a workload on this platform."""
     settings = console.context.loaded.settings
     limits = settings.safety.by_hand_limits
+    kind = workload.partition("/")[2].partition("/")[0]
     offered = dict[str, OfferedFault]()
     for name in settings.console.faults:
         options = installed("fault")[name].options
@@ -71,9 +78,14 @@ def offered_faults(console: Console, platform: str, workload: str) -> Mapping[st
             continue
         reserved = _reserved_params(console, options)
         params = {key: param for key, param in declared_params(options.params).items() if key not in reserved}
-        is_command_only = any(param.required for param in reserved.values())
-        command = _inject_command(name, workload, ()) if is_command_only else ""
-        offered[name] = OfferedFault(params, limits.default_hold(options) if options.has_hold else None, command)
+        if platform == KUBERNETES and {kind.lower(), "pod", "service"}.isdisjoint(options.target_kinds):
+            kinds = " or a ".join(options.target_kinds)
+            offered[name] = OfferedFault({}, None, f"This fault needs a {kinds}, so it cannot target this {kind}.")
+        elif any(param.required for param in reserved.values()):
+            refusal = "This fault runs code that you choose, so the console cannot start it. Use this command:"
+            offered[name] = OfferedFault({}, None, refusal, _inject_command(name, workload, ()))
+        else:
+            offered[name] = OfferedFault(params, limits.default_hold(options) if options.has_hold else None)
     return offered
 
 
@@ -95,10 +107,19 @@ def preview(visit: Visit) -> Answer:
 
     # The button repeats the previewed values, so that later edits to the form cannot change what it confirms.
     values = {name: value for name, value in visit.values.items() if name != "name"}
+    fault = checked.fault
+    facts = list[str]()
+    if not request.retest:  # a workload's name would let the run choose another of its pods
+        values["previewed"] = str(fault.target)
+    if params := describe_fault_params(fault.kind, fault.params):
+        facts.append(f"Parameters: {params}")
+    if fault.hold and pick("fault", fault.kind).options.has_hold:
+        facts.append(f"Hold: {span(fault.hold)}")
+        values["hold"] = values.get("hold", "").strip() or f"{fault.hold.total_seconds():.0f}s"
     label = "Start the retest" if request.retest else f"Inject {request.fault}"
     button = Confirmation(label, f"/inject?{urlencode(values)}")
     text = f"{what} passed {counted(len(checked.decisions), 'check')}. It has not been injected yet."
-    return Answer("Allowed:", text, "skipped", list(_notes(visit.console, request, found)), confirmation=button)
+    return Answer("Allowed:", text, "skipped", [*facts, *_notes(visit.console, request, found)], confirmation=button)
 
 
 def confirm(button: RunButton, visit: Visit) -> Answer:
@@ -133,7 +154,12 @@ def _read_request(visit: Visit) -> FaultRequest:
     _require_permitted(visit, fault, options, params)
     for problem in options.find_param_problems(fault, params):
         raise UsageError(f"{problem.text}; {problem.hint}")
-    return FaultRequest(fault, read_target(visit), params, read_hold(visit), reason=visit.reason, waiver=visit.waiver())
+    for typo in options.find_likely_typos(fault, params):
+        raise UsageError(f"{typo.text}; {typo.hint}")
+    target = visit.values.get("previewed") or read_target(visit)
+    request = FaultRequest(fault, target, params, read_hold(visit), reason=visit.reason, waiver=visit.waiver())
+    request.check_hold(options, "the hold")
+    return request
 
 
 def _require_permitted(visit: Visit, fault: str, options: FaultOptions, params: Json) -> None:

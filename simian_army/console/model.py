@@ -117,6 +117,13 @@ class Visit(Value):
         """The reason in the pressed button's own form, or else the one in the page's header."""
         return one_line(self.values.get("waiver-reason", ""), LONGEST_REASON) or self.values.get("reason", "")
 
+    def read_run(self) -> str:
+        """Return the ID of the run that the button is for, or raise ``UsageError``."""
+        run = self.values.get("run", "").strip()
+        if not run or not run.isprintable():  # an empty ID would match every run
+            raise UsageError("the request does not specify a run")
+        return run
+
     def waiver(self) -> Waiver | None:
         """Return the waiver that the user has selected, with the fields of the ``waiver_fields`` macro.
 
@@ -153,6 +160,11 @@ class Answer(Value):
     lines: Sequence[str] = ()
     explanation: Explanation | None = None
     confirmation: Confirmation | None = None
+
+    @classmethod
+    def already_done(cls, text: str, lines: Sequence[str] = ()) -> Answer:
+        """Return the result of a repeated action, which has changed nothing."""
+        return cls("Already done:", text, "skipped", lines)
 
     @classmethod
     def of(cls, result: Result, lines: Sequence[str] = ()) -> Answer:

@@ -19,14 +19,16 @@ from simian_army.app.cached_read import CachedRead
 from simian_army.app.context import Context
 from simian_army.app.current_blackout import CurrentBlackout, read_blackout
 from simian_army.app.failing_workloads import FailingWorkloads, read_failing
+from simian_army.console.approvals import APPROVE, may_offer_approval
 from simian_army.console.attribution import groups_around, has_lasting_harm, namespaces_of, who_is_behind
 from simian_army.console.coverage import MAX_AGE, CoverageSource, map_values
 from simian_army.console.model import Answer, Console, View
 from simian_army.console.runs import RunReader, cached_reader, group_by_run
 from simian_army.console.stopping import ACTIONS, describe_ending
+from simian_army.core.approvals import person_of
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.grouping import group_by
-from simian_army.core.payloads.faults import EndData
+from simian_army.core.payloads.faults import EndData, IntentData
 from simian_army.core.text import counted, join_first, one_line
 from simian_army.core.times import TimeForm, format_time
 from simian_army.core.values import Value, replace
@@ -40,7 +42,7 @@ from simian_army.results.failures import FAILURE_PHASES
 from simian_army.results.fleet_summary import Condition, FleetSummary, Hold
 from simian_army.results.game_day_progress import FOR_PERSON
 from simian_army.results.model import sentence
-from simian_army.results.pending_runs import pending_runs
+from simian_army.results.pending_runs import describe_fault_params, pending_runs
 from simian_army.results.view import view_ended_run
 
 LATELY = timedelta(hours=1)
@@ -71,6 +73,7 @@ class OpenRun(Value):
     faults: Sequence[KnownFault]
     around: Sequence[str]
     namespaces: Sequence[str]
+    parameters: Sequence[str]
 
     @property
     def what(self) -> str:
@@ -96,12 +99,17 @@ class OpenRun(Value):
 
 
 class Task(Value):
-    """An item that needs attention, with suggested commands. ``facts`` are pairs of a label and plain text."""
+    """An item that needs attention, with suggested commands. ``facts`` are pairs of a label and plain text.
+
+    A run that ``is_pending`` can be rejected. Unless ``approvable_except_by`` is None, other operators can approve it.
+    """
 
     text: str
     run: str
     advice: Sequence[Advice] = ()
     facts: Sequence[tuple[str, str]] = ()
+    is_pending: bool = False
+    approvable_except_by: str | None = None
 
 
 class _Sources(Value):
@@ -127,7 +135,7 @@ def now_view(console: Console, coverage: CoverageSource) -> View:
     console.closing.callback(sources.failing.close)
     console.closing.callback(sources.report.close)
     values = partial(_read, console, sources, cached_reader(console, size=2))
-    return View("/", "Now", "now.html", values, is_live=True, actions=ACTIONS)
+    return View("/", "Now", "now.html", values, is_live=True, actions=(*ACTIONS, APPROVE))
 
 
 def _read(console: Console, sources: _Sources, read: RunReader, _query: Mapping[str, str]) -> Mapping[str, object]:
@@ -169,7 +177,7 @@ def _read(console: Console, sources: _Sources, read: RunReader, _query: Mapping[
         "stuck": read(stuck),
         "endings": endings,
         "ended": read(endings),
-        "tasks": [*_overdue_tasks(overdue), *_approval_tasks(context), *_tasks_of_days(around.days)],
+        "tasks": [*_overdue_tasks(overdue), *_approval_tasks(console), *_tasks_of_days(around.days)],
         "agent": _agent_text(around, holds_faults=any(run.ends for run in runs), is_overdue=bool(overdue)),
     }
 
@@ -246,7 +254,9 @@ def _open_runs(context: Context, faults: Sequence[KnownFault]) -> Iterator[OpenR
         around = sorted({group for intent in intents for group in groups_around(intent)})
         namespaces = sorted({namespace for intent in intents for namespace in namespaces_of(intent)})
         is_known = any(fault.phase != BY_RECORD for fault in own)
-        yield OpenRun(run, who_is_behind(context.ledger, run) if is_known else "", own, around, namespaces)
+        parameters = {describe_fault_params(data.fault, data.params) for data in map(IntentData.of, intents)} - {""}
+        by = who_is_behind(context.ledger, run) if is_known else ""
+        yield OpenRun(run, by, own, around, namespaces, sorted(parameters))
 
 
 def _endings(context: Context) -> dict[str, list[str]]:
@@ -276,9 +286,10 @@ def _overdue_tasks(overdue: Sequence[KnownFault]) -> Iterator[Task]:
             yield Task(text, fault.run, [Advice(instruction, command)] if command else [])
 
 
-def _approval_tasks(context: Context) -> Iterator[Task]:
-    for run in pending_runs(context.ledger, context.clock.now()):
-        yield Task(run.headline, run.id, run.next, list(run.rows()))
+def _approval_tasks(console: Console) -> Iterator[Task]:
+    for run in pending_runs(console.context.ledger, console.context.clock.now()):
+        requester = person_of(run.faults[0].requester) if may_offer_approval(console, run) else None
+        yield Task(run.headline, run.id, run.next, list(run.rows()), is_pending=True, approvable_except_by=requester)
 
 
 def _may_inject(found: OpenDay) -> bool:

@@ -62,6 +62,7 @@ class Pages(Value):
             "fleet": context.loaded.settings.fleet,
             "token": self.token,
             "may_start": self.console.may_start,
+            "needs_ticket": self.console.may_start and context.loaded.settings.operators.restricted,
             "may_not_start": MAY_NOT_START,
             "waivable": context.loaded.settings.safety.waivable,
             "now": context.clock.now(),

@@ -12,6 +12,7 @@ from starlette.types import ASGIApp
 from simian_army.agent.web.server import serving
 from simian_army.app.context import Context
 from simian_army.app.fleet import Fleet
+from simian_army.console.access import LARGEST_FORM
 from simian_army.console.coverage import CoverageSource, coverage_view
 from simian_army.console.dependency import dependency_view
 from simian_army.console.fleet_state import Readings
@@ -76,8 +77,8 @@ def _views(console: Console) -> list[View]:
 def _listen(closing: ExitStack, app: ASGIApp, host: str, port: int) -> str:
     """Serve the app and return its URL. If the port is in use, for example by an agent's console, use a free port."""
     try:
-        return closing.enter_context(serving(app, (host, port)))
+        return closing.enter_context(serving(app, (host, port), LARGEST_FORM))
     except OSError as error:
         if error.errno != errno.EADDRINUSE:
             raise
-        return closing.enter_context(serving(app, (host, 0)))
+        return closing.enter_context(serving(app, (host, 0), LARGEST_FORM))

@@ -6,10 +6,20 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
 from simian_army.actions.halt import halt_fleet, resume_fleet
-from simian_army.actions.revert import agent_runs, also_reverted, ends_after, revert_faults, revert_without_ledger
+from simian_army.actions.revert import (
+    NothingHeld,
+    agent_runs,
+    also_reverted,
+    ends_after,
+    nothing_held,
+    revert_faults,
+    revert_without_ledger,
+)
+from simian_army.app.context import Context
 from simian_army.app.halt_sources import halt_file, open_halts
 from simian_army.console.attribution import namespaces_of
 from simian_army.console.model import Action, Answer, Visit
+from simian_army.core.approvals import pending_approvals
 from simian_army.core.errors import LedgerError, SimianError, UsageError
 from simian_army.core.events import AuditEvent, Phase, target_name
 from simian_army.core.payloads.faults import EndData, IntentData
@@ -20,7 +30,7 @@ from simian_army.core.threads import in_background
 from simian_army.core.values import Value, replace
 from simian_army.recovery.without_ledger import RevertedFault
 from simian_army.results.model import sentence
-from simian_army.results.record import detail_of, reverted_by
+from simian_army.results.record import detail_of, read_record, reverted_by
 
 MOST_LINES = 10
 
@@ -51,10 +61,13 @@ class _Left(Value):
 
 
 def _stop_run(visit: Visit) -> Answer:
-    run = visit.values.get("run", "").strip()
-    if not run or not run.isprintable():  # an empty run id would revert every fault
-        raise UsageError("specify the run to stop")
-    return _answer([_revert(visit, run)], f"run {run}")
+    run = visit.read_run()
+    try:
+        return _answer([_revert(visit, run)], f"run {run}")
+    except NothingHeld:
+        if not visit.context.ledger.query(run=run):
+            raise
+        return Answer.already_done(f"run {run} has no active or pending fault.")
 
 
 def _stop_namespace(visit: Visit) -> Answer:
@@ -62,8 +75,10 @@ def _stop_namespace(visit: Visit) -> Answer:
     namespace = visit.values.get("namespace", "")
     held = [intent for intent, _ in visit.context.ledger.open_faults() if IntentData.of(intent).is_held]
     runs = {intent.run for intent in held if namespace in namespaces_of(intent)}
+    if not namespace:
+        raise UsageError("the request does not specify a namespace")
     if not runs:
-        raise UsageError(f"no active faults to revert in namespace {quoted(namespace)}")
+        return Answer.already_done(f"namespace {quoted(namespace)} has no active fault to revert.")
     reverts = [in_background(partial(_revert, visit, run)) for run in sorted(runs)]
     answer = _answer([_result_of(revert.result) for revert in reverts], f"namespace {namespace}")
     keep_out = kubectl("annotate namespace {} {}", namespace, f"{HALT}=stop")
@@ -88,6 +103,8 @@ def _stop_everything(visit: Visit) -> Answer:
     left = _result_of(partial(_revert, visit, "", halted.event.seq if halted.event else 0))
     answer = _answer([left], "the fleet")
     lines = [*answer.lines] if visit.has_secret else []
+    if halted.event and _had_pending_runs(visit, halted.event):
+        lines.append("The halt also rejects the runs that were awaiting approval.")
     result = f"{answer.word} {answer.text}"
     leader, error = visit.console.readings.leader.begin()()
     if halted.event and leader and leader.config is None:
@@ -110,6 +127,15 @@ def _stop_everything(visit: Visit) -> Answer:
     return Answer("Halted:", f"new faults are blocked. {result}", answer.status, lines)
 
 
+def _had_pending_runs(visit: Visit, halt: AuditEvent) -> bool:
+    """Return whether any run awaited approval when the halt was stored. The leader may have rejected it since."""
+    ledger = visit.context.ledger
+    try:
+        return bool(pending_approvals(ledger, halt.at) or ledger.query(phase=Phase.DENIED, after=halt.seq))
+    except LedgerError:
+        return False
+
+
 def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
     """Revert a run's faults, or all faults if ``run`` is empty.
 
@@ -119,6 +145,8 @@ def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
     reason = visit.values.get("reason", "")
     try:
         with visit.open_context() as context:
+            if run and _is_over(context, run):  # its leader may be exiting, and would never respond
+                raise nothing_held(run)
             found = revert_faults(context, run, reason, by_agent=agent_runs(context))
             ends = list(ends_after(context, run, halt) if halt else found.ended)
         given_up = sum(EndData.of(event).is_forced for event in ends)
@@ -137,6 +165,13 @@ def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
         return _Left(len(rest.left), rest.doubts, ended, [note, *rest.unwritten])
 
 
+def _is_over(context: Context, run: str) -> bool:
+    is_open = any(intent.run == run for intent, _ in context.ledger.open_faults())
+    record = read_record(context.ledger.query(run=run))
+    was_rejected = bool(record.withdrawn) and not record.pending  # a run without an agent records no end of its own
+    return not is_open and (record.over or was_rejected)
+
+
 def _result_of(revert: Callable[[], _Left]) -> _Left:
     """Call ``revert`` and return its result.
 
@@ -145,6 +180,8 @@ def _result_of(revert: Callable[[], _Left]) -> _Left:
     """
     try:
         return revert()
+    except NothingHeld:  # another user has just stopped the run
+        return _Left()
     except SimianError as error:
         return _Left(doubts=[str(error)])
 

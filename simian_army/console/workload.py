@@ -6,6 +6,7 @@ analysing and retesting a failed one.
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import lru_cache, partial
@@ -143,7 +144,7 @@ def workload_view(console: Console, source: CoverageSource) -> View:
     )
     actions = (
         Action("/test", button.press, "test"),
-        Action("/analyse", _analyse, "analyse"),
+        Action("/analyse", partial(_analyse, threading.Lock()), "analyse"),
         Action("/inject/preview", inject.preview, "inject"),
         Action("/inject", partial(inject.confirm, injector), "inject"),
     )
@@ -228,13 +229,11 @@ def _plot(context: Context, run: str, workload: str) -> Figure | None:
     return time_line_of(read_section(view_ended_run(own)))
 
 
-def _analyse(visit: Visit) -> Answer:
-    run = visit.values.get("run", "")
+def _analyse(one_at_a_time: threading.Lock, visit: Visit) -> Answer:
+    run = visit.read_run()
     causes = _causes_in(visit.values)
     notes = list[str]()
-    if not run or not run.isprintable():
-        raise UsageError("the request does not specify a run")
-    with visit.open_context() as context:
+    with one_at_a_time, visit.open_context() as context:
         events = events_of(context, run)
         name = read_target(visit)
         workload = find_target(context, run_of(events[0]), name) if name else ""
@@ -242,7 +241,9 @@ def _analyse(visit: Visit) -> Answer:
         blocks = [attempt for attempt in blocking_faults(context) if attempt.run == run]
         is_blocking = any(not workload or workload in attempt.to_analyse for attempt in blocks)
         if not is_blocking and is_analysed(workload, events[0], filter(is_analysis, events)):
-            raise UsageError(f"{subject} has already been analysed")
+            typed = (field for cause in causes for field in (cause.why, cause.remedy, cause.owner) if field)
+            entered = [f"You entered: {'; '.join(typed)}"]
+            return Answer.already_done(f"{subject} has an analysis, so no other was recorded.", entered)
         if not is_blocking and view_ended_run(events).verdict.kind != "failed":
             raise UsageError(f"run {run} did not fail, so there is nothing to analyse")
         record_analysis(context, run_of(events[0]), causes, notes.append, workload)
@@ -261,6 +262,9 @@ def _causes_in(values: Mapping[str, str]) -> Sequence[CauseRow]:
         why, remedy, owner = fields
         if why and bool(remedy) == bool(owner):
             causes.append(CauseRow(why=why, remedy=remedy, owner=owner))
+        elif why:
+            missing = "an owner" if remedy else "a remedy"
+            raise UsageError(f"cause {number} lacks {missing}; enter both a remedy and its owner, or neither")
         elif any(fields) or number == 1:
-            raise UsageError(f"cause {number} is incomplete: fill in the cause, and give any remedy an owner")
+            raise UsageError(f"cause {number} is empty; enter why the run failed")
     return causes

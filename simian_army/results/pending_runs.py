@@ -8,7 +8,7 @@ from datetime import datetime
 from simian_army.core.approvals import PendingApproval, pending_approvals, read_approvers
 from simian_army.core.backends import Ledger
 from simian_army.core.grouping import group_by
-from simian_army.core.model import Fault
+from simian_army.core.model import Json
 from simian_army.core.params import declared_params, describe_params, find_admin_values
 from simian_army.core.plugins import installed
 from simian_army.core.printed_commands import simian
@@ -62,7 +62,7 @@ class PendingRun(Value):
         """Yield the rows of each distinct fault, with all of its targets."""
         targets = dict[tuple[str, str, str], list[str]]()
         for fault in (pending.fault for pending in self.faults):
-            params = _describe_params(fault, is_public=is_public)
+            params = describe_fault_params(fault.kind, fault.params, is_public=is_public)
             hold = span(fault.hold) if fault.hold else ""
             targets.setdefault((fault.kind, params, hold), []).append(str(fault.target))
         for (kind, params, hold), names in targets.items():
@@ -88,11 +88,12 @@ def how_to_reject(run: str) -> Advice:
     return Advice("To reject it", simian("revert {}", run))
 
 
-def _describe_params(fault: Fault, *, is_public: bool) -> str:
-    plugin = installed("fault").get(fault.kind)
+def describe_fault_params(kind: str, params: Json, *, is_public: bool = False) -> str:
+    """Return a fault's parameters without their secrets. ``is_public`` also hides those for administrators."""
+    plugin = installed("fault").get(kind)
     if not (plugin and plugin.make):  # without the declarations, any value may be a secret
-        return ", ".join(f"{name}=(hidden)" for name in fault.params)
+        return ", ".join(f"{name}=(hidden)" for name in params)
     declared = declared_params(plugin.options.params)
-    for name in find_admin_values(declared, fault.params) if is_public else ():
+    for name in find_admin_values(declared, params) if is_public else ():
         declared[name] = replace(declared[name], is_secret=True)
-    return describe_params(declared, fault.params)
+    return describe_params(declared, params)

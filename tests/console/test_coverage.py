@@ -109,7 +109,8 @@ def test_analysis_unblocks_the_workload(shop: Shop) -> None:
         assert address in visitor.get("/workload", id=WEB).html
         assert visitor.post(address, **CAUSE, why2="a cause", remedy2="without an owner").status == 400
 
-        assert [visitor.post(address, **CAUSE).status for _ in range(2)] == [200, 400]
+        assert "Recorded" in visitor.post(address, **CAUSE).text
+        assert "Already done" in visitor.post(address, **CAUSE).text
 
         (analysis,) = map(AnalysisData.of, events(app, Phase.ANALYSED))
         assert (analysis.author, analysis.groups, analysis.causes[0].owner) == ("Ada (console)", (WEB,), "platform")

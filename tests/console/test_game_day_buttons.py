@@ -125,7 +125,7 @@ def test_of_two_people_who_saw_the_same_page_only_one_skips_or_starts(shop: Shop
         visitor.post(start)
         skip = page_with(visitor, "Waiting for confirmation").buttons["Skip step 2"]
         assert visitor.post(skip).status == 200
-        assert "has changed state, so the command was not applied" in visitor.post(skip).text
+        assert "Already done" in visitor.post(skip).text
         assert "Already running" in visitor.post(start).text
         (day,) = days(shop)
         assert day.next_step == 3

@@ -53,6 +53,8 @@ def test_preview_confirm_and_revert(shop: Shop, agent: bool) -> None:
         assert 'name="set-to"' in visitor.get("/workload", id=WEB).html
         previewed = preview(visitor, fault="scale-down", hold="20m", reason="a drill", **{"set-to": "3"})
         assert "Allowed" in previewed.text
+        assert "Parameters: to=3" in previewed.text
+        assert "Hold: 20 min" in previewed.text
         assert (replicas(shop), events(shop, Phase.FIRED)) == (4, [])
 
         assert "Started" in confirm(visitor, previewed).text
@@ -224,8 +226,28 @@ def test_pending_fault_can_be_rejected(shop, agent):
     shop.configure(safety="by_hand: {approval: {}}", more=MAY_INJECT)
     with agent_if(shop, agent), visiting(shop) as visitor:
         assert "Awaiting approval" in confirm(visitor, preview(visitor, fault="pod-delete")).text
-        (pending,) = events(shop, Phase.PENDING)
-        visitor.post(f"/revert?run={pending.run}")
+        reject = page_with(visitor, "Awaiting approval until").buttons["Reject"]
+        assert "rejected before its injection" in visitor.post(reject).text
+        assert "Already done" in visitor.post(reject).text
     (denied,) = events(shop, Phase.DENIED)
     assert denied.data["reason"] == "rejected by Ada (console)"
     assert events(shop, Phase.INTENDED) == []
+
+
+def test_confirmation_is_for_the_previewed_pod(shop, visitor):
+    previewed = preview(visitor, fault="pod-delete")
+    assert "Started" in confirm(visitor, previewed).text
+    (intent,) = events(shop, Phase.INTENDED)
+    assert IntentData.of(intent).target.name in previewed.text
+
+
+def test_errors_name_the_field_and_not_an_option(visitor):
+    refusal = preview(visitor, fault="scale-down", hold="0s", **{"set-to": "3"})
+    assert "the hold must be longer" in refusal.text
+
+
+def test_fault_for_another_kind_has_no_form(shop):
+    shop.configure(more="console: {start: true, faults: [node-cordon]}")
+    with visiting(shop) as visitor:
+        page = page_with(visitor, "needs a node")
+    assert "fault=node-cordon" not in page.html

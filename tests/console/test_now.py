@@ -241,7 +241,7 @@ def test_an_approval_and_a_halted_namespace_come_with_their_commands(shop: Shop)
     )
     assert "Namespace shop is halted: <b>sale</b>" in page.text
     assert "<b>" not in page.html
-    assert list(page.buttons) == ["Stop everything"], "its own team lifts that halt"
+    assert list(page.buttons) == ["Stop everything", "Reject"], "its own team lifts that halt"
 
 
 @pytest.mark.slow

@@ -5,12 +5,15 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import Locator, expect
 
+from simian_army.console.tickets import issue_ticket
 from simian_army.core.approvals import approval_key
 from simian_army.core.events import Phase
 from tests.chromium import PHONE, Tabs, barriers
 from tests.console.runs import events, with_and_without_agent
 from tests.console.visitor import visiting
-from tests.stories.shop import ALWAYS_BLACKOUT, Shop, agent_if
+from tests.stories.failures import DELETE_WEB, run_that_fails
+from tests.stories.operators.fleet import policy, restrict
+from tests.stories.shop import ALWAYS_BLACKOUT, KEY, Shop, agent_if
 from tools.cluster.waiting import until
 
 pytestmark = pytest.mark.real
@@ -71,9 +74,13 @@ def test_fault_waits_for_its_approval(shop, tabs, agent):
         page = tabs.open(visitor.link("/workload?id=shop/web"), "Ada")
         form = page.locator("#inject-scale-down")
         form.locator("summary").click()
-        form.locator("[name=set-to]").fill("3")
+        form.locator("[name=set-to]").fill("2")
         check_guards(form)
-        page.get_by_role("button", name="Inject scale-down").click()
+        expect(page.locator("#answer")).to_contain_text("to=2")
+        form.locator("[name=set-to]").fill("3")
+        expect(page.get_by_role("button", name="Inject scale-down")).to_have_count(0)
+        check_guards(form)
+        page.get_by_role("button", name="Inject scale-down").dblclick()
         expect(page.locator("#injection")).to_contain_text("Awaiting approval")
 
         page.wait_for_timeout(5000)  # the leader checks twice whether the sender is still there
@@ -84,5 +91,38 @@ def test_fault_waits_for_its_approval(shop, tabs, agent):
         shop.annotate("Namespace", "shop", approval_key(pending.run), "true")
         expect(page.locator("#injection")).to_contain_text("Running: scale-down")
         until("the fault", lambda: shop.get("Deployment", "web")["spec"]["replicas"] == 3)
+        assert "Parameters: to=3" in visitor.get().text
         page.get_by_role("button", name="Stop this").click()
         expect(page.locator("#answer")).to_contain_text("Stopped")
+
+
+def test_typed_analysis_survives_a_colleagues(shop, tabs):
+    shop.configure(DELETE_WEB, more="console: {start: true}")
+    with shop.app() as app, visiting(shop) as visitor:
+        run = run_that_fails(shop, app)
+        page = tabs.open(visitor.link("/workload?id=shop/web"))
+        page.get_by_label("Cause 1").fill("my own theory")
+        visitor.post(f"/analyse?run={run}", why1="no free node")
+        expect(page.locator("#answer")).to_contain_text("my own theory")
+
+
+def test_only_another_operator_is_offered_the_approval(shop, tabs):
+    by_hand = "faults: [pod-delete], approval: {by: another-operator}"
+    restrict(shop, by_hand=by_hand, more="console: {start: true, faults: [pod-delete]}")
+    shop.change("Service", "web", {"spec": {"clusterIP": "None"}})
+    ada, bob = (issue_ticket(KEY.encode(), name, shop.clock.now()) for name in ("ada", "bob"))
+    with policy(shop), visiting(shop) as visitor:
+        visitor.post("/inject", target="shop/Deployment/web", fault="pod-delete", ticket=ada)
+        (pending,) = events(shop, Phase.PENDING)
+        for ticket in ("", ada):
+            page = tabs.open(visitor.link(f"/#ticket={ticket}"))
+            expect(page.get_by_role("button", name="Reject")).to_be_visible()
+            expect(page.get_by_role("button", name="Approve")).to_have_count(0)
+            assert visitor.post("/approve", run=pending.run, ticket=ticket).status == 403
+
+        page = tabs.open(visitor.link(f"/#ticket={bob}"), size=PHONE)
+        assert barriers(page) == ""
+        page.get_by_role("button", name="Approve").click()
+        (intent,) = until("the fault", lambda: events(shop, Phase.INTENDED))
+        assert "Already done" in visitor.post("/approve", run=pending.run, ticket=bob).text
+    assert "bob (console, verified)" in intent.data["approved"]

@@ -34,7 +34,7 @@ MAX_CONNECTIONS = 128
 MAX_REQUEST = 16 << 10
 """The request size limit in bytes. It applies separately to the headers and the body.
 
-Webhook payloads and the console's forms are small, and every open connection may hold this much in memory.
+Webhook payloads are small, and every open connection may hold this much in memory.
 """
 
 SEND_WITHIN = 6.0
@@ -80,8 +80,8 @@ def require_token(request: Request, token: str, *others: str) -> None:
         )
 
 
-async def read_body(request: Request) -> bytes:
-    """Return the body of a request.
+async def read_body(request: Request, limit: int = MAX_REQUEST) -> bytes:
+    """Return the body of a request, which may have ``limit`` bytes.
 
     Raises:
         HTTPException: the body is too large, or arrives too slowly.
@@ -91,10 +91,10 @@ async def read_body(request: Request) -> bytes:
     with suppress(TimeoutError, ClientDisconnect):
         async with asyncio.timeout(SEND_WITHIN):
             async for part in request.stream():  # read it all: closing earlier resets the client before the response
-                body += part[: MAX_REQUEST + 1 - len(body)]
+                body += part[: limit + 1 - len(body)]
             is_complete = True
-    if len(body) > MAX_REQUEST:
-        raise HTTPException(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"the request body exceeds {MAX_REQUEST} bytes")
+    if len(body) > limit:
+        raise HTTPException(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"the request body exceeds {limit} bytes")
     if not is_complete:
         raise HTTPException(HTTPStatus.REQUEST_TIMEOUT, f"the request body was not received within {SEND_WITHIN:g} s")
     return body
@@ -115,22 +115,22 @@ def json_app(routes: Sequence[BaseRoute]) -> Starlette:
 
 
 @contextmanager
-def serving(app: ASGIApp, address: tuple[str, int]) -> Iterator[str]:
-    """Serve the application at an IP address and port, and yield its URL.
+def serving(app: ASGIApp, address: tuple[str, int], body_limit: int = MAX_REQUEST) -> Iterator[str]:
+    """Serve the application at an IP address and port, and yield its URL. ``body_limit`` is in bytes.
 
     Raises:
         OSError: the port is in use, or the address is not assigned to this machine.
     """
     with listen_at(address) as listening:
-        with serving_on(listening, app, Limits(MAX_CONNECTIONS)) as url:
+        with serving_on(listening, app, Limits(MAX_CONNECTIONS), body_limit) as url:
             yield url
 
 
 @contextmanager
-def serving_on(listening: socket.socket, app: ASGIApp, limits: Limits) -> Iterator[str]:
+def serving_on(listening: socket.socket, app: ASGIApp, limits: Limits, body_limit: int = MAX_REQUEST) -> Iterator[str]:
     """Serve the application on a listening socket, and yield its URL."""
     config = uvicorn.Config(
-        _with_body_limit(app),
+        _with_body_limit(app, body_limit),
         http=type("Connection", (_Connection,), {"limits": limits}),
         ws="none",
         loop="asyncio",
@@ -155,12 +155,12 @@ def serving_on(listening: socket.socket, app: ASGIApp, limits: Limits) -> Iterat
         thread.join()
 
 
-def _with_body_limit(app: ASGIApp) -> ASGIApp:
+def _with_body_limit(app: ASGIApp, limit: int) -> ASGIApp:
     """Read the request body before routing, so that the body limits also apply to routes that never read it."""
 
     async def limited(scope: Scope, receive: Receive, send: Send) -> None:
         try:
-            unread: list[Message] = [{"type": "http.request", "body": await read_body(Request(scope, receive))}]
+            unread: list[Message] = [{"type": "http.request", "body": await read_body(Request(scope, receive), limit)}]
         except HTTPException as error:
             await json_response({"error": error.detail}, error.status_code)(scope, receive, send)
             return

@@ -148,7 +148,14 @@ def order(visit: Visit) -> Answer:
     if name not in ALWAYS_ALLOWED:
         visit.require_start()
     request = OrderRequest(name, seen=_number(visit, "seen"), reason=visit.values.get("reason", ""))
-    given = give_order(GameDayLog(context.ledger, context.event_factory), context.day_locks, _day(visit).id, request)
+    log = GameDayLog(context.ledger, context.event_factory)
+    try:
+        given = give_order(log, context.day_locks, _day(visit).id, request)
+    except Refused:
+        orders = _day(visit).orders
+        if orders and orders[-1].order == name and orders[-1].row > request.seen:
+            return Answer.already_done(f"{order_text(orders[-1])}.")
+        raise
     return Answer("Recorded:", f"{order_text(given)}.")
 
 

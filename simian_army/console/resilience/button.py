@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import threading
-from concurrent.futures import Future, wait
+from concurrent.futures import FIRST_COMPLETED, Future, wait
+from typing import Any
 
 from msgspec import Struct, field
 
@@ -17,6 +18,9 @@ from simian_army.results.model import Result
 from simian_army.results.record import RunRecord
 from simian_army.results.view import view_ended_run
 
+PATIENCE = 10.0
+"""Seconds that the button waits for the guards' decision. After that, only the workload's page shows it."""
+
 
 class _StartedTest(Struct):
     """A test that this console started. ``activity`` describes what the test is doing now."""
@@ -25,12 +29,15 @@ class _StartedTest(Struct):
     activity: str = "creating the test pod"
     notes: tuple[str, ...] = ()
     stop: threading.Event = field(default_factory=threading.Event)
+    allowed: Future[None] = field(default_factory=Future)
 
     @property
     def is_running(self) -> bool:
         return self.thread is not None and not self.thread.done()
 
     def follow(self, record: RunRecord) -> None:
+        if record.injected and not self.allowed.done():
+            self.allowed.set_result(None)
         for fault in record.injected:
             self.activity = fault.activity or self.activity
 
@@ -72,7 +79,13 @@ class ResilienceButton(Struct):
                 return Answer("Already running:", f"the test of {namespace}/{name}.", "skipped")
             test.thread = in_background(run)
             self._tests[group] = test
-        return Answer("Started:", f"the test of {namespace}/{name}. The test stops if this console exits.")
+
+        either: list[Future[Any]] = [test.allowed, test.thread]
+        wait(either, PATIENCE, FIRST_COMPLETED)
+        if not test.is_running and (result := self.state(group)):
+            return result
+        word = "Started:" if test.allowed.done() else "Starting:"
+        return Answer(word, f"the test of {namespace}/{name}. The test stops if this console exits.")
 
     def is_running(self, group: str) -> bool:
         """Return True if a test that this console started for the workload ``group`` is still running."""

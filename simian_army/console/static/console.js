@@ -50,9 +50,17 @@ function drop(node) {
   return next;
 }
 
+const sent = new WeakSet(); // the forms whose text is on its way to the server, or has been accepted
+const typedIn = draft => [...draft.querySelectorAll("input:not([type=hidden])")].map(field => field.value).filter(Boolean).join("; ");
+
 function show(html) {
   const focused = content.contains(document.activeElement) && document.activeElement;
+  const drafts = [...content.querySelectorAll("[name=why1]")].filter(field => !sent.has(field.form)).map(field => [field.form, typedIn(field.form)]);
   patchChildren(content, parse(html).body);
+  offerButtons();
+  for (const [draft, text] of drafts) {
+    if (text && !draft.isConnected) tell(`Not recorded: this failure was analysed or closed while you typed. You entered: ${text}`, "skipped");
+  }
   if (focused && !focused.isConnected) (document.getElementById(focused.id) ?? content).focus({ preventScroll: true });
 }
 
@@ -101,7 +109,7 @@ if (content?.dataset.live) {
 
 // --- buttons
 
-let pressed = 0;
+let pressed = 0, previewed = null; // `previewed` is the form that the current confirmation came from
 
 function tell(text, status) {
   answer.replaceChildren(Object.assign(document.createElement("p"), { className: `verdict ${status}`, textContent: text }));
@@ -128,10 +136,14 @@ document.addEventListener("submit", async event => {
   if (!event.target.matches("#act, .posts")) return;
   event.preventDefault();
   const number = ++pressed, button = event.submitter;
+  previewed = button.closest(".inject");
+  sent.add(event.target);
   tell(`${button.textContent.trim()} …`, "skipped");
   try {
     const [response, page] = await send(button), found = page.getElementById("answer");
+    if (!response.ok) sent.delete(event.target);
     if (number !== pressed) return;
+    if (!found?.querySelector("form")) previewed = null;
     if (found) answer.replaceChildren(...found.childNodes);
     else tell(`Failed: ${page.body.textContent}`, "failed");
     if (response.ok) form.elements.reason.value = "";
@@ -144,10 +156,29 @@ document.addEventListener("submit", async event => {
   answer.scrollIntoView({ block: "nearest" });
 });
 
-// The first click of a double click shifts the page, so the second could land on another monkey's button.
-document.addEventListener("click", event => {
-  if (event.detail > 1 && event.target.matches(".monkey button")) event.preventDefault();
+// Editing a form withdraws its confirmation, including one that has not arrived yet.
+document.addEventListener("input", event => {
+  if (!previewed?.contains(event.target)) return;
+  previewed = null;
+  pressed++;
+  tell("The form has changed. Check the guards again before you inject the fault.", "skipped");
 });
+
+// The first click of a double click shifts the page, so the second could land on another button.
+document.addEventListener("click", event => {
+  if (event.detail > 1 && event.target.closest("#content button, #answer button, #act button")?.form) event.preventDefault();
+});
+
+// The server does not see the ticket until a button is pressed, so only this script knows which buttons can work.
+function offerButtons() {
+  const name = form.elements.ticket.value.split(":").slice(2).join(":");
+  const note = document.getElementById("no-ticket");
+  if (!note) return;
+  note.hidden = Boolean(name);
+  for (const button of content.querySelectorAll('button.main, [formaction^="/resume"]')) {
+    button.hidden = !name || button.dataset.notFor === name;
+  }
+}
 
 // `kubectl simian console` passes the user's name and ticket in the fragment, which browsers send to no server.
 const fromKubectl = new URLSearchParams(location.hash.slice(1)), ticket = form.elements.ticket;
@@ -158,7 +189,7 @@ try {
   const ticketKey = `ticket ${form.dataset.fleet}`;
   if (ticket.value) localStorage.setItem(ticketKey, ticket.value);
   ticket.value ||= localStorage.getItem(ticketKey) ?? "";
-  addEventListener("storage", () => { ticket.value = localStorage.getItem(ticketKey) ?? ""; }); // a new tab has renewed it
+  addEventListener("storage", () => { ticket.value = localStorage.getItem(ticketKey) ?? ""; offerButtons(); }); // a new tab has renewed it
 
   const name = form.elements.name;
   const kubectlUser = fromKubectl.get("name");
@@ -171,3 +202,4 @@ try {
 } catch {
   // storage is disabled, so the name is not remembered between pages
 }
+offerButtons();
