@@ -27,7 +27,7 @@ def test_invalid_name_stays_text(visitor):
 
 def test_self_reported_result_is_labelled(shop, visitor):
     publish(shop, DROPS_REQUESTS)
-    text = visitor.get().text
+    text = visitor.get("/coverage").text
     assert text.index("Self-reported") < text.index(DROPS)
 
 
