@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from simian_army.agent.temporary_monkeys import monkey_of_held_fault
-from simian_army.app.fleet import CALLERS_MAX_AGE, Fleet
-from simian_army.app.workloads import caller_search
+from simian_army.app.fleet import Fleet
 from simian_army.core.events import Run
 from simian_army.core.kubernetes.pods import PodSource
 from simian_army.core.model import Fault, Target
@@ -16,6 +15,7 @@ from simian_army.engine.check import allows_fault
 from simian_army.engine.evidence.pod_watch import find_callers
 from simian_army.measuring.partial_outage import HANG
 from simian_army.measuring.request_stream import RequestSource
+from simian_army.platforms.kubernetes.discovery import KEPT
 from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.pod_feeds import PodFeeds
 from simian_army.safety.protected import protection
@@ -29,9 +29,9 @@ def pod_source(fleet: Fleet, cluster: Kubernetes, *, for_pods: bool = False) -> 
     # A measured caller must not be blamed on one run while another evicts a pod of any of its dependencies.
     for_pods = for_pods or any(monkey.measures.includes_callers for monkey in fleet.monkeys_by_name.values())
     finds_all = for_pods or fleet.context.loaded.settings.counters is not None
-    search = replace(caller_search(fleet.context, cluster), always_reads_dependents=finds_all)
-    if for_pods:  # a pipeline may deploy a caller, and expect the next run to measure it
-        search = replace(search, max_age=CALLERS_MAX_AGE)
+    search = replace(fleet.caller_search(), always_reads_dependents=finds_all)
+    if not for_pods:  # a new caller needs to be found promptly only if it is measured
+        search = replace(search, max_age=max(search.max_age, KEPT))
     return PodFeeds(cluster.finder, search, cluster.checked_pods)
 
 

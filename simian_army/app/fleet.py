@@ -8,11 +8,12 @@ the `HaltReader` that it needs, and receives the reader afterwards.
 
 from __future__ import annotations
 
+import math
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import cache, partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from simian_army.agent.findings import FindingsPublisher
 from simian_army.app.blackouts import blackout_guard, is_blackout
@@ -41,6 +42,7 @@ if TYPE_CHECKING:
     from simian_army.judge.comparison import ComparisonSettings
     from simian_army.measuring.request_stream import RequestSource
     from simian_army.platforms.kubernetes.callers import CallerSearch
+    from simian_army.platforms.kubernetes.platform import Kubernetes
     from simian_army.results.measurements import Measure
     from simian_army.safety.probes_guard import ProbesGuard
 
@@ -55,12 +57,14 @@ class Fleet(Value):
     - ``connected``: the platforms.
     - ``monkeys``: the configured monkeys, and when they run.
     - ``engine_context``: the dependencies of the engine's steps, such as the guards.
+    - ``caller_search``: returns the guards' search for callers on Kubernetes. Its copies share its results.
     """
 
     context: Context
     connected: ConnectedPlatforms
     monkeys: Monkeys
     engine_context: EngineContext
+    caller_search: Callable[[], CallerSearch]
 
     @property
     def stopping(self) -> threading.Event:
@@ -84,10 +88,13 @@ class Fleet(Value):
 
 
 @contextmanager
-def build_fleet(context: Context, *, dry_run: bool = False, stopping: threading.Event | None = None) -> Iterator[Fleet]:
+def build_fleet(
+    context: Context, *, dry_run: bool = False, snapshot: bool = False, stopping: threading.Event | None = None
+) -> Iterator[Fleet]:
     """Yield a ``Fleet`` with the configured platforms, monkeys and guards, and close its connections on exit.
 
     ``dry_run`` forces a dry run regardless of the configuration. ``stopping`` is set when the process shuts down.
+    ``snapshot`` is for a command that only reads: the fleet reads each Kubernetes object once, and cannot change any.
 
     Raises:
         ConfigError, PluginError: a platform, monkey or other component cannot be used as configured.
@@ -100,7 +107,7 @@ def build_fleet(context: Context, *, dry_run: bool = False, stopping: threading.
         stopping = stopping or threading.Event()
         interruption = Interruption(partial(is_blackout, blackouts, clock), stopping)
 
-        connected = connect(loaded, clock, closing, context.lease.seconds_left, interruption)
+        connected = connect(loaded, clock, closing, context.lease.seconds_left, interruption, snapshot=snapshot)
         platforms = connected.platforms
         interruption.halts = halts = halt_reader(context, platforms, closing)
         closing.callback(halts.close)
@@ -114,6 +121,7 @@ def build_fleet(context: Context, *, dry_run: bool = False, stopping: threading.
         if cluster := kubernetes_of(platforms):
             cluster.read_annotations(guards.annotations)
 
+        caller_search = cache(partial(_caller_search, context, platforms, math.inf if snapshot else CALLERS_MAX_AGE))
         engine_context = EngineContext(
             fleet=settings.fleet,
             seed=seed,
@@ -125,7 +133,7 @@ def build_fleet(context: Context, *, dry_run: bool = False, stopping: threading.
             lease=context.lease,
             sign=partial(marks.sign, context.key),
             stop_command=partial(stop_command, context.zone),
-            find_callers=_caller_finder(context, platforms),
+            find_callers=lambda targets: caller_search().find(targets) if cluster else Callers(),
             find_unmeasured=partial(_find_unmeasured, platforms),
             find_annotation_problems=partial(_find_annotation_problems, platforms),
             guards=guards,
@@ -146,7 +154,7 @@ def build_fleet(context: Context, *, dry_run: bool = False, stopping: threading.
             cluster_uid=settings.platforms.cluster_uid,
             stopping=stopping,
         )
-        yield Fleet(context, connected, monkeys, engine_context)
+        yield Fleet(context, connected, monkeys, engine_context, caller_search)
 
 
 def _measuring(
@@ -176,19 +184,10 @@ def _reads_counters(settings: Settings, fault: Fault) -> bool:
     return bool(balanced_workloads(fault))
 
 
-def _caller_finder(context: Context, platforms: Mapping[str, Platform]) -> Callable[[Sequence[Target]], Callers]:
-    """Return the function that finds callers for the `callers` guard."""
-    cluster = kubernetes_of(platforms)
-    if cluster is None:
-        return lambda _targets: Callers()
+def _caller_search(context: Context, platforms: Mapping[str, Platform], max_age: float) -> CallerSearch:
+    from simian_army.app.workloads import caller_search  # an eviction must not wait for this import
 
-    @cache
-    def search() -> CallerSearch:
-        from simian_army.app.workloads import caller_search  # an eviction must not wait for this import
-
-        return replace(caller_search(context, cluster), max_age=CALLERS_MAX_AGE)
-
-    return lambda targets: search().find(targets)
+    return replace(caller_search(context, cast("Kubernetes", platforms[KUBERNETES])), max_age=max_age)
 
 
 def _find_traffic(

@@ -7,7 +7,6 @@ from datetime import datetime, timedelta
 from itertools import groupby, takewhile
 
 from simian_army.app.blackouts import blackout_guard
-from simian_army.app.coverage import cluster_uid
 from simian_army.app.fleet import Fleet
 from simian_army.app.limits import budget_guard
 from simian_army.app.monkeys import blackouts_of
@@ -18,13 +17,14 @@ from simian_army.forecast.frequency import WEEK
 from simian_army.forecast.reach import Reach, find_reach
 from simian_army.forecast.simulation import Simulation
 from simian_army.forecast.turns import Allowance, Demand, Turn, estimate_turns
-from simian_army.results.coverage import MAX_AGE
-from simian_army.results.latest_results import read_denials
 from simian_army.safety.budget import Limits
 from simian_army.scheduler.calendars.blackout_windows import BlackoutWindow, any_covers
 
 LONGEST_PERIOD = 5 * WEEK
 """How far ahead the estimate looks at most. Even a monthly schedule has a run by then."""
+
+LONGEST_CHECK = 30.0
+"""The time limit for checking the groups, in seconds. On AWS, or without the right to list, each needs requests."""
 
 MOMENT = timedelta(seconds=1)
 """How long a fault without a duration, such as an eviction, is assumed to hold a ``concurrent`` slot."""
@@ -47,7 +47,6 @@ class Outlook(Value):
 def read_outlooks(fleet: Fleet, simulation: Simulation, start: datetime, length: timedelta) -> dict[str, Outlook]:
     """Return each monkey's outlook for a period of this length, but of one to five weeks."""
     context = fleet.context
-    engine = fleet.engine_context
     period = min(max(length, WEEK), LONGEST_PERIOD)
     windows = blackout_guard(context.loaded, context.clock).windows
     runs = dict[str, list[datetime]]()
@@ -60,14 +59,12 @@ def read_outlooks(fleet: Fleet, simulation: Simulation, start: datetime, length:
             except CalendarError as error:
                 errors[section.name] = str(error)
 
-    embedded = engine.event_factory.embedded
-    since = start - MAX_AGE
-    recorded = read_denials(context.ledger, since, cluster_uid(fleet), engine.guards.temporary, embedded=embedded)
+    deadline = context.clock.monotonic() + LONGEST_CHECK
     injecting = [name for name in runs if runs[name] and fleet.monkeys_by_name[name].plugin.needs.faults]
     reaches = dict[str, Reach]()
     for name in sorted(injecting, key=lambda name: runs[name][0]):
         simulation.simulated_ledger.advance(runs[name][0])
-        reaches[name] = find_reach(simulation, name, runs[name], recorded)
+        reaches[name] = find_reach(simulation, name, runs[name], deadline)
 
     shared = dict[tuple[str, bool], Allowance]()
     demands = {name: _demand(fleet, name, runs[name], reach, shared) for name, reach in reaches.items()}

@@ -51,12 +51,14 @@ class ConnectedPlatforms(Value):
         return {name: str(getattr(server, "url", "")) for name, server in self.servers.items()}
 
 
-def connect(
+def connect(  # noqa: PLR0913 - each is passed on to the platforms
     loaded: LoadedConfig,
     clock: Clock,
     closing: ExitStack,
     time_left: Callable[[], float] = lambda: float("inf"),
     interruption: Callable[[], str] = lambda: "",
+    *,
+    snapshot: bool = False,
 ) -> ConnectedPlatforms:
     """Connect to every configured platform. The connections are closed when ``closing`` exits.
 
@@ -72,7 +74,7 @@ def connect(
     section = loaded.settings.platforms
     with loaded.locating():
         if section.kubernetes:
-            connector.connected.platforms["kubernetes"] = connector.kubernetes(section.kubernetes)
+            connector.connected.platforms["kubernetes"] = connector.kubernetes(section.kubernetes, snapshot=snapshot)
         if section.aws:
             connector.connected.platforms["aws"] = connector.aws(section.aws)
         if section.toxiproxy:
@@ -118,7 +120,7 @@ class _Connector(Value):
     embedded_urls: Mapping[str, str]
     connected: ConnectedPlatforms = field(default_factory=ConnectedPlatforms)
 
-    def kubernetes(self, section: sections.Kubernetes) -> Kubernetes:
+    def kubernetes(self, section: sections.Kubernetes, *, snapshot: bool) -> Kubernetes:
         from simian_army.platforms.kubernetes.platform import Kubernetes
 
         url = self.embedded_urls.get("kubernetes", "")
@@ -126,7 +128,8 @@ class _Connector(Value):
             from simian_army.embedded.demo_cluster import demo_cluster
 
             url = self._start_embedded("kubernetes", demo_cluster())
-        platform = Kubernetes.connect(cluster_settings(self.loaded, url), self.clock, self.time_left, self.interruption)
+        settings = cluster_settings(self.loaded, url)
+        platform = Kubernetes.connect(settings, self.clock, self.time_left, self.interruption, snapshot=snapshot)
         self.closing.callback(platform.close)
         if section.server and not is_same_server(platform.client.host, section.server):
             problem = f"context {section.context} points to {platform.client.host}, not to {section.server}"

@@ -17,9 +17,10 @@ from simian_army.actions.check.questions import check_rules, cluster_questions, 
 from simian_army.actions.check.shared_ledger import check_shared_ledger
 from simian_army.agent.config_in_force import find_leader
 from simian_army.app.blackouts import blackout_guard
-from simian_army.app.build import App, build_app
+from simian_army.app.build import App, add_engine
 from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import Context, local_ledger_path, open_context, read_config
+from simian_army.app.fleet import build_fleet
 from simian_army.app.halt_sources import open_halts
 from simian_army.app.limits import read_pauses
 from simian_army.cli.common.mode_text import describe_mode
@@ -123,7 +124,7 @@ def _checks(config: Path, *, notify: bool, lists_all: bool) -> Iterator[Evidence
         from simian_army.cli.common.feature_tasks import feature_tasks
         from simian_army.features.immune.check import check_immune
 
-        with build_app(context) as app:
+        with build_fleet(context, snapshot=True) as fleet, add_engine(fleet) as app:
             build_agent(app, feature_tasks)  # raises the errors that otherwise only `simian run` would find
             yield from _check_platforms(app)
             yield from _check_identity(app)

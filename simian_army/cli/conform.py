@@ -15,7 +15,7 @@ import typer
 
 from simian_army.app.context import open_context, read_config_for_reading
 from simian_army.app.coverage import read_coverage
-from simian_army.app.fleet import build_fleet
+from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.app.resilience.weaknesses import find_weaknesses
 from simian_army.config.load import load_monkeys
 from simian_army.config.plugin_checks import check_use
@@ -30,6 +30,7 @@ from simian_army.core.targets import FILE, LINE, LINES, file_lines_of, group_lab
 from simian_army.core.text import join_first, quoted, suggest_or_list
 from simian_army.core.threads import in_background
 from simian_army.core.values import replace
+from simian_army.engine.confinement import likely_namespace
 from simian_army.engine.conformity.findings import KUBERNETES, Findings, check_manifests, check_platforms
 from simian_army.engine.conformity.pod_monkeys import POD_LABELS, pod_of
 from simian_army.report.findings.gitlab import write_code_quality
@@ -104,7 +105,7 @@ def conform(
     if files:
         found, mistakes = _check_files(files, config, namespace)
     else:
-        found = _check_platforms(config, with_coverage=form is Form.JSON and not name)
+        found = _check_platforms(config, name, with_coverage=form is Form.JSON and not name)
         mistakes = None
     again = "".join(f" -f {quote(path)}" for path in files or ())
     found = _only_rule(_only_owner(_only_target(found, name, again), owner), rule)
@@ -131,15 +132,23 @@ def conform(
 def _only_target(found: Findings, name: str, again: str) -> Findings:
     if not name:
         return found
+    meant = _find_meant(found, name)
+    if meant is None:
+        raise UsageError(
+            f"{name} is not among the checked targets; run `{simian(f'conform{again}')}` to check all targets"
+        )
+    return meant
+
+
+def _find_meant(found: Findings, name: str) -> Findings | None:
+    """Return the part of the result that is about the named target or namespace; None if there is none."""
     checked = [target for target in found.checked if _is_meant(name, target)]
     # a namespace is not among the checked targets, but it can still have findings
     findings = [finding for finding in found.findings if _is_meant(name, finding.target)]
     unchecked = [owner for owner in found.unchecked if _is_owner_meant(name, owner)]
     skipped = [target for target in found.skipped if _is_meant(name, target)]
     if not (checked or findings or unchecked or skipped):
-        raise UsageError(
-            f"{name} is not among the checked targets; run `{simian(f'conform{again}')}` to check all targets"
-        )
+        return None
     return replace(found, checked=checked, findings=findings, unchecked=unchecked, skipped=skipped)
 
 
@@ -190,8 +199,8 @@ def _note_unchecked(found: Findings) -> None:
         output.note(f"not checked (opted out, scaled to zero or one-off hook): {join_first(skipped, output.MAX_ROWS)}")
 
 
-def _check_platforms(config: Path, *, with_coverage: bool) -> Findings:
-    """Check all targets on the configured platforms against the conformity rules, and return the findings."""
+def _check_platforms(config: Path, name: str, *, with_coverage: bool) -> Findings:
+    """Check the configured platforms against the conformity rules, or only the namespace of a named target."""
     with (
         open_context(read_config_for_reading(config)) as context,
         output.working("reading the targets ..."),
@@ -200,13 +209,22 @@ def _check_platforms(config: Path, *, with_coverage: bool) -> Findings:
         # The API server takes a while to filter all pods, so let the two searches overlap.
         coverage = in_background(lambda: read_coverage(fleet) if with_coverage else None)
         try:
-            found = check_platforms(fleet.engine_context, fleet.platforms)
+            found = _check_around(fleet, name)
             found = replace(found, findings=[*found.findings, *find_weaknesses(fleet.engine_context, fleet.platforms)])
         finally:
             coverage.exception()  # wait in any case, because the ledger is closed next
         with suppress(PlatformError):  # the rules may need fewer permissions than coverage does
             return replace(found, coverage=coverage.result())
         return found
+
+
+def _check_around(fleet: Fleet, name: str) -> Findings:
+    if namespace := likely_namespace(name):
+        with suppress(PlatformError):
+            found = check_platforms(fleet.engine_context, fleet.platforms, namespace)
+            if _find_meant(found, name):
+                return found
+    return check_platforms(fleet.engine_context, fleet.platforms)
 
 
 def _check_files(files: Sequence[str], config: Path, namespace: str | None) -> tuple[Findings, ConfigError | None]:

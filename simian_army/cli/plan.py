@@ -61,7 +61,7 @@ def plan(
     with (
         open_context(read_config_for_reading(config)) as context,
         output.working("listing targets and planning runs ..."),
-        build_fleet(with_health_check(context)) as fleet,
+        build_fleet(with_health_check(context), snapshot=True) as fleet,
     ):
         start = context.clock.now()
         length = timedelta(days=days)

@@ -6,7 +6,6 @@ from collections import Counter, defaultdict
 from collections.abc import Container, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime, tzinfo
-from functools import partial
 from itertools import groupby
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -15,7 +14,7 @@ import typer
 from simian_army.actions.recovered_faults import with_health_check
 from simian_army.agent.announcements import Announcement, announced_runs, group_or_id
 from simian_army.agent.config_in_force import other_configuration
-from simian_army.app.cluster import KUBERNETES, kubernetes_of
+from simian_army.app.cluster import kubernetes_of
 from simian_army.app.context import open_context, read_config_for_reading
 from simian_army.app.fleet import Fleet, build_fleet
 from simian_army.app.limits import paused_monkeys, read_pauses
@@ -35,11 +34,9 @@ from simian_army.core.errors import PlatformError, UsageError
 from simian_army.core.events import BY_INJECT
 from simian_army.core.fault_events import finding_data
 from simian_army.core.model import Decision, Finding, Json, Target
-from simian_army.core.namespaced_names import NAMESPACE, confining_namespace
 from simian_army.core.patterns import is_any_of
 from simian_army.core.printed_commands import simian
 from simian_army.core.targets import (
-    SHORT_KINDS,
     NamedScope,
     describe_selectors,
     find_by_name,
@@ -54,7 +51,6 @@ from simian_army.engine.decisions.guards import denials
 from simian_army.engine.screen import OPT_IN
 from simian_army.forecast.reach import main_denial
 from simian_army.forecast.why import WhyReport, advice, why_report
-from simian_army.platforms.kubernetes.kinds import KINDS
 from simian_army.results.latest_results import read_fault_results
 from simian_army.results.phrases import short_names, workload_names
 from simian_army.results.workload_view import WorkloadView
@@ -105,10 +101,10 @@ def why(
     with (
         open_context(loaded) as context,
         output.working("checking all guards ..."),
-        build_fleet(with_health_check(context)) as fleet,
+        build_fleet(with_health_check(context), snapshot=True) as fleet,
     ):
         pauses = read_pauses(fleet.context)
-        report = _search(fleet, name)
+        report = why_report(fleet.engine_context, fleet.monkeys, schedule_fixes(fleet.context), name)
         weaknesses = find_weaknesses(fleet.engine_context, fleet.platforms)
         found = _resolve(report, name, fleet, weaknesses)
         reported = SelfReports.about(fleet, found)
@@ -164,19 +160,6 @@ def note_other_configuration(context: Context) -> None:
     """Warn if the running agent uses a different configuration than this command."""
     if other := other_configuration(context.fleet_access):
         output.note(f"This result is based on {context.loaded.file}, but {other}")
-
-
-def _search(fleet: Fleet, name: str) -> WhyReport:
-    """Search the namespace that a name such as ``shop/web`` starts with, or else all. It may also be a kind."""
-    search = partial(why_report, fleet.engine_context, fleet.monkeys, schedule_fixes(fleet.context))
-    prefix, slash, _ = name.rpartition(" ")[2].partition("/")
-    namespace = confining_namespace(name) or (prefix if slash and prefix not in (*KINDS, *SHORT_KINDS) else "")
-    with suppress(UsageError, PlatformError):
-        if KUBERNETES in fleet.platforms and NAMESPACE.fullmatch(namespace):
-            report = search(namespace)
-            report.resolve(name)
-            return report
-    return search()  # an unknown name gets its suggestions from all namespaces
 
 
 def _resolve(report: WhyReport, name: str, fleet: Fleet, weaknesses: Sequence[Finding]) -> Target | NamedScope:

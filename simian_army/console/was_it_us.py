@@ -28,6 +28,7 @@ from simian_army.console.attribution import (
     combine_callers,
     doubts_about,
     identify,
+    namespaces_of,
     read_faults,
     read_intents,
     read_outcomes,
@@ -233,8 +234,8 @@ def _look(console: Console, name: str, in_ledger: Sequence[Target], recent: Sequ
     """
     try:
         with console.fleet() as fleet:
-            report = why.why_report(fleet.engine_context, fleet.monkeys, schedule_fixes(fleet.context))
-            live = [*report.all_targets, *_pods(fleet, report.all_targets)]
+            report = why.why_report(fleet.engine_context, fleet.monkeys, schedule_fixes(fleet.context), name)
+            live = [*report.all_targets, *_pods(fleet, report, recent)]
             asked = identify(name, [*live, *in_ledger])
             callers = find_current_callers(fleet.engine_context.find_callers, recent, live)
             return Prospect(asked, _answers(report, asked, live), callers=callers)
@@ -257,17 +258,22 @@ def _look(console: Console, name: str, in_ledger: Sequence[Target], recent: Sequ
             )
 
 
-def _pods(fleet: Fleet, found: Sequence[Target]) -> Sequence[Target]:
-    """List the cluster's pods, so that users can look up a workload even if no monkey targets pods.
+def _pods(fleet: Fleet, report: why.WhyReport, recent: Sequence[AuditEvent]) -> Sequence[Target]:
+    """List the pods that the report lacks, so that users can look up a workload even if no monkey targets pods.
 
-    Such a workload can still be affected by a fault on a node or Service. If the monkeys' targets (``found``) already
-    include pods, no extra listing is needed and the result is empty.
+    Such a workload can still be affected by a fault on a node or Service. A report on one namespace also lacks the
+    pods that the ``recent`` faults affected elsewhere, and the workload may be one of their callers.
     """
     platform = fleet.platforms.get(KUBERNETES)
-    if platform is None or any(target.kind == "pod" for target in found):
+    if platform is None:
         return ()
+    affected = {namespace for intent in recent for namespace in namespaces_of(intent)}
+    if any(target.kind == "pod" for target in report.all_targets):
+        others = tuple(sorted(affected - {report.namespace}))
+        return platform.find(Selector("pod", others)) if report.namespace and others else ()
+    scopes = tuple(sorted({report.namespace, *affected})) if report.namespace else ("*",)
     with suppress(PlatformError):  # the agent may lack permission; the name must then be in the ledger
-        return list(platform.find(Selector("pod")))
+        return list(platform.find(Selector("pod", scopes)))
     return ()
 
 

@@ -13,14 +13,13 @@ from contextlib import contextmanager, suppress
 from simian_army.core.errors import PlatformError, UsageError
 from simian_army.core.log import warn
 from simian_army.core.model import Selector, Target
-from simian_army.core.patterns import Scopes
 from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.core.resilience.names import RESILIENCE
 from simian_army.core.targets import find_by_name, is_called
 from simian_army.core.text import maybe_quoted, plural
 from simian_army.core.threads import in_background
 from simian_army.core.values import Value, replace
-from simian_army.engine.conformity.findings import KUBERNETES
+from simian_army.engine.confinement import confine_search
 from simian_army.engine.conformity.history import add_history
 from simian_army.engine.context import CheckContext
 from simian_army.engine.model import Candidates, Neighbours
@@ -50,16 +49,8 @@ def find_targets(monkey: ConfiguredMonkey) -> tuple[list[Target], list[str]]:
 
 
 def begin_search(context: CheckContext, monkey: ConfiguredMonkey, namespace: str) -> ConfiguredMonkey:
-    """Start a monkey's search, of only this namespace if one is given, and return a monkey that reuses its result.
-
-    A fault that affects callers can reach the namespace from any other, so its targets are searched everywhere.
-    """
-    searching = monkey
-    is_local = not any(context.kinds.options[kind].affects_callers for kind in monkey.plugin.needs.faults)
-    if namespace and is_local and monkey.platform.name == KUBERNETES:
-        covering = (each for each in monkey.selectors if namespace in Scopes((each.scopes,)))
-        searching = replace(monkey, selectors=tuple(replace(each, scopes=(namespace,)) for each in covering))
-    return replace(monkey, begun=in_background(searching.search))
+    """Start a monkey's search, of only this namespace if one is given, and return a monkey that reuses its result."""
+    return replace(monkey, begun=in_background(confine_search(context, monkey, namespace).search))
 
 
 def find_selected(monkey: ConfiguredMonkey, name: str, targets: Sequence[Target]) -> Target:

@@ -11,15 +11,9 @@ from msgspec import Struct, field
 
 from simian_army.core.errors import PlatformError, Refused
 from simian_army.core.model import Evidence, Fault, Health, Identity, Json, Mark, Selector, Target
-from simian_army.core.protocols import BlastRadius, FaultKind, Platform
+from simian_army.core.protocols import FaultKind, Platform
 from simian_army.core.resilience.model import ResilienceReport
 from simian_army.core.values import Value, replace
-
-READS = 2000
-"""The maximum number of targets that a forecast fetches individually to get their full state.
-
-Each takes API requests. For any further targets, it uses only the data that it received when listing them.
-"""
 
 Response = TypeVar("Response")
 
@@ -27,24 +21,17 @@ Response = TypeVar("Response")
 class CachedPlatform(Struct):
     """Wraps a platform and caches its responses for a forecast.
 
-    ``most`` is the maximum number of targets to fetch individually. ``affected`` maps each group to the IDs of its
-    targets that have an active fault. These targets are reported as ready, because their faults will have ended by the
-    time of the simulated run.
+    ``affected`` maps each group to the IDs of its targets that have an active fault. These targets are reported as
+    ready, because their faults will have ended by the time of the simulated run.
     """
 
     platform: Platform
     affected: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    most: int = READS
     _responses: dict[Hashable, tuple[Any, Exception | None]] = field(default_factory=dict)
-    _read: set[str] = field(default_factory=set)
 
     @property
     def name(self) -> str:
         return self.platform.name
-
-    def knows(self, target: Target) -> bool:
-        """Return True if the target's full state is cached, or can still be read without exceeding the read limit."""
-        return target.id in self._read or len(self._read) < self.most
 
     def once(self, key: Hashable, read: Callable[[], Response]) -> Response:
         """Call ``read`` once per ``key``. Later calls return the cached result or raise the cached error."""
@@ -64,14 +51,9 @@ class CachedPlatform(Struct):
         return self.once(selector, lambda: self.platform.find(selector))
 
     def read(self, target: Target) -> Target | None:
-        if not self.knows(target):
-            return target
-        self._read.add(target.id)
         return self.once(("read", target.id), lambda: self.platform.read(target))
 
     def health(self, target: Target, *, floors: bool = False) -> Health:
-        if not self.knows(target):
-            return Health(None, 0, 0, "not read")
         return self.once(("health", target.id, floors), lambda: self._health_after_faults(target, floors=floors))
 
     def _health_after_faults(self, target: Target, *, floors: bool) -> Health:
@@ -126,17 +108,12 @@ class PreparedFault(Value):
             return partial(self._read_warnings, attribute)
         return attribute
 
-    def blast_radius(self, fault: Fault) -> BlastRadius:
-        """Return the fault's blast radius, or None if reading the target would exceed the forecast's read limit."""
-        return self.kind.blast_radius(fault) if self.cached_platform.knows(fault.target) else None
-
     def prepare(self, fault: Fault) -> Json | None:
         """Call the real fault kind's ``prepare`` method, and return the undo data. The result is cached.
 
-        Return None without making the call if the target already has an active fault, or if the target is not cached
-        and the forecast has already read its maximum number of targets.
+        Return None without making the call if the target already has an active fault.
         """
-        if not self._may_read(fault):
+        if fault.target.id in self.held:
             return None
         return self.cached_platform.once(
             self._key("prepare", fault), lambda: self._unless_held(self.kind.prepare, fault)
@@ -156,12 +133,9 @@ class PreparedFault(Value):
             raise
 
     def _read_warnings(self, read: Callable[[Fault], Sequence[str]], fault: Fault) -> Sequence[str]:
-        if not self._may_read(fault):
+        if fault.target.id in self.held:
             return ()
         return self.cached_platform.once(self._key("warnings", fault), lambda: tuple(read(fault)))
-
-    def _may_read(self, fault: Fault) -> bool:
-        return fault.target.id not in self.held and self.cached_platform.knows(fault.target)
 
     def _key(self, method: str, fault: Fault) -> Hashable:
         params = json.dumps(fault.params, sort_keys=True, default=str)

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from random import Random
 from typing import ClassVar
 
 from simian_army.core.grouping import group_by
-from simian_army.core.model import Decision, Fault, Target
+from simian_army.core.model import Decision, Target
 from simian_army.core.protocols import ConfiguredMonkey, Guard, Scene
 from simian_army.core.targets import SortedTargets, group_label
 from simian_army.core.values import Value, replace
 from simian_army.engine.check import check_fault
-from simian_army.engine.conformity.pod_monkeys import denial_by_size
 from simian_army.engine.context import EngineContext
 from simian_army.engine.decisions.guards import Guards, denials
 from simian_army.engine.model import Neighbours
@@ -25,13 +24,9 @@ from simian_army.forecast.one_run import FrozenClock
 from simian_army.forecast.selection_checks import never_selected
 from simian_army.forecast.simulation import Simulation
 from simian_army.forecast.why import faults_of_every_kind
-from simian_army.results.latest_results import Denial
 from simian_army.safety.budget import BudgetGuard
 from simian_army.safety.halt import HaltGuard
 from simian_army.safety.recovery import RecoveryGuard
-
-READS = 250
-"""How many groups are checked in full. Each takes several API requests, so the others are judged as in coverage."""
 
 
 @dataclass(slots=True)
@@ -39,7 +34,7 @@ class Reach:
     """The groups that one monkey's faults can reach.
 
     - ``selection``: what the monkey's next run would select.
-    - ``possible``: the groups that get a turn. ``unread`` counts those that were not checked in full.
+    - ``possible``: the groups that get a turn. ``unread`` counts those for whose checks no time was left.
     - ``denied``: the other groups, each with a denial that waiting does not lift.
     - ``obstacles``: why a namespace is halted or could not be read, by guard and namespace.
     - ``warnings``: the groups that each warning about the fault applies to.
@@ -53,13 +48,9 @@ class Reach:
     warnings: dict[str, list[str]] = field(default_factory=dict)
 
 
-def find_reach(
-    simulation: Simulation, name: str, runs: Sequence[datetime], recorded: Mapping[tuple[str, str, str], Denial]
-) -> Reach:
-    """Check one member of each of a monkey's groups for these ``runs``. ``recorded`` has the denials of past runs."""
+def find_reach(simulation: Simulation, name: str, runs: Sequence[datetime], deadline: float) -> Reach:
+    """Check one member of each of a monkey's groups for these ``runs``, until the monotonic time ``deadline``."""
     monkey = simulation.monkeys[name]
-    platform = simulation.cached_platforms[monkey.platform.name]
-    platform.most = READS
     guards = [_UnusedBudget(each) if each.name == BudgetGuard.name else each for each in simulation.context.guards]
     context = replace(simulation.context, clock=FrozenClock(runs[0]), guards=Guards(guards))
     candidates, neighbours = simulation.screenings[name].at(context, frozenset())
@@ -78,10 +69,11 @@ def find_reach(
         if denial := ineligible.get(target.id):
             reach.denied[group] = denial
             continue
-        denied = _check(context, monkey, target, neighbours, reach)
-        if not platform.knows(target):
-            denied += _guess(context, monkey, members, recorded)
+        if simulation.context.clock.monotonic() > deadline:
+            reach.possible.add(group)
             reach.unread += 1
+            continue
+        denied = _check(context, monkey, target, neighbours, reach)
         for each in denied:
             if each.scope or each.guard == "platform":
                 reach.obstacles.setdefault((each.guard, each.scope), each.reason)
@@ -119,23 +111,6 @@ def _check(
     for warning in dict.fromkeys(warning for checked in results for warning in checked.warnings):
         reach.warnings.setdefault(warning, []).append(group_label(target))
     return min((list(denials(checked.decisions)) for checked in results), key=len, default=[])
-
-
-def _guess(
-    context: EngineContext,
-    monkey: ConfiguredMonkey,
-    members: Sequence[Target],
-    recorded: Mapping[tuple[str, str, str], Denial],
-) -> list[Decision]:
-    """Return the denial that coverage shows for a group, which needs no API request."""
-    target = members[0]
-    kind = monkey.plugin.needs.faults[0]
-    if target.kind == "pod" and (too_small := denial_by_size(context, Fault(kind, target), len(members))):
-        return [too_small]
-    denial = recorded.get((group_label(target), monkey.name, kind))
-    if denial is None or denial.is_temporary:
-        return []
-    return [Decision(denial.guard, allowed=False, reason=denial.reason.removeprefix(f"{denial.guard}: "))]
 
 
 def _lasts(denial: Decision, guards: Guards) -> bool:

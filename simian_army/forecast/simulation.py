@@ -73,16 +73,10 @@ class HeldTargetGuard(Value):
 
 
 class CachedGuard(Value):
-    """Wraps a guard that needs the target's full state, for use in a forecast.
-
-    A forecast limits how many targets it fetches. If a target cannot be fetched because of that limit, the guard is
-    skipped and the fault is assumed to be allowed. If ``once`` is True, the guard's decision is cached for each monkey
-    and target.
-    """
+    """Wraps a guard whose decision never changes, and caches it for each monkey and target."""
 
     guard: Guard
     cached_platforms: Mapping[str, CachedPlatform]
-    once: bool = False
 
     @property
     def name(self) -> str:
@@ -99,11 +93,6 @@ class CachedGuard(Value):
     def __call__(self, scene: Scene) -> Decision:
         target = scene.fault.target
         cached_platform = self.cached_platforms[target.platform]
-        if not cached_platform.knows(target):
-            reason = "not checked: `simian plan` reached its target lookup limit"
-            return Decision(self.name, allowed=True, reason=reason)
-        if not self.once:
-            return self.guard(scene)
         return cached_platform.once((self.name, scene.entry, target.id), lambda: self.guard(scene))
 
 
@@ -220,9 +209,7 @@ class Simulation(Struct):
         due_after = context.due_after
         if monkey.plugin.needs.faults and (due_after.fleet or due_after.monkeys):
             due_after.opted.remember(screened.candidates.eligible, EventFactory(context.clock, "plan"), name)
-        targets = [result.fault.target for result in (*forecast.faults, *forecast.refused)]
-        were_read = all(self.cached_platforms[target.platform].knows(target) for target in targets)
-        return replace(forecast, exact=is_exact and were_read)
+        return replace(forecast, exact=is_exact)
 
     def _with_simulated_tests(self, screened: ScreenedCandidates) -> ScreenedCandidates:
         """Update each workload's last test, so that workloads take turns as they do in the agent."""
@@ -297,8 +284,6 @@ def _simulated_context(
 
     def find_callers(targets: Sequence[Target]) -> Callers:
         cached = cached_platforms[targets[0].platform]
-        if not cached.knows(targets[0]):  # the forecast has reached its limit on reads
-            return Callers()
         key = "callers", *(target.id for target in targets)
         return cached.once(key, lambda: context.find_callers(targets))
 
@@ -316,18 +301,8 @@ def _simulated_context(
 
 
 def _simulated_guards(guards: Guards, cached_platforms: Mapping[str, CachedPlatform]) -> list[Guard]:
-    """Return the guards for a forecast, wrapping in a ``CachedGuard`` those that need the target's full state.
-
-    A forecast reads the full state of only a limited number of targets, and the wrapper skips its guard for the rest.
-    Two kinds of guard work from the listing alone, and so are not wrapped: those that run before targets are selected
-    (``early``), and those whose decision depends on the time, such as a blackout.
-    """
-    simulated = list[Guard]()
-    for guard, options in zip(guards, guards.options, strict=True):
-        # `temporary`: a denial expires on its own. `same_later`: the decision never changes, so it can be cached.
-        depends_on_time = options.temporary and not options.same_later
-        if options.early or depends_on_time:
-            simulated.append(guard)
-        else:
-            simulated.append(CachedGuard(guard, cached_platforms, once=options.same_later))
-    return simulated
+    """Return the guards for a forecast, with a cache for those whose decision for a selected target never changes."""
+    return [
+        CachedGuard(guard, cached_platforms) if options.same_later and not options.early else guard
+        for guard, options in zip(guards, guards.options, strict=True)
+    ]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from copy import copy
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -12,13 +13,14 @@ from random import Random
 from typing import NamedTuple
 
 from simian_army.core.callers import with_callers
-from simian_army.core.errors import PlatformError, Refused
+from simian_army.core.errors import PlatformError, Refused, UsageError
 from simian_army.core.model import Decision, Fault, Finding, Selector, Target
 from simian_army.core.origin import cluster_of, seen_from
 from simian_army.core.protocols import ConfiguredMonkey, Guard, Platform, Scene
 from simian_army.core.targets import NamedScope, find_by_name, group_label, is_called, is_whole_group, resolve
 from simian_army.core.values import Value, replace
 from simian_army.engine.check import check_scene, guards_for, history_start, scene_of
+from simian_army.engine.confinement import likely_namespace
 from simian_army.engine.conformity.findings import KUBERNETES
 from simian_army.engine.conformity.history import add_history
 from simian_army.engine.context import EngineContext
@@ -439,18 +441,28 @@ def advice(result: MonkeyAnswer, commands: CommandBuilder) -> Advice:
 
 
 def why_report(
-    context: EngineContext, monkeys: Monkeys, schedule_fixes: Mapping[str, str], namespace: str = ""
+    context: EngineContext, monkeys: Monkeys, schedule_fixes: Mapping[str, str], name: str = ""
 ) -> WhyReport:
     """Return a report that explains whether individual targets are eligible for a fault, now and in the next runs.
 
-    With a ``namespace``, the report knows only the Kubernetes targets in that one.
+    If ``name`` is a target with its namespace, the report knows only the Kubernetes targets in that namespace.
 
     Raises:
         PlatformError: the targets could not be listed.
     """
-    searching = {name: begin_search(context, monkey, namespace) for name, monkey in monkeys.by_name.items()}
-    ahead = UpcomingFires(monkeys.upcoming, monkeys.after_rollouts, schedule_fixes)
-    return WhyReport(context, searching, ahead, namespace)
+
+    def search(namespace: str) -> WhyReport:
+        searching = {key: begin_search(context, monkey, namespace) for key, monkey in monkeys.by_name.items()}
+        ahead = UpcomingFires(monkeys.upcoming, monkeys.after_rollouts, schedule_fixes)
+        return WhyReport(context, searching, ahead, namespace)
+
+    namespace = likely_namespace(name)
+    if namespace and any(monkey.platform.name == KUBERNETES for monkey in monkeys.by_name.values()):
+        with suppress(UsageError, PlatformError):
+            report = search(namespace)
+            report.resolve(name)
+            return report
+    return search("")  # an unknown name gets its suggestions from all namespaces
 
 
 def _prepare(context: EngineContext, fault: Fault) -> tuple[list[Decision], Sequence[str]]:

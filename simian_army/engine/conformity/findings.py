@@ -14,6 +14,7 @@ from simian_army.core.plugins import CONFORMITY, pick
 from simian_army.core.protocols import ConfiguredMonkey, Monkey, Platform
 from simian_army.core.targets import FILE, LINE, LINES, is_whole_group
 from simian_army.core.values import Value, replace
+from simian_army.engine.confinement import confine_search
 from simian_army.engine.conformity.history import add_history
 from simian_army.engine.context import EngineContext
 from simian_army.engine.screen import screen_targets
@@ -40,10 +41,11 @@ class Findings(Value):
     skipped: Sequence[Target] = ()
 
 
-def check_platforms(context: EngineContext, platforms: Mapping[str, Platform]) -> Findings:
+def check_platforms(context: EngineContext, platforms: Mapping[str, Platform], namespace: str = "") -> Findings:
     """Run every read-only monkey against the live platforms, and return the combined findings.
 
-    If no read-only monkey is configured, run a default conformity monkey on each platform.
+    If no read-only monkey is configured, run a default conformity monkey on each platform. With a ``namespace``,
+    the Kubernetes targets of other namespaces are left out.
 
     Raises:
         PlatformError: a platform could not be read.
@@ -57,7 +59,7 @@ def check_platforms(context: EngineContext, platforms: Mapping[str, Platform]) -
     gaps: list[str] = []
     examined = set[str]()
     for monkey in monkeys:
-        listed, unreadable = monkey.search(in_parallel=True)
+        listed, unreadable = confine_search(context, monkey, namespace).search(in_parallel=True)
         # The guards filter a configured monkey's targets, whereas a default monkey checks everything.
         selected = screen_targets(context, monkey, listed).eligible if read_only else listed
         targets = add_history(context, monkey, selected)

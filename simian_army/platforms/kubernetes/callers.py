@@ -35,7 +35,8 @@ T = TypeVar("T")
 class CallerSearch(Struct):
     """Searches the configured namespaces for workloads that call a Service. Thread-safe.
 
-    Results are cached for ``max_age`` seconds and shared between faults.
+    Results are cached for ``max_age`` seconds and shared between faults. Copies share one cache, and each applies
+    its own ``max_age``.
 
     ``read_dependents`` returns callers that a pod template may not reveal. It lists all workloads again, so it is used
     only if a target is a Service, or if ``always_reads_dependents`` is set.
@@ -170,9 +171,10 @@ class CallerSearch(Struct):
     def _cached(self, key: str, read: Callable[[], T]) -> T:
         clock = self.finder.lists.client.clock
         with self._lock:
-            self._cache = {
-                key: found for key, found in self._cache.items() if clock.monotonic() - found[0] < self.max_age
-            }
+            now = clock.monotonic()
+            for other, (read_at, _) in list(self._cache.items()):
+                if now - read_at >= (self.max_age if other == key else max(self.max_age, KEPT)):
+                    del self._cache[other]
             if key not in self._cache:
                 value = read()
                 self._cache[key] = clock.monotonic(), value

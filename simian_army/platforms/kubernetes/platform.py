@@ -41,6 +41,7 @@ from simian_army.platforms.kubernetes.policy_reports import PolicyReports
 from simian_army.platforms.kubernetes.policy_violations import PolicyResults
 from simian_army.platforms.kubernetes.request import Call
 from simian_army.platforms.kubernetes.settings import IN_CLUSTER, ClusterSettings
+from simian_army.platforms.kubernetes.snapshot import Snapshot
 from simian_army.platforms.kubernetes.subjects import subject_facts
 from simian_army.platforms.kubernetes.summary_configmaps import SummaryConfigMaps
 from simian_army.platforms.kubernetes.survey import survey
@@ -59,19 +60,25 @@ class Kubernetes(FaultPorts):
         clock: Clock | None = None,
         time_left: Callable[[], float] = lambda: float("inf"),
         interruption: Callable[[], str] = lambda: "",
+        *,
+        snapshot: bool = False,
     ) -> Kubernetes:
         """Create the platform with the credentials named in ``settings``.
 
         No connection is opened until the first request.
 
         ``time_left`` returns the seconds left on the leader lease, and ``interruption`` any other reason to stop making
-        changes. Bulk evictions check both before evicting each pod.
+        changes. Bulk evictions check both before evicting each pod. ``snapshot`` is for a command that only reads.
 
         Raises:
             ConfigError: the context or URL is missing or unusable.
         """
         time = clock or SystemClock()
-        client = KubernetesClient(partial(login, settings), settings.timeout, time, settings.own_defaults)
+        client: KubernetesClient
+        if snapshot:
+            client = Snapshot(settings, time)
+        else:
+            client = KubernetesClient(partial(login, settings), settings.timeout, time, settings.own_defaults)
         lists = ObjectLists(client, settings.page_size)
         finder = Finder(
             lists,
@@ -125,6 +132,8 @@ class Kubernetes(FaultPorts):
 
         The copy prefetches and caches the objects that those checks read.
         """
+        if isinstance(self.client, Snapshot):
+            return self
         client = TargetReads(self.client, target, self.checked_pods, self.settings.uid_namespace)
         lists = replace(self.finder.lists, client=client)
         return replace(self, client=client, finder=replace(self.finder, lists=lists))

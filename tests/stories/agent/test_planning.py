@@ -77,9 +77,6 @@ def test_only_the_first_run_of_pods_is_exact(shop: Shop) -> None:
         now = shop.clock.now()
         times = FireList(app.monkeys.upcoming, now, now + timedelta(hours=5))
         first, second = list(Simulation.of(app.engine.context, app.monkeys_by_name, now).fires(times))[:2]
-        limited = Simulation.of(app.engine.context, app.monkeys_by_name, now)
-        limited.cached_platforms["kubernetes"].most = 0
-        assert not next(limited.fires(times)).exact, "too many targets to read each of them"
         outcome = app.engine.fire(app.monkeys_by_name["pods"], first.at)
         assert [hit.fault.target.id for hit in outcome.taken] == [hit.fault.target.id for hit in first.faults]
         assert (first.exact, second.exact) == (True, False), "evicted pods get new names"

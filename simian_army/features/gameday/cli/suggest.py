@@ -35,7 +35,7 @@ def suggest(
     with (
         open_context(read_config_for_reading(config)) as context,
         output.working("finding faults to suggest ..."),
-        build_fleet(context) as fleet,
+        build_fleet(context, snapshot=True) as fleet,
     ):
         safety = context.loaded.settings.safety
         suggestion = suggest_game_day(fleet.monkeys, fleet.engine_context, in_namespace(target, namespace), safety)
