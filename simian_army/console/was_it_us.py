@@ -9,7 +9,7 @@ import re
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from datetime import UTC, datetime, timedelta, tzinfo
+from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from functools import partial
 
 from simian_army.actions.fleet_state import FleetState
@@ -56,6 +56,13 @@ MOST = 10
 """The maximum number of faults shown in each list on the "Was it us?" page."""
 
 EARLIEST = datetime(2000, 1, 1, tzinfo=UTC)
+
+PRINTED_TIME = re.compile(
+    r"(?:(?:[A-Za-z]{3} )?(?P<date>\d{4}-\d\d-\d\d) )?"
+    r"(?P<hour>\d\d?):(?P<minute>\d\d)(?::(?P<second>\d\d))?"
+    r"(?: (?P<zone>[A-Za-z]+|[+-]\d+))?"
+)
+"""Every ``TimeForm`` with a time of day. Some zones have a number, such as ``+04``, instead of an abbreviation."""
 
 TURN = 30.0
 """How long a search waits for the previous one to finish, in seconds.
@@ -109,7 +116,7 @@ def _read(console: Console, turn: threading.Lock, query: Mapping[str, str]) -> M
 def parse_time(text: str, now: datetime, zone: tzinfo) -> datetime:
     """Parse a time such as ``14:05``, ``2026-11-23 14:05``, ``20m`` (20 minutes ago) or an ISO 8601 timestamp.
 
-    An empty string means the current time.
+    A time that we print, such as ``Mon 2026-11-23 14:05:00 CET``, is accepted too. An empty string means now.
 
     Raises:
         UsageError: the format is not recognised, or the time is before 2000 or in the future.
@@ -132,12 +139,22 @@ def _read_time(text: str, now: datetime) -> datetime:
         return now
     if ":" not in text:
         return now.astimezone(UTC) - parse_duration(text.removesuffix(" ago"))
-    if re.fullmatch(r"\d\d?:\d\d(:\d\d)?", text):
-        hour, minute, second = map(int, f"{text}:0".split(":")[:3])
-        today = now.replace(hour=hour, minute=minute, second=second, microsecond=0)
-        return today if today <= now + MARGIN else today - timedelta(days=1)
-    moment = datetime.fromisoformat(re.sub(r" ?UTC$", "Z", text))
-    return moment if moment.tzinfo else moment.replace(tzinfo=now.tzinfo)
+    printed = PRINTED_TIME.fullmatch(text)
+    if printed is None:
+        moment = datetime.fromisoformat(re.sub(r" ?UTC$", "Z", text))
+        return moment if moment.tzinfo else moment.replace(tzinfo=now.tzinfo)
+
+    zone = (printed["zone"] or "").upper()
+    now = now.astimezone(UTC) if zone == "UTC" else now
+    clock = time(int(printed["hour"]), int(printed["minute"]), int(printed["second"] or 0), tzinfo=now.tzinfo)
+    moment = datetime.combine(date.fromisoformat(printed["date"]) if printed["date"] else now.date(), clock)
+    if not printed["date"] and moment > now + MARGIN:
+        moment -= timedelta(days=1)
+    # When daylight saving time ends, an hour occurs twice, and only the zone's name distinguishes the two.
+    for candidate in (moment, moment.replace(fold=1)):
+        if zone in ("", candidate.tzname()):
+            return candidate
+    return moment.replace(tzinfo=datetime.strptime(zone.ljust(5, "0"), "%z").tzinfo)  # only an offset is valid here
 
 
 def _answer(console: Console, name: str, moment: datetime) -> Mapping[str, object]:

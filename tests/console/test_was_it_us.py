@@ -212,6 +212,13 @@ BERLIN = ZoneInfo("Europe/Berlin")
         ("23:30:10", "22 22:30"),
         ("2026-11-20 14:05", "20 13:05"),
         ("2026-11-20 14:05 UTC", "20 14:05"),
+        ("9:05:30 UTC", "23 09:05"),
+        ("9:05 CET", "23 08:05"),
+        ("Fri 2026-11-20 14:05:30 CET", "20 13:05"),
+        ("2026-10-25 02:30 CEST", "25 00:30"),
+        ("2026-10-25 02:30 CET", "25 01:30"),
+        ("2026-11-20 9:05", "20 08:05"),
+        ("2026-11-20 14:05:00 +0200", "20 12:05"),
         ("2026-11-20T14:05:00-02:00", "20 16:05"),
     ],
 )
@@ -219,7 +226,9 @@ def test_a_time_is_in_the_zone_of_the_fleet_unless_it_names_another(text: str, u
     assert f"{parse_time(text, NOW, BERLIN):%d %H:%M}" == utc
 
 
-@pytest.mark.parametrize("text", ["noon", "25:00", "2026-11-20", "2027-01-01 00:00", "0001-01-01 00:00", "9999999d"])
+@pytest.mark.parametrize(
+    "text", ["noon", "9:05 PST", "25:00", "2026-11-20", "2027-01-01 00:00", "0001-01-01 00:00", "9999999d"]
+)
 def test_other_text_is_refused(text: str) -> None:
     with pytest.raises(UsageError, match=r"is not a valid time|is in the future|is before"):
         parse_time(text, NOW, BERLIN)
