@@ -34,7 +34,7 @@ from simian_army.core.values import Value, replace
 from simian_army.recovery.ledger_warnings import UNREADABLE
 from simian_army.recovery.mark_scan import describe_unverified
 from simian_army.recovery.without_ledger import RevertedFault
-from simian_army.results.record import reverted_by
+from simian_army.results.record import read_record, reverted_by
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
@@ -95,6 +95,13 @@ def revert_faults(context: Context, run: str, reason: str, *, by_agent: bool) ->
     if not (run or reverted.held or reverted.doubts):
         reverted = replace(reverted, doubts=_unverified_marks(context))
     return replace(reverted, rejected=rejected)
+
+
+def is_run_over(context: Context, run: str) -> bool:
+    """Return True if the ledger shows that a run has ended or was rejected, and has no open fault."""
+    record = read_record(context.ledger.query(run=run))
+    was_rejected = bool(record.withdrawn) and not record.pending  # a run without an agent records no end of its own
+    return (record.over or was_rejected) and not _open_faults(context, run)
 
 
 def nothing_held(run: str) -> NothingHeld:

@@ -11,11 +11,11 @@ from simian_army.actions.revert import (
     agent_runs,
     also_reverted,
     ends_after,
+    is_run_over,
     nothing_held,
     revert_faults,
     revert_without_ledger,
 )
-from simian_army.app.context import Context
 from simian_army.app.halt_sources import halt_file, open_halts
 from simian_army.console.attribution import namespaces_of
 from simian_army.console.model import Action, Answer, Visit
@@ -30,7 +30,7 @@ from simian_army.core.threads import in_background
 from simian_army.core.values import Value, replace
 from simian_army.recovery.without_ledger import RevertedFault
 from simian_army.results.model import sentence
-from simian_army.results.record import detail_of, read_record, reverted_by
+from simian_army.results.record import detail_of, reverted_by
 
 MOST_LINES = 10
 
@@ -145,7 +145,7 @@ def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
     reason = visit.values.get("reason", "")
     try:
         with visit.open_context() as context:
-            if run and _is_over(context, run):  # its leader may be exiting, and would never respond
+            if run and is_run_over(context, run):  # its leader may be exiting, and would never respond
                 raise nothing_held(run)
             found = revert_faults(context, run, reason, by_agent=agent_runs(context))
             ends = list(ends_after(context, run, halt) if halt else found.ended)
@@ -163,13 +163,6 @@ def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
             "active faults."
         )
         return _Left(len(rest.left), rest.doubts, ended, [note, *rest.unwritten])
-
-
-def _is_over(context: Context, run: str) -> bool:
-    is_open = any(intent.run == run for intent, _ in context.ledger.open_faults())
-    record = read_record(context.ledger.query(run=run))
-    was_rejected = bool(record.withdrawn) and not record.pending  # a run without an agent records no end of its own
-    return not is_open and (record.over or was_rejected)
 
 
 def _result_of(revert: Callable[[], _Left]) -> _Left:
