@@ -115,8 +115,7 @@ class PodWatch(Struct):
             return False
         if self.has_crashes(ended.key):
             tracked.has_failed = True
-        is_taken_over = tracked.pods is not None and tracked.pods.is_taken_over
-        if (ended.went_as_planned or is_taken_over) and self.must_wait(ended.key):
+        if (ended.went_as_planned or tracked.is_taken_over) and self.must_wait(ended.key):
             return True
         is_measured = tracked.probes is not None
         return (is_measured and self.is_settling(ended.key)) or self.is_diagnosing(ended.key, ended.late)
@@ -124,7 +123,8 @@ class PodWatch(Struct):
     def add_evidence(self, tracked: TrackedFault, findings: Findings) -> Findings:
         """List the pods once more, and add what happened to them."""
         ended = tracked.ended
-        if ended.evidence.ending == "as planned":  # even if one workload recovered late, the others may pass
+        may_pass = ended.evidence.ending == "as planned"  # even if one workload recovered late, the others may
+        if may_pass or (tracked.is_taken_over and not ended.is_stuck):
             self.start_last_lists(ended.key)
             self.await_last_lists(ended.key)
         if ended.went_as_planned:

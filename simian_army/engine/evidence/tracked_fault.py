@@ -83,6 +83,11 @@ class TrackedFault(Struct, eq=False):
         return self.stage == "collecting" and not self.waits_for
 
     @property
+    def is_taken_over(self) -> bool:
+        """True if another process began to watch the fault's pods."""
+        return self.pods is not None and self.pods.is_taken_over
+
+    @property
     def callers(self) -> list[str] | None:
         """The workloads that call the fault's target; None if they have not been looked up."""
         return sorted(self.pods.callers.groups) if self.pods and self.pods.callers is not None else None

@@ -121,6 +121,11 @@ def test_last_step_that_keeps_raising_stores_an_outcome(monkeypatch, harm_in, re
     assert results(simulate(History((fault,), has_probes=True, has_counters=True))) == [result]
 
 
+def test_next_process_finds_a_crash_that_its_watch_did_not_report():
+    history = History((CRASH,), has_silent_watch=True, interruption="shutdown", interrupted_at=5)
+    assert simulate(history).result("a") == "failed"
+
+
 def test_last_step_that_raises_once_is_retried(monkeypatch):
     def fail_once(*_):
         monkeypatch.undo()
