@@ -20,7 +20,12 @@ ADMINISTRATORS_COMMANDS = {
     *("rbac", "run", "sandbox", "serve", "test", "watchdog"),
 }
 ON_EVERY_COMMAND = {"config", "kube_context", "_context"}
-ADMINISTRATORS_PARAMETERS = {"analyse": {"route"}, "check": {"notify"}, "conform": {"files"}, "revert": {"force"}}
+ADMINISTRATORS_PARAMETERS = {
+    "analyse": {"route"},
+    "check": {"notify", "chart", "encoded"},
+    "conform": {"files"},
+    "revert": {"force"},
+}
 
 
 def as_operator(folder, *words):
