@@ -19,7 +19,7 @@ from tempfile import TemporaryDirectory
 from urllib.request import urlopen
 
 from benchmarks.parts.history import measure_history
-from benchmarks.parts.process import megabytes
+from benchmarks.parts.process import cpu_seconds, megabytes
 from benchmarks.parts.server import server_process
 from simian_army.app.context import read_config
 from simian_army.app.platforms import EMBEDDED_URLS
@@ -57,12 +57,6 @@ def running_agent(more: str) -> Iterator[tuple[int, str, str]]:
             yield agent.pid, log.read_text(), issue_secret(read_config(config), SystemClock().now())
         finally:
             agent.stop()
-
-
-def cpu_seconds(pid: int) -> float:
-    """Return the total CPU time of a process's threads."""
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def compare(title: str, pids: Sequence[int], seconds: float) -> list[Figure]:

@@ -64,6 +64,12 @@ def summarise(costs: Sequence[Cost]) -> Cost:
     )
 
 
+def cpu_seconds(pid: int) -> float:
+    """Return the total CPU time of a process's threads."""
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
 def megabytes(pid: int, field: str = "VmRSS") -> float:
     """Return a process's current memory usage, or its peak with ``VmHWM``."""
     found = re.search(rf"{field}:\s+(\d+) kB", Path(f"/proc/{pid}/status").read_text())

@@ -11,9 +11,7 @@ from simian_army.core.events import AuditEvent, EventFactory, Phase, Run
 from simian_army.core.fault_events import decision_rows, intent_data
 from simian_army.core.model import Decision, Fault, Target
 from simian_army.core.payloads.faults import IntentData
-from simian_army.core.payloads.results import OutcomeData, ResilienceData
-from simian_army.core.resilience.model import ResilienceReport, ResilienceTest, Weakness
-from simian_army.core.resilience.names import DEPENDENCY, SHUTDOWN, STARTUP, TEST_POD
+from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.severity import CLEAN
 from simian_army.core.subjects import Subject
 from simian_army.core.values import replace
@@ -59,29 +57,5 @@ def fault_events(number: int, at: datetime, workloads: int = WORKLOADS) -> Itera
         create(Phase.OBSERVED, run, target, kind=fault.kind, detail="the pod no longer exists"),
         create(Phase.CLOSED, run, target, kind=fault.kind, detail="the pod was replaced"),
         create(Phase.JUDGED, run, target, outcome, key=f"judged/{run.id}/{target.id}"),
-    )
-    return (replace(event, at=at) for event in events)
-
-
-def resilience_events(number: int, at: datetime, workloads: int) -> Iterator[AuditEvent]:
-    """Yield the events of a resilience test of one workload, which finds a weakness in every tenth."""
-    create = EventFactory(SystemClock(), "agent@here", "0" * 64).create
-    scope = f"shop-{number % NAMESPACES}"
-    name = f"web-{number % workloads}"
-    target = Target("kubernetes", "deployment", f"uid-{number}", name, scope, f"{scope}/Deployment/{name}", at, {})
-    run = Run(f"run-{number}", "tests", at, "0123456789abcdef")
-    evidence = "0 of 212 requests failed within 4.2 s"
-    found = () if number % 10 else (Weakness("no-timeout", "no response within 35 s", "set a timeout"),)
-    tests = (
-        ResilienceTest(STARTUP, "", evidence, ruled_out=("ready-too-early",), is_complete=True),
-        ResilienceTest(SHUTDOWN, "", evidence, ruled_out=("drops-requests-on-shutdown",), is_complete=True),
-        ResilienceTest(DEPENDENCY, "cache:6379", evidence, found, is_complete=True),
-    )
-    data = ResilienceData(fault=TEST_POD, report=ResilienceReport(target.group, "1", tests))
-    phases = (Phase.INJECTED, *[Phase.OBSERVED] * 6, Phase.REVERTED, Phase.TESTED)
-    events = (
-        create(Phase.FIRED, run, candidates=1, eligible=1, want=1, spared=[], gaps=[], seed=run.seed),
-        create(Phase.INTENDED, run, target, intent_data(Fault(TEST_POD, target, is_test=True), at) | data),
-        *(create(phase, run, target, data) for phase in phases),
     )
     return (replace(event, at=at) for event in events)

@@ -1,0 +1,211 @@
+"""Measure each everyday command and each page of the console on a real API server, as if from a laptop.
+
+Each workload has three pods, a Service, a disruption budget and a ConfigMap, and the ledger has a year of history.
+The fleet is a dry run, so that every command sees the same cluster.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import re
+import sys
+from collections.abc import Callable, Iterator
+from concurrent.futures import ProcessPoolExecutor
+from dataclasses import astuple, dataclass
+from datetime import timedelta
+from functools import partial
+from pathlib import Path
+from urllib.request import urlopen
+
+from benchmarks.parts.process import Cost, cpu_seconds, megabytes, run_process
+from benchmarks.parts.slow_link import SlowLink, slow_link
+from simian_army.app.context import read_config
+from simian_army.console.secret import issue_secret
+from simian_army.ledger.ledger import SqlLedger
+from tools.cluster import world
+from tools.cluster.build import CannotBuildError, say
+from tools.cluster.fleet import KEY, Fleet, FleetOptions, fleet
+from tools.cluster.plane import Cluster
+from tools.cluster.waiting import CLOCK, until
+from tools.figures import Figure, report_figures
+from tools.simulations.ledger_history import NAMESPACES, append_all, fault_events
+
+SIZES = (200, 2000)
+DELAY = 0.03
+YEAR = timedelta(days=365)
+WORKLOADS_PER_DAILY_FAULT = 40
+OPEN_SECONDS = 20
+TARGET = "shop-0/web-0"
+
+COMMANDS = (
+    "status",
+    f"why {TARGET}",
+    "coverage",
+    "plan",
+    "check",
+    "conform",
+    f"conform {TARGET}",
+    f"suggest {TARGET}",
+    f"inject pod-evict {TARGET} --dry-run",
+    "once pods",
+    "report --since 90d",
+    "audit",
+)
+WAS_IT_US = f"/was-it-us?workload={TARGET}"
+PAGES = (
+    "/",
+    "/coverage",
+    "/monkeys",
+    "/history",
+    "/game-day",
+    "/dependency",
+    "/workload?id=shop-0/Deployment/web-0",
+    "/report?run=run-0",
+    WAS_IT_US,
+)
+OPEN_CONSOLE = f"an open console, for {OPEN_SECONDS} s"
+
+
+@dataclass(frozen=True, slots=True)
+class Usage:
+    """What one command or page costs. The memory of a page is the agent's peak so far."""
+
+    requests: int
+    megabytes_read: float
+    cpu_seconds: float
+    megabytes: float
+    seconds: float
+
+
+def create_workloads(cluster: Cluster, numbers: range) -> None:
+    """Create these workloads in the namespaces that the generated history names, and wait until their pods run."""
+    nodes = cluster.nodes(4)
+    namespaces = {f"shop-{number % NAMESPACES}" for number in numbers}
+    for namespace in namespaces:
+        cluster.namespace(namespace)
+    for number in numbers:
+        place = f"namespaces/shop-{number % NAMESPACES}"
+        name = f"web-{number}"
+        deployment = world.deployment(name, 3, {"simian-army/chaos": "enabled"}, {})
+        deployment["spec"]["template"]["spec"]["nodeName"] = nodes[number % len(nodes)]
+        service = {"metadata": {"name": name}, "spec": {"selector": {"app": name}, "ports": [{"port": 80}]}}
+        cluster.admin.create(f"/apis/apps/v1/{place}/deployments", deployment)
+        cluster.admin.create(f"/apis/policy/v1/{place}/poddisruptionbudgets", world.budget(name, name, 2))
+        cluster.admin.create(f"/api/v1/{place}/services", service)
+        cluster.admin.create(f"/api/v1/{place}/configmaps", {"metadata": {"name": name}, "data": {"level": "info"}})
+    for namespace in namespaces:
+        cluster.settle(namespace, 900)
+
+
+def fill_ledger(file: Path, workloads: int) -> None:
+    """Write a year of evictions."""
+    runs = YEAR.days * workloads // WORKLOADS_PER_DAILY_FAULT
+    start = CLOCK.now() - YEAR
+    with SqlLedger.open(f"sqlite:///{file}", KEY.encode()) as ledger:
+        append_all(ledger, (fault_events(number, start + YEAR * number / runs, workloads) for number in range(runs)))
+
+
+def create_fleet(cluster: Cluster, link: SlowLink, workloads: int) -> Fleet:
+    """Return a fleet with a console and a year of history, which reaches the cluster through ``link``."""
+    folder = fleet(cluster, cluster.folder / f"fleet-{workloads}", FleetOptions("*", "every: 1h", dry_run=True)).folder
+    remote = Fleet(folder, folder / "kubeconfig")
+    kubeconfig = json.loads(cluster.kubeconfig.read_text())
+    kubeconfig["clusters"][0]["cluster"] = {"server": link.url}
+    kubeconfig["users"][0]["user"] = {}
+    remote.kubeconfig.write_text(json.dumps(kubeconfig))
+    config = remote.config.read_text().replace("safety:\n", "safety:\n  min_age: 0s\n")
+    remote.config.write_text(config + 'observe: {listen: "127.0.0.1:0"}\nconsole: {listen: "127.0.0.1:0"}\n')
+    remote.config.chmod(0o600)
+    with ProcessPoolExecutor(1) as pool:  # a command's peak memory would include that of this process
+        pool.submit(fill_ledger, folder / "simian.db", workloads).result()
+    return remote
+
+
+def measure(link: SlowLink, work: Callable[[], Cost]) -> Usage:
+    """Return the cost of ``work``, with the requests that it caused."""
+    link.sizes.clear()
+    cost = work()
+    return Usage(len(link.sizes), sum(link.sizes) / 1e6, cost.cpu_seconds, cost.megabytes, cost.seconds)
+
+
+def run_command(remote: Fleet, command: str) -> Cost:
+    """Run a command to completion."""
+    return run_process(remote.command(*command.split()), remote.environment).cost
+
+
+def visit(pid: int, url: str, seconds: float = 0) -> Cost:
+    """Load a page, or leave a live one open for ``seconds``, and return what that costs the agent."""
+    cpu_before = cpu_seconds(pid)
+    start = CLOCK.monotonic()
+    with urlopen(url, timeout=300) as response:
+        while response.readline() and (not seconds or CLOCK.monotonic() - start < seconds):
+            pass
+    return Cost(CLOCK.monotonic() - start, megabytes(pid, "VmHWM"), cpu_seconds(pid) - cpu_before)
+
+
+def measure_all(remote: Fleet, link: SlowLink) -> Iterator[tuple[str, Usage]]:
+    """Yield the usage of each command and page."""
+    for command in COMMANDS:
+        yield command, measure(link, partial(run_command, remote, command))
+    agent = remote.start()
+    try:
+        find_address = partial(re.findall, r"the console is at (http://[0-9.:]+)")
+        until("the console to start", lambda: bool(find_address(agent.log.read_text())), 120)
+        (console,) = find_address(agent.log.read_text())
+        secret = issue_secret(read_config(remote.config), CLOCK.now())
+        for page in PAGES:
+            url = f"{console}{page}{'&' if '?' in page else '?'}secret={secret}"
+            yield page, measure(link, partial(visit, agent.pid, url))
+        yield OPEN_CONSOLE, measure(link, partial(visit, agent.pid, f"{console}/live/?secret={secret}", OPEN_SECONDS))
+    finally:
+        agent.stop()
+
+
+def print_row(name: str, values: tuple[object, ...]) -> None:
+    """Print one row of a table."""
+    cells = (f"{value:10.2f}" if isinstance(value, float) else f"{value:>10}" for value in values)
+    print(f"{name:42}", *cells, flush=True)
+
+
+def figures(small: dict[str, Usage], large: dict[str, Usage]) -> Iterator[Figure]:
+    """Yield the figures that have a target."""
+    for command in ("plan", "check", f"suggest {TARGET}"):
+        yield Figure(command, max(small[command].requests, large[command].requests), "requests", limit=500, target=250)
+    yield Figure("plan, small fleet", small["plan"].seconds, "s", target=7)
+    for name, target in ((f"why {TARGET}", 3.7), (f"conform {TARGET}", 2.2), (WAS_IT_US, 3.7)):
+        yield Figure(f"{name}, large fleet", large[name].megabytes_read, "MB read", target=target)
+    console = large[OPEN_CONSOLE]
+    yield Figure("an open console, large fleet", 100 * console.cpu_seconds / console.seconds, "% of a core", target=3)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--sizes", nargs=2, type=int, default=SIZES, metavar=("SMALL", "LARGE"), help="in workloads")
+    sizes = sorted(parser.parse_args().sizes)
+    columns = ("requests", "MB read", "CPU s", "peak MB", "waiting s")
+    small = dict[str, Usage]()
+    large = dict[str, Usage]()
+    try:
+        with Cluster() as cluster, slow_link(cluster, DELAY) as link:
+            for existing, size, results in ((0, sizes[0], small), (sizes[0], sizes[1], large)):
+                say(f"creating {size} workloads ...")
+                create_workloads(cluster, range(existing, size))
+                remote = create_fleet(cluster, link, size)
+                print_row(f"{size} workloads", columns)
+                for name, usage in measure_all(remote, link):
+                    results[name] = usage
+                    print_row(name, astuple(usage))
+    except CannotBuildError as error:
+        print(f"not measured: {error}")
+        return 0
+
+    print_row("large relative to small", columns)
+    for name, usage in large.items():
+        pairs = zip(astuple(usage), astuple(small[name]), strict=True)
+        print_row(name, tuple(after / before if before else "-" for after, before in pairs))
+    return report_figures(figures(small, large))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
