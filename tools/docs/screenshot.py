@@ -100,8 +100,6 @@ def show_sample_fleet() -> None:
         done = run_simian("report", "--since", "30d", "-o", "report.html", cwd=fleet.folder)
         assert done.returncode == 0, done.stdout + done.stderr
         page.goto(_without_config(fleet.folder / "report.html").as_uri())
-        striped = ".weeks .inconclusive, .week.inconclusive::before"  # poppler would embed the stripes as a bitmap
-        page.add_style_tag(content=f"{striped} {{ background: var(--inconclusive); }}")
         _write(PERIOD_FILE, as_svg(page, ".teams"))
 
 
