@@ -260,8 +260,8 @@ def _pods_in(outcome: AuditEvent) -> Iterator[tuple[str, str]]:
     data = OutcomeData.of(outcome)
     yield from ((event.pod, event.group) for event in (data.pods.events if data.pods else ()))
     for workload in data.evidence.workloads if data.evidence else ():
-        with_problems = (*workload.unschedulable, *(workload.problems.pods if workload.problems else ()))
-        yield from ((pod.name, workload.name) for pod in with_problems)
+        yield from ((pod.name, workload.name) for pod in workload.unschedulable)
+        yield from ((pod.name, workload.name) for pod in (workload.problems.pods if workload.problems else ()))
         yield from ((replacement.pod, workload.name) for replacement in workload.replacements)
 
 
