@@ -393,6 +393,6 @@ def test_a_paused_fleet_has_no_active_faults_and_one_row_per_failure(tmp_path):
             was_it_us = visitor.get("/was-it-us", workload=FAILING[0]).text
     assert f"Paused. {CALM} 8 failing workloads." in page.text
     assert "8 workloads failing" in page.text
-    assert re.findall(r"<summary><strong>(.*?)<", page.html) == list(FAILING)
+    assert re.findall(r"<summary><strong>(.*?)<", page.html) == list(reversed(FAILING))
     assert "fault injection is paused" in workload
     assert "still active" not in was_it_us
