@@ -88,7 +88,8 @@ class GroupRecoveryCheck(Struct):
 
     def start(self, open_fault: OpenFault, phase: Phase, data: EndData) -> RecoveringFault | EndedFault:
         """Return the recovery check for a fault that has just ended, or its result if that is already known."""
-        pending = self._recovering(open_fault, self.context.clock.monotonic())
+        since = open_fault.held.until if phase is Phase.UNKNOWN else self.context.clock.monotonic()
+        pending = self._recovering(open_fault, since)
         return self._without_revert(pending, phase, data) or pending
 
     def cut_short(self, tracked: TrackedFault, why: Reason) -> EndedFault:
@@ -315,6 +316,7 @@ class GroupRecoveryCheck(Struct):
         text = "; ".join(filter(None, (_end_in_words(phase, data), data.detail)))
         if phase is Phase.UNKNOWN and data.why.code is Code.TAKEN_OVER:  # a restart alone must not block a workload
             pending.deviation = Reason(Code.INJECTION_UNKNOWN, text)
+            pending.reads.error = UNWATCHED
             return None
         if phase is Phase.UNKNOWN:
             return self._unchecked(pending, "maybe not injected", Reason(Code.INJECTION_UNKNOWN, text))

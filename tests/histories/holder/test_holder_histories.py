@@ -126,6 +126,12 @@ def test_next_process_finds_a_crash_that_its_watch_did_not_report():
     assert simulate(history).result("a") == "failed"
 
 
+@pytest.mark.parametrize(("recovers", "result"), [(5, "inconclusive"), (70, "failed")])
+def test_recovery_from_an_interrupted_injection_is_timed_from_its_start(recovers, result):
+    fault = PlannedFault("a", injecting=2, recovers=recovers)
+    assert simulate(History((fault,), interruption="kill", interrupted_at=1, downtime=50)).result("a") == result
+
+
 def test_last_step_that_raises_once_is_retried(monkeypatch):
     def fail_once(*_):
         monkeypatch.undo()
