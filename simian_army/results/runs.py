@@ -156,10 +156,14 @@ def steady_state_result(conclusion: Conclusion | None) -> list[Result]:
     ]
 
 
-def describe_unsent_requests(runs: Sequence[RunRecord]) -> Iterator[str]:
-    """Yield a sentence about the workloads that should have got test requests in these runs, if some got none."""
-    if reasons := _why_unmeasured(runs):
-        yield f"Some test requests could not be sent: {reasons}."
+def with_unsent_requests(measured: str, runs: Sequence[RunRecord]) -> str:
+    """Return ``measured``, which may be empty, with the reasons why some workloads got no test requests."""
+    reasons = _why_unmeasured(runs)
+    if not reasons:
+        return measured or NOT_MEASURED
+    if not measured:
+        return f"Not measured. {sentence(reasons)}"
+    return f"{measured} Some test requests could not be sent: {reasons}."
 
 
 def count_results(run: RunRecord) -> str:
@@ -262,7 +266,7 @@ def _users(run: RunRecord, found: Result, outcomes: Sequence[OutcomeData]) -> st
     if found.kind in ("passed", "not tested") and run.is_measured_by_game_day and not run.requests:
         per_day = "Test requests are counted for the whole game day, not per step."
         real_work = (*describe_real_work(run.evidence), *describe_request_gaps(run.evidence))
-        return " ".join((*real_work, per_day, *describe_unsent_requests([run])))
+        return with_unsent_requests(" ".join((*real_work, per_day)), [run])
 
     probes = distinct_probes(probe for outcome in outcomes if outcome.evidence for probe in outcome.evidence.probes)
     callers = [name for outcome in outcomes for name, each in outcome.results.items() if each.role == "caller"]
@@ -274,12 +278,12 @@ def _users(run: RunRecord, found: Result, outcomes: Sequence[OutcomeData]) -> st
 
     reasons = _why_unmeasured([run])
     if not measured:
-        return f"Not measured. {sentence(reasons)}" if reasons else NOT_MEASURED
+        return with_unsent_requests(measured, [run])
     if not reasons or all(map(_is_covered_by_counters, outcomes)):
         return measured
     names_unmeasured_callers = any(outcome.unmeasured_callers for outcome in outcomes)
     if not totals or names_unmeasured_callers or any(map(has_counters, run.evidence)):
-        return f"{measured} Some test requests could not be sent: {reasons}."
+        return with_unsent_requests(measured, [run])
     return f"{measured} Some clients were not measured: {reasons}."
 
 

@@ -48,8 +48,8 @@ from simian_army.results.model import NOT_STARTED, REFUSED, Result, sentence
 from simian_army.results.record import FaultRecord, RunRecord, broken_steady_state, read_record
 from simian_army.results.requests import RequestTotals
 from simian_army.results.running import current_wait
-from simian_army.results.runs import describe_unsent_requests, steady_state_result
-from simian_army.results.user_impact import NOT_MEASURED, describe_users
+from simian_army.results.runs import steady_state_result, with_unsent_requests
+from simian_army.results.user_impact import describe_users
 
 POLL_INTERVAL = 0.2  # seconds
 DAY = 0
@@ -293,8 +293,8 @@ class RunningSteps(Struct):
         requests = [*self.day_requests(), *(totals for run in runs for totals in run.requests)]
         caveats = traffic_caveats(fault for run in runs for fault in run.injected)
         evidence = [each for run in runs for each in run.evidence]
-        measured = describe_users(requests, (), (), evidence) or NOT_MEASURED
-        return " ".join((measured, *describe_unsent_requests(runs), *map(sentence, caveats)))
+        measured = describe_users(requests, (), (), evidence)
+        return " ".join((with_unsent_requests(measured, runs), *map(sentence, caveats)))
 
     def begin_steady_state(self, number: int) -> Ending | None:
         """Start monitoring the steady state of step ``number``, or of the whole game day if ``number`` is ``DAY``.

@@ -40,7 +40,7 @@ STOP = "Stop and revert everything"
 
 @pytest.fixture(autouse=True)
 def _configured(shop: Shop) -> None:
-    shop.configure(EVICT_PODS)
+    shop.configure(monkey("pods", "pod-evict", traffic="false", callers="false"))
 
 
 def sections(team: Team) -> list[tuple[str, str, str]]:
