@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import atexit
+import html
+import tempfile
 import threading
 import webbrowser
 from collections.abc import Sequence
@@ -72,10 +75,17 @@ def serve_console(
 
 
 def open_in_browser(url: str) -> None:
-    """Open the URL in the user's browser, or print a note if no browser is available."""
+    """Open the URL in the user's browser, or print a note if no browser is available.
+
+    Other users can read the browser's command line, so it gets a private file that redirects to the URL and its secret.
+    """
+    with tempfile.NamedTemporaryFile("w", prefix="simian-console-", suffix=".html", delete=False) as redirect:
+        redirect.write(f'<!doctype html><meta http-equiv="refresh" content="0; url={html.escape(url)}">\n')
+    file = Path(redirect.name)
+    atexit.register(file.unlink, missing_ok=True)
 
     def open_page() -> None:
-        if not webbrowser.open(url):
+        if not webbrowser.open(file.as_uri()):
             output.note("no browser found: open the URL manually")
 
     start_thread(open_page)  # some browsers return only when they are closed

@@ -74,7 +74,7 @@ def blames_cordon(visitor: Visitor) -> bool:
 @pytest.mark.real_date
 def test_the_command_opens_the_browser_and_follows_its_configuration(shop: Shop) -> None:
     browser = shop.folder / "browser"
-    browser.write_text(f'#!/bin/sh\necho "$1" >> {shop.folder}/opened\n')
+    browser.write_text(f'#!/bin/sh\ncat "${{1#file://}}" >> {shop.folder}/opened\n')
     browser.chmod(0o700)
     log = shop.folder / "log"
     opened = shop.folder / "opened"
@@ -84,7 +84,7 @@ def test_the_command_opens_the_browser_and_follows_its_configuration(shop: Shop)
         restarted = "(you can view, start and stop"
         until("it to begin anew", lambda: restarted in " ".join(log.read_text().split()), BUSY)
         assert "There was no halt to lift" in visitor.post("/resume", reason="why not").text
-        assert opened.read_text() == f"{visitor.printed}\n"
+        assert opened.read_text().count(visitor.printed) == 1
 
 
 @pytest.mark.slow

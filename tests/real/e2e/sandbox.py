@@ -60,10 +60,10 @@ class Sandbox:
 
 @contextmanager
 def started(command: str, folder: Path) -> Iterator[Sandbox]:
-    """Type the command in a folder that is also the user's home. Its browser writes the address into `opened`."""
+    """Type the command in a folder that is also the user's home. Its browser copies its first page into `opened`."""
     (folder / "kubeconfig").write_text(OWN_KUBECONFIG)
     browser = folder / "browser"
-    browser.write_text(f'#!/bin/sh\necho "$1" >> {folder}/opened\n')
+    browser.write_text(f'#!/bin/sh\ncat "${{1#file://}}" >> {folder}/opened\n')
     browser.chmod(0o700)
     places = {"HOME": folder, "TMPDIR": folder, "KUBECONFIG": folder / "kubeconfig", "BROWSER": browser}
     env = {**os.environ, "PATH": "/usr/bin:/bin", **{name: str(place) for name, place in places.items()}}

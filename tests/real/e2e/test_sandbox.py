@@ -101,7 +101,7 @@ def test_the_printed_commands_reach_its_agent_and_fail_without_its_kubeconfig(sa
 
 def test_the_practice_day_begins_in_the_console_and_waits_for_a_person(sandbox: Sandbox) -> None:
     assert until("the browser", (sandbox.folder / "opened").exists)
-    assert (sandbox.folder / "opened").read_text() == f"{sandbox.url}\n"
+    assert sandbox.url in (sandbox.folder / "opened").read_text()
     assert sandbox.url.startswith("http://127.0.0.1:")
     practice = sandbox.files / "practice.yaml"
     ada = Visitor(sandbox.url)
