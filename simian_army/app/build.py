@@ -8,8 +8,6 @@ from contextlib import ExitStack, contextmanager, suppress
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
-from msgspec.structs import astuple
-
 from simian_army.agent.approvals import ApprovalWatcher
 from simian_army.agent.force_close import ForceClose
 from simian_army.agent.temporary_monkeys import monkey_of_held_fault
@@ -130,7 +128,17 @@ def add_engine(fleet: Fleet, start_watchdog: Callable[[], None] | None = None) -
         engine = Engine(engine_context, fault_holder, extensions.in_flight, plan, partial(_list_needs, engine_context))
         recovery = _recovery(context.key, engine, platforms, watchdog.records)
         force_close = ForceClose(fault_holder, platforms)
-        yield App(*astuple(fleet), engine, recovery, force_close, event_writers)
+        yield App(
+            context,
+            fleet.connected,
+            monkeys,
+            engine_context,
+            fleet.caller_search,
+            engine,
+            recovery,
+            force_close,
+            event_writers,
+        )
 
 
 def _unblock_retested(context: Context, event: AuditEvent) -> None:
