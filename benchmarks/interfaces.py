@@ -69,7 +69,7 @@ OPEN_CONSOLE = f"an open console, for {OPEN_SECONDS} s"
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """What one command or page costs. The memory of a page is the agent's peak so far."""
+    """The cost of one command or page. The memory of a page is the agent's peak so far."""
 
     requests: int
     megabytes_read: float
