@@ -62,14 +62,14 @@ class ApprovalWatcher(Struct):
     """Injects pending faults once they are approved, and denies those that are not approved in time.
 
     - ``readers``: maps each platform's name to the client that reads approval annotations on that platform.
-    - ``is_attended``: returns whether a request's sender still holds the lock that the request names.
+    - ``is_attended``: returns whether a request's sender still holds the lock that the request names, if known.
     - ``only``: the run of the command in this process, if the watcher is limited to it; empty for all runs.
     """
 
     engine: Engine
     monkeys: Monkeys
     readers: Mapping[str, ApprovalAnnotations]
-    is_attended: Callable[[RequestData], bool]
+    is_attended: Callable[[RequestData], bool | None]
     only: str = ""
     _pending: dict[tuple[str, str], PendingApproval] = field(default_factory=dict)
     _last_seq: int = field(default=0)
@@ -162,7 +162,7 @@ class ApprovalWatcher(Struct):
         run = pending.run
         requests = self.engine.context.ledger.query(entry=run.entry, phase=Phase.REQUESTED, since=run.at)
         senders = [RequestData.of(request) for request in requests if request.at == run.at]
-        return not any(sender.lock and self.is_attended(sender) for sender in senders)
+        return not any(sender.lock and self.is_attended(sender) is not False for sender in senders)
 
     def _read_approval(self, platform: str, annotated: ApprovalObject, run: str) -> Approval | None:
         reader = self.readers.get(platform)
