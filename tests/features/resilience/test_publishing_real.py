@@ -25,6 +25,7 @@ BINDINGS = "/apis/admissionregistration.k8s.io/v1beta1/mutatingadmissionpolicybi
 MANIFEST = {"apiVersion": "apps/v1", "kind": "Deployment"} | world.deployment(
     "web", 2, {"simian-army/resilience": "enabled"}, {}
 )
+MANIFEST["metadata"]["annotations"] = {"simian-army/test-env": "{}"}
 
 
 @pytest.fixture

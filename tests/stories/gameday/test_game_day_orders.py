@@ -28,7 +28,7 @@ from tests.stories.game_days import (
     write_steps,
 )
 from tests.stories.holds import end_holds
-from tests.stories.shop import EVICT_PODS, Shop, agent_if, monkey
+from tests.stories.shop import Shop, agent_if, monkey
 from tests.stories.team import Team, leading_day
 from tools.cluster.waiting import until
 from tools.command import run_simian
@@ -37,10 +37,12 @@ pytestmark = pytest.mark.slow
 
 STOP = "Stop and revert everything"
 
+UNMEASURED_EVICTION = monkey("pods", "pod-evict", traffic="false", callers="false")
+
 
 @pytest.fixture(autouse=True)
 def _configured(shop: Shop) -> None:
-    shop.configure(monkey("pods", "pod-evict", traffic="false", callers="false"))
+    shop.configure(UNMEASURED_EVICTION)
 
 
 def sections(team: Team) -> list[tuple[str, str, str]]:
@@ -145,7 +147,7 @@ def test_the_rest_of_a_step_is_skipped_by_a_revert_and_stop_reverts_too(shop: Sh
 
 
 def test_to_skip_a_step_does_not_hide_its_harm(shop: Shop) -> None:
-    shop.configure(EVICT_PODS, safety="recovery_limit: 3s")
+    shop.configure(UNMEASURED_EVICTION, safety="recovery_limit: 3s")
     shop.change("Node", "node-a", {"spec": {"unschedulable": True}})  # the only node for new pods of web
     with leading_day(shop, EVICT, REFUSED) as team:
         until("the eviction", shop.evictions, every=0.02)
@@ -154,7 +156,7 @@ def test_to_skip_a_step_does_not_hide_its_harm(shop: Shop) -> None:
 
 
 def test_a_repetition_that_is_denied_does_not_end_the_day_nor_undo_the_pass(shop: Shop) -> None:
-    shop.configure(EVICT_PODS, budget="cooldown: 1h, max_percent: 100")
+    shop.configure(UNMEASURED_EVICTION, budget="cooldown: 1h, max_percent: 100")
     with leading_day(shop, then(EVICT, "pause: ask"), REFUSED) as team:
         team.waits(2)
         team.give("repeat")
@@ -221,7 +223,7 @@ def test_a_day_from_a_later_step_does_not_claim_those_before(shop: Shop) -> None
 
 
 def test_a_dry_run_of_a_monkey_does_not_pass(shop: Shop) -> None:
-    shop.configure(EVICT_PODS, monkey("trial", "pod-evict", dry_run="true"))
+    shop.configure(UNMEASURED_EVICTION, monkey("trial", "pod-evict", dry_run="true"))
     trial = "{monkey: trial, target: shop/web}"
     code, report = GameDays(shop).run(trial)
     assert (code, report["verdict"]["result"]) == (0, "not tested")
