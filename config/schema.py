@@ -173,7 +173,7 @@ class Settings(Section):
 
     def _undelivered_announcements(self) -> Iterator[tuple[str, str, str]]:
         """Yield an error for each monkey with ``announce``, unless a notifier sends announcements."""
-        if any(Phase.ANNOUNCED in notice.on for notice in self.notices):
+        if any(Phase.ANNOUNCED in map(str, notice.on) for notice in self.notices):
             return
         hint = "add `announced` to the `on` list of a `notices` entry, as in `on: [announced, stuck, halted, judged]`"
         for number, monkey in enumerate(self.monkeys):

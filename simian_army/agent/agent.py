@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from datetime import datetime, timedelta
 from functools import partial
-from typing import Protocol
+from typing import Any, Protocol
 
 from msgspec import Struct, field
 
@@ -203,7 +203,7 @@ class Agent(Struct):
         clock = self.context.clock
         lease = self.context.lease
         with ExitStack() as closing:
-            requests = RequestReader(self._request_handler, self._begin_run, partial(self._workers.submit, run_logged))
+            requests = RequestReader(self._request_handler, self._begin_run, self._submit)
             if not self._recover(requests, leader_since):
                 return
             trigger = self.make_trigger(self)
@@ -221,6 +221,9 @@ class Agent(Struct):
                 requests.run_once()
         if not self.stopping.is_set():
             info("lost the lease", why=lease.error or "the lease was taken by another agent or not renewed in time")
+
+    def _submit(self, *call: Any) -> None:
+        self._workers.submit(run_logged, *call)
 
     def _periodic_tasks(self) -> list[PeriodicTask]:
         clock = self.context.clock

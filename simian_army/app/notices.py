@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from simian_army.core.clock import Clock
 from simian_army.core.errors import ConfigError, Mistake, PluginError
-from simian_army.core.events import notify_all
+from simian_army.core.events import Listener, notify_all
 from simian_army.core.log import secret_masker, warn
 from simian_army.core.plugins import installed
 from simian_army.core.protocols import Checked, Notice, Notifier
@@ -66,7 +66,7 @@ def sending_notices(context: Context) -> Iterator[None]:
     # the notifiers' own validation takes a second, so leave it to the agent and to failed notifications
     subscriptions = subscriptions_of(loaded, lambda _result: None, clock)
     notifications = Notifications(loaded.settings.fleet, subscriptions)
-    listeners = [notifications.handle, partial(notifications.handle_updates, context.ledger)]
+    listeners: list[Listener] = [notifications.handle, partial(notifications.handle_updates, context.ledger)]
     handle = partial(notify_all, listeners=listeners)
     reader = LedgerReader(context.ledger, clock, on_attempts=lambda _: None, on_event=handle, is_leader=lambda: True)
     reader.read()  # only later events count
