@@ -8,6 +8,7 @@ from simian_army.agent.web import server
 from simian_army.cli import judge
 from simian_army.config import gameday, gameday_spec, probes, yaml_text
 from simian_army.config.manifests import loader, reader
+from simian_army.console.access import LARGEST_FORM
 from simian_army.core import text
 from simian_army.core.resilience import routes
 from simian_army.features.resilience.replicas.kubernetes import secret_headers
@@ -69,7 +70,10 @@ def _rows() -> Iterator[tuple[str, ...]]:
         f"{secret_headers.MAX_HEADERS} secret headers",
         f"{_size(env_files.MAX_BYTES)} in each `.env` file",
     )
-    yield "A request to the agent or the console", f"{_size(server.MAX_REQUEST)} of headers, and as much in the body"
+    yield (
+        "A request to the agent or the console",
+        f"{_size(server.MAX_REQUEST)} of headers, and as much in the body ({_size(LARGEST_FORM)} for the console)",
+    )
     yield "The response to a probe's query", _size(probe_server.LIMIT)
     yield "The response to a range query", _size(prometheus_series.LIMIT)
 
