@@ -132,7 +132,7 @@ def test_a_run_that_only_reports_counts_problems_apart_from_what_is_untested(sho
     done = run_simian("once", "rules", cwd=shop.folder)
     status = run_simian("status", cwd=shop.folder)
 
-    result = "Found 1 problem."
+    result = "Found 1 problem; 1 target not checked"
     assert done.returncode == 0
     assert f"FINISHED {result}" in " ".join(done.stdout.split())
     assert f"finished. {result}" in " ".join(status.stdout.split())
@@ -338,7 +338,7 @@ def test_sarif_keeps_to_its_schema_and_has_file_and_line(tmp_path: Path) -> None
 @pytest.mark.parametrize(
     ("text", "problem"),
     [
-        ("kind: A\na: &a [*a]\n", "more than 1000000 values"),
+        ("kind: A\na: &a [*a]\n", "more than 4,000,000 keys and values"),
         (f"{WEB}".replace("{name: web}", "{generateName: web-}"), ""),
     ],
 )

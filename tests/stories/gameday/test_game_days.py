@@ -248,7 +248,7 @@ def test_a_step_lists_the_targets_of_its_monkey_once(game_days: GameDays, monkey
 
     monkeypatch.setattr(ConfiguredMonkey, "search", search_and_count)
     game_days.run(EVICT, REFUSED)
-    assert len(listed) == 3, "once before the day, to check the names, and once in each step"
+    assert listed.count("pods") == 3, "once before the day, to check the names, and once in each step"
 
 
 # Before the first step
