@@ -322,7 +322,7 @@ class ConfiguredMonkey(Value, dict=True):
     - ``only_checks``: a real run applies the guards, but records an allowed fault instead of injecting it.
     - ``needs_operator``: only `simian approve` can approve a fault, and the annotation does not count.
     - ``retest``: the failure that this scheduled run repeats at its owner's request, if any.
-    - ``must_close``: the failures without whose closure its ``Run`` is no pass.
+    - ``must_close``: the failures that its ``Run`` must close in order to pass.
     - ``unsettled``: the workloads that this scheduled run spares, because their fixes are still rolling out.
     """
 

@@ -76,7 +76,7 @@ def _check_ledger_url(loaded: LoadedConfig) -> None:
 
 
 def _check_monkeys(loaded: LoadedConfig) -> None:
-    """Load the monkeys. Nothing is connected, so each fault's class stands in for the fault, and has its options."""
+    """Load the monkeys. Nothing is connected, so the faults' options are read from their classes."""
     faults = FaultKinds({name: cast("Any", plugin.make) for name, plugin in installed("fault").items() if plugin.make})
     platforms: dict[str, Any] = dict.fromkeys(loaded.settings.platforms.given)
     pacing_of(loaded, load_monkeys(loaded, "", faults, platforms))

@@ -80,7 +80,7 @@ class NodeCordon(KubernetesFault):
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         undo = fault.undo or mark.undo
         lock = RebootLock(self.port)
-        mark = replace(mark, is_first_revert=False)  # whoever removed the mark may have cordoned the node too
+        mark = replace(mark, is_first_revert=False)  # the user who removed the mark may have cordoned it too
         return restore(self.port, fault, mark, lambda node: plan_uncordon(self.port, node, mark, undo, lock))
 
     def revert_all(self, held: Sequence[tuple[Fault, Mark]]) -> list[Evidence]:
