@@ -232,6 +232,9 @@ class FaultTracker:
         for faults in self._batches():
             if faults[0].probes is None or faults[0].probes.conclusion:
                 self._judge_at_exit(faults, why, has_successor=has_successor)
+        if self.counters:  # after a reload, their threads would keep reading for the faults that were handed over
+            for tracked in self._in_stage("recovering", "collecting"):
+                self.counters.release(tracked)
         self.pods.close()
 
     def _judge_at_exit(self, faults: Sequence[TrackedFault], why: str, *, has_successor: bool) -> None:
