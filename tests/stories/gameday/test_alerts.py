@@ -7,18 +7,25 @@ from urllib.request import Request, urlopen
 import pytest
 
 from simian_army.agent.temporary_monkeys import monkey_for_request
+from simian_army.app.coverage import read_coverage
+from simian_army.cli.halt import halt
 from simian_army.config.gameday import load_gameday
 from simian_army.core.errors import ConfigError
 from simian_army.core.events import Phase
 from simian_army.core.payloads.game_days import StepEndData
 from simian_army.core.payloads.results import OutcomeData
+from simian_army.embedded.aws import CloudServer
 from simian_army.engine.active_faults import ActiveFaults
 from simian_army.features.gameday.build import known_names
 from simian_army.measuring import sampling
+from simian_army.platforms.aws import cloudwatch
 from simian_army.results import alerts
+from tests.platforms.aws.trouble import answering
+from tests.platforms.aws.world import HOME, World
+from tests.safety.probes.alarms import EU, put_alarms
 from tests.safety.probes.monitoring import running
 from tests.stories.game_days import GameDays, states, write_steps
-from tests.stories.shop import DONE, FAILED, INCONCLUSIVE, REFUSED, agent_if, events, monkey, run_monkey
+from tests.stories.shop import DONE, FAILED, INCONCLUSIVE, REFUSED, agent_if, events, meanwhile, monkey, run_monkey
 from tests.stub_server import Reply, serving
 from tools.cluster.waiting import BUSY, until
 
@@ -43,12 +50,12 @@ def alert(shop, monkeypatch):
     reads = []
     monkeypatch.setattr(ActiveFaults, "is_past_deadline", lambda *_: len(reads) >= 2)
 
-    def serve(during, after):
+    def serve(during, after, before=QUIET):
         def respond(_request):
             if is_scaled_down(shop):
                 reads.append(during)
                 return during
-            return after if reads else QUIET
+            return after if reads else before
 
         return stack.enter_context(serving(respond)).url
 
@@ -88,7 +95,87 @@ def test_silent_alert_fails_the_step_but_not_the_workload(shop):
     assert explanation(report)["headline"] == "The alert did not fire within 1 s of the injection."
     with shop.app() as app:
         assert {OutcomeData.of(judged).outcome for judged in events(app, Phase.JUDGED)} == {"clean"}
+        assert [row.id for row in read_coverage(app).workloads if row.is_tested] == ["shop/Deployment/web"]
+        assert not read_coverage(app).failed
         assert run_monkey(app, "pods").taken
+
+
+def query_result(shop, *values):
+    series = [{"metric": {}, "value": [shop.clock.now().timestamp(), str(value)]} for value in values]
+    return Reply(200, {"status": "success", "data": {"resultType": "vector", "result": series}})
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("during", "code"), [([3], DONE), ([], INCONCLUSIVE)])
+def test_prometheus_alert_needs_a_value_outside_its_limits(shop, alert, during, code):
+    shop.configure()
+    healthy = query_result(shop, 4)
+    url = alert(query_result(shop, *during), after=healthy, before=healthy)
+    expected = f"{{prometheus: '{url}', query: replicas, min: 4, fires_within: 5m}}"
+    assert GameDays(shop).run(step(expected, hold="10m"))[0] == code
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("during", "code"), [("ALARM", DONE), ("INSUFFICIENT_DATA", INCONCLUSIVE)])
+def test_cloudwatch_alarm_must_be_raised(shop, monkeypatch, during, code):
+    requests = []
+    two_reads = 2 * len(cloudwatch.TYPES)  # each type of alarm needs its own request
+    monkeypatch.setattr(ActiveFaults, "is_past_deadline", lambda *_: len(requests) > two_reads)
+    for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"):
+        monkeypatch.setenv(name, "test")
+
+    def describe_alarms(request):
+        if is_scaled_down(shop):
+            requests.append(request)
+            put_alarms(world, during, "too-few-pods")
+        else:
+            put_alarms(world, "OK", "too-few-pods")
+        return request.pass_on()
+
+    with CloudServer() as server, answering(server, "monitoring:DescribeAlarms", describe_alarms):
+        world = World(server)
+        aws = f"platforms:\n  aws: {{regions: [{EU}], accounts: ['{HOME}'], endpoint: '{server.url}'}}"
+        shop.config.write_text(shop.configure().read_text().replace("platforms:", aws))
+        expected = "{cloudwatch: [too-few-pods], timeout: 10s, fires_within: 5m}"
+        assert GameDays(shop).run(step(expected, hold="10m"))[0] == code
+
+
+def alert_results(shop):
+    with shop.app() as app:
+        return [result for event in events(app, Phase.GAMEDAY) for result in StepEndData.of(event).alerts]
+
+
+@pytest.mark.slow
+def test_unreadable_alert_is_inconclusive(shop):
+    shop.configure()
+    with serving(lambda _: Reply(503) if is_scaled_down(shop) else QUIET) as server:
+        code, report = GameDays(shop).run(step(probe(server.url)))
+    assert code == INCONCLUSIVE
+    assert "503" in explanation(report)["cause"]
+
+
+@pytest.mark.slow
+def test_safety_probe_ends_the_fault_before_the_alert_fires(shop):
+    with serving(lambda _: Reply(500 if is_scaled_down(shop) else 200)) as page, serving(lambda _: QUIET) as server:
+        shop.configure(safety=f"probes: [{{http: '{page.url}'}}]")
+        code, report = GameDays(shop).run(step(probe(server.url, "fires_within: 5m"), hold="10m"))
+    assert not is_scaled_down(shop)
+    assert [result.fired.state for result in alert_results(shop)] == ["unknown"]
+    assert (code, states(report)) == (INCONCLUSIVE, ["cut short"])
+
+
+@pytest.mark.slow
+def test_halt_before_the_alerts_time_is_up_is_no_miss(shop):
+    def halt_during_the_fault():
+        until("the fault", lambda: is_scaled_down(shop), BUSY)
+        halt(config=shop.config, reason="an incident")
+
+    shop.configure()
+    with serving(lambda _: QUIET) as server, meanwhile(halt_during_the_fault):
+        code, report = GameDays(shop).run(step(probe(server.url, "fires_within: 5m"), hold="10m"))
+    assert not is_scaled_down(shop)
+    assert [result.fired.state for result in alert_results(shop)] == ["unknown"]
+    assert (code, states(report)) == (INCONCLUSIVE, ["cut short"])
 
 
 @pytest.mark.slow
@@ -108,7 +195,13 @@ def test_alert_must_be_healthy_beforehand(shop, before):
 
 
 @pytest.mark.parametrize(
-    ("what", "sends_requests"), [(FEWER, False), ("monkey: fewer", False), ("monkey: fewer, traffic: true", True)]
+    ("what", "sends_requests"),
+    [
+        (FEWER, False),
+        (f"{FEWER}, traffic: true", True),
+        ("monkey: fewer", False),
+        ("monkey: fewer, traffic: true", True),
+    ],
 )
 def test_step_sends_test_requests_only_on_demand(shop, what, sends_requests):
     shop.configure(monkey("fewer", "scale-down, params: {to: 3}", callers="true"))
@@ -196,9 +289,7 @@ def test_real_alerts(shop, alertmanager, monkeypatch):
     shop.configure()
     probes = [probe(alertmanager, "fires_within: 15s", name) for name in ("TooFewPods", "Misspelt", "Silenced")]
     code, _ = GameDays(shop).run(step(*probes, hold="16s"))
-    with shop.app() as app:
-        (ended,) = (event for event in events(app, Phase.GAMEDAY) if StepEndData.of(event).alerts)
-    working, misspelt, silenced = StepEndData.of(ended).alerts
+    working, misspelt, silenced = alert_results(shop)
     assert code == FAILED
     assert (working.fired.state, working.cleared.state) == ("seen", "seen")
     assert misspelt.fired.state == "missed"

@@ -327,6 +327,7 @@ def test_endless_outage_fails_despite_a_tolerance(shop, prometheus):
         skip_time(shop, app, 305)
         assert verdict_of(app, run).kind == "failed"
         assert outcome_of(app, run).evidence.user_requests[1].outage == "outlasted limit"
+        assert "still failing" in verdict_of(app, run).explanation.headline
 
 
 def test_failed_run_stops_measuring_after_thirty_seconds(shop, prometheus):
@@ -337,6 +338,21 @@ def test_failed_run_stops_measuring_after_thirty_seconds(shop, prometheus):
         skip_time(shop, app, 30)
         assert verdict_of(app, run).kind == "failed"
         assert outcome_of(app, run).evidence.user_requests[1].is_still_failing
+        assert "still failing" in verdict_of(app, run).explanation.headline
+
+
+def test_failure_says_that_its_errors_were_not_seen_to_end(shop, prometheus):
+    with shop.app() as app:
+        run, injected = inject(app)
+        prometheus.failing_since["front"] = injected
+        prometheus.last_scrape = injected + 1
+        wait_for(app, "the outage", lambda: interim_outages(app))
+        wait_for(app, "the cutoff", lambda: all(each.cutoff < math.inf for each in collections(app)))
+        skip_time(shop, app, 30)
+        verdict = verdict_of(app, run)
+    assert verdict.kind == "failed"
+    assert "not seen to end" in verdict.explanation.users
+    assert "and last" not in verdict.explanation.cause
 
 
 @pytest.mark.parametrize("ending", ["halt", "Prometheus goes down"])
