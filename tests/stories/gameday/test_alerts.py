@@ -71,6 +71,11 @@ def step(*probes, what=FEWER, hold="2s"):
     return f"{{{what}, hold: {hold}, steady_state: [{', '.join(probes)}]}}"
 
 
+def alert_results(shop):
+    with shop.app() as app:
+        return [result for event in events(app, Phase.GAMEDAY) for result in StepEndData.of(event).alerts]
+
+
 def explanation(report):
     return report["steps"][0]["verdict"]["explanation"]
 
@@ -84,6 +89,7 @@ def test_working_alert_passes(shop, alert, has_agent):
     assert (code, states(report)) == (DONE, ["done"])
     assert explanation(report)["headline"].startswith("The alert fired ")
     assert "after the revert" in explanation(report)["headline"]
+    assert [result.cleared.limit for result in alert_results(shop)] == [5 * 60]
 
 
 @pytest.mark.slow
@@ -138,11 +144,6 @@ def test_cloudwatch_alarm_must_be_raised(shop, monkeypatch, during, code):
         shop.config.write_text(shop.configure().read_text().replace("platforms:", aws))
         expected = "{cloudwatch: [too-few-pods], timeout: 10s, fires_within: 5m}"
         assert GameDays(shop).run(step(expected, hold="10m"))[0] == code
-
-
-def alert_results(shop):
-    with shop.app() as app:
-        return [result for event in events(app, Phase.GAMEDAY) for result in StepEndData.of(event).alerts]
 
 
 @pytest.mark.slow
