@@ -75,9 +75,9 @@ class FaultyProxy:
 
 def name_of(request: Request) -> str:
     """Name a request without the objects that it is about: ``StopInstances``, ``POST namespaces/*/pods/*/eviction``."""
-    action = parse_qs(request.content.decode(errors="replace")).get("Action")
-    if action:
-        return action[0]
+    form = parse_qs(request.content.decode(errors="replace"))
+    if action := form.get("Action"):
+        return f"DryRun {action[0]}" if form.get("DryRun") == ["true"] else action[0]
     if operation := dict(request.all_headers).get("X-Amz-Target"):  # AWS's JSON services, such as ECS
         return operation.rpartition(".")[2]
     steps = request.path.strip("/").split("/")

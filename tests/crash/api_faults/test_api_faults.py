@@ -24,7 +24,7 @@ from tests.stub_server import Reply, serving
 from tools.cluster.waiting import until
 
 pytestmark = [pytest.mark.crash, pytest.mark.slow]
-READS = ("GET ", "Describe", "Get", "List")
+READS = ("GET ", "Describe", "Get", "List", "DryRun ")
 READ_TRIES = 3
 EFFECTS = {"node-cordon": "patch", "instance-stop": "StopInstances", "proxy-latency": "POST"}
 """How the write begins that injects each held fault."""
