@@ -95,7 +95,7 @@ def test_among_many_metrics_a_loss_must_be_more_certain() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("metrics", "slower", "releases", "verdict"),
-    [(4, 1, 4, "fail"), (5, 1, 4, "inconclusive"), (20, 1, 4, "pass"), (20, 6, 4, "fail"), (20, 1, 20, "fail")],
+    [(4, 1, 4, "fail"), (5, 1, 4, "fail"), (20, 1, 4, "fail"), (20, 6, 4, "fail"), (20, 1, 20, "fail")],
     ids=["one of few", "one of 5", "one of 20", "more than a quarter", "3 times as bad"],
 )
 def test_a_loss_counts_as_the_same_harm_would_in_one_comparison(
@@ -230,15 +230,14 @@ def test_a_commit_is_shown_by_its_first_digits_and_can_be_named_by_them() -> Non
 
 
 @pytest.mark.slow
-def test_a_reason_that_names_another_metric_says_that_losses_count_too() -> None:
+def test_losses_are_still_listed_when_another_metric_fails_the_release() -> None:
     pipeline = Pipeline()
     fine = {f"m{number}": 1.0 for number in range(40)}
     pipeline.release(3, **fine, slowly=1.05, at_once=1)
-    reason = pipeline.judge("v4", "v3", None, **fine, slowly=1.05, at_once=2).judgement.reason
-    assert "but at_once regressed" in reason
-    assert reason.endswith(
-        "slowly also regressed; regressions have accumulated over several releases in 1 of the metrics"
-    )
+    compared = pipeline.judge("v4", "v3", None, **fine, slowly=1.05, at_once=2)
+    assert compared.judgement.verdict == "fail"
+    assert compared.judgement.reason.startswith("at_once:")
+    assert {loss.name: loss.status for loss in losses(compared).metrics}["slowly"] == "fail"
 
 
 def test_an_unknown_release_cannot_be_named_good_and_nothing_is_kept() -> None:
