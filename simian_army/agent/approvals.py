@@ -35,6 +35,7 @@ from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.core.reasons import Code
 from simian_army.core.times import format_time
 from simian_army.core.values import replace
+from simian_army.engine.check import find_unsettled
 from simian_army.engine.decisions.guards import denials
 from simian_army.engine.engine import Engine
 from simian_army.engine.find import find_targets
@@ -230,7 +231,8 @@ class ApprovalWatcher(Struct):
         monkey = replace(
             monkey, only_in=run.only_in, measures=run.measures, approved_restarts=restarts, waiver=run.waiver
         )
-        monkey = replace(monkey, retest=read_requested_retest(context.ledger, run.id))
+        if retest := read_requested_retest(context.ledger, run.id):  # another rollout may have begun in the meantime
+            monkey = replace(monkey, retest=retest, unsettled=find_unsettled(self.monkeys.platforms, [retest.workload]))
         neighbours = Neighbours.of(replace(Candidates.none(), found=targets))
         check = partial(self.engine.check, monkey, neighbours)
         checked_fault = check(replace(fault, target=target))

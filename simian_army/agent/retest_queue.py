@@ -17,10 +17,9 @@ from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.runs import RunData
 from simian_army.core.protocols import ConfiguredMonkey
 from simian_army.core.retest_requests import RequestedRetest
-from simian_army.core.targets import group_as_target
 from simian_army.core.threads import in_background
 from simian_army.core.values import replace
-from simian_army.engine.check import check_fault
+from simian_army.engine.check import check_fault, find_unsettled
 from simian_army.engine.context import EngineContext
 from simian_army.engine.decisions.guards import denials
 from simian_army.engine.model import Candidates, Neighbours, denial
@@ -80,7 +79,7 @@ class RetestQueue(Struct):
         if not unused:
             return queue
         workloads = {request.failure.workload for request in unused}
-        queue._unsettled = frozenset(workload for workload in workloads if not queue._is_settled(workload))
+        queue._unsettled = find_unsettled(monkeys.platforms, workloads)
         queue._announced = announced_runs(context.ledger, after)
         for request in unused:
             name = request.status.monkey
@@ -228,17 +227,6 @@ class RetestQueue(Struct):
     def _intent_of(self, failure: OpenFailure) -> IntentData:
         intents = self.context.ledger.query(run=failure.judged.run, phase=Phase.INTENDED)
         return next(IntentData.of(event) for event in intents if event.target == failure.judged.target)
-
-    def _is_settled(self, workload: str) -> bool:
-        """Return True if a workload has rolled out, and all its pods are ready."""
-        target = replace(group_as_target(workload), kind="")
-        try:
-            health = self.monkeys.platforms[target.platform].health(target)
-        except PlatformError:
-            return False
-        # If the desired number of pods is unknown, as for some custom resources, only the existing pods can count.
-        is_ready = health.ready >= health.pod_count if health.whole is None else health.whole
-        return is_ready and not health.moving
 
     def _drop(self, key: Key, **changes: object) -> None:
         self._ready.pop(key, None)

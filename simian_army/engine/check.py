@@ -6,7 +6,7 @@ guard.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 
@@ -16,8 +16,8 @@ from simian_army.core.fault_options import BLAST_RADIUS, TARGET
 from simian_army.core.model import Decision, Fault, Fix, Floor, Health, Selector, Target
 from simian_army.core.optional_methods import ReadsForCheck
 from simian_army.core.origin import cluster_of, seen_from
-from simian_army.core.protocols import ConfiguredMonkey, Guard, Scene
-from simian_army.core.targets import is_harmed
+from simian_army.core.protocols import ConfiguredMonkey, Guard, Platform, Scene
+from simian_army.core.targets import group_as_target, is_harmed
 from simian_army.core.text import plural
 from simian_army.core.values import replace
 from simian_army.engine.callers import read_callers
@@ -121,6 +121,22 @@ def allows_fault(context: CheckContext, monkey: ConfiguredMonkey, fault: Fault, 
     fault = replace(fault, target=other)
     scene = Scene(context.clock.now(), context.fleet, monkey.use, monkey.name, fault, by_hand=monkey.by_hand)
     return not denials(ask_guards(guards, scene))
+
+
+def find_unsettled(platforms: Mapping[str, Platform], workloads: Iterable[str]) -> frozenset[str]:
+    """Return the workloads that are still rolling out, have pods that are not ready, or cannot be read."""
+    return frozenset(workload for workload in workloads if not _is_settled(platforms, workload))
+
+
+def _is_settled(platforms: Mapping[str, Platform], workload: str) -> bool:
+    target = replace(group_as_target(workload), kind="")
+    try:
+        health = platforms[target.platform].health(target)
+    except PlatformError:
+        return False
+    # If the desired number of pods is unknown, as for some custom resources, only the existing pods can count.
+    is_ready = health.ready >= health.pod_count if health.whole is None else health.whole
+    return is_ready and not health.moving
 
 
 def _check_settled(monkey: ConfiguredMonkey, scene: Scene) -> tuple[Decision, ...]:

@@ -181,6 +181,24 @@ def test_retest_needs_its_monkeys_approval(shop: Shop) -> None:
 
 
 @pytest.mark.slow
+def test_approved_retest_is_denied_if_another_rollout_has_begun(shop: Shop) -> None:
+    approved_pods = monkey("pods", "pod-delete", select="{names: [web-*]}", approval="{expires: 30m}")
+    shop.configure(approved_pods, budget="cooldown: 0s, max_percent: 100", safety="quorum: {whole: false}")
+    with leading(shop) as leader:
+        request(leader)
+        run = leader.start_next()
+        shop.change("Node", "node-a", {"spec": {"unschedulable": True}})
+        shop.change("Deployment", "web", {"spec": {"replicas": 5}})
+        shop.annotate("Namespace", "shop", APPROVE, run)
+        assert shop.server.settle(BUSY)
+        leader.app.approval_watcher().run_once()
+
+        assert leader.injected(run) == []
+        assert "awaits a retest" in str(events(leader.app, Phase.DENIED, run=run)[-1].data)
+        assert leader.status().stage is RetestStage.WAITS_FOR_ROLLOUT
+
+
+@pytest.mark.slow
 def test_workload_is_spared_until_its_fix_has_rolled_out(shop: Shop) -> None:
     others = monkey("others", "pod-evict", select="{names: [web-*]}")
     shop.configure(DELETE_WEB, others, safety="quorum: {whole: false}")
