@@ -18,7 +18,7 @@ from simian_army.results.explanation import Advice
 from simian_army.results.failures import WorkloadFailure
 from simian_army.results.namespace_summary import Consent, Denial, PastFault, PendingFault, Plan, Role
 from simian_army.results.phrases import describe_halt, short_names
-from simian_army.results.retest_status import RetestStatus, retest_advice
+from simian_army.results.retest_status import RetestStage, RetestStatus, retest_advice
 from simian_army.results.workload_faults import WorkloadFault
 
 _ROLES: Mapping[Role, str] = {
@@ -124,7 +124,7 @@ class WorkloadView(Value):
     - ``consent``: None if its labels were not read.
     - ``plans``: which monkeys may reach it, with which faults and when, or what lastingly denies them.
     - ``halts``: a sentence for each halt that covers it. ``blocked_by``: the failed runs that block all its faults.
-    - ``faults``: its recent faults, oldest first. ``denial``: its latest, unless that monkey has since had a fault.
+    - ``faults``: its recent faults, oldest first. ``denial``: its latest, unless it is outdated.
     - ``failures``: those that are open or await an analysis, oldest first. ``retest``: its owner's next step.
     """
 
@@ -221,6 +221,8 @@ def view_workload(workload: str, screened: ScreenedWorkload, records: FleetRecor
     denial = records.denials.get(workload)
     if denial and any(_supersedes(fault, denial) for fault in faults):
         denial = None
+    if denial and _is_lifted(denial, workload, records, is_halted=bool(halts)):
+        denial = None
     return WorkloadView(
         workload,
         screened.consent,
@@ -253,6 +255,19 @@ def describe_target(target: str, role: Role) -> str:
 
 def _supersedes(fault: WorkloadFault, denial: Denial) -> bool:
     return fault.run == denial.run or (denial.monkey in ("", fault.monkey) and fault.at > denial.at)
+
+
+def _is_lifted(denial: Denial, workload: str, records: FleetRecords, *, is_halted: bool) -> bool:
+    """Return True if one of a denial's reasons has ended. The others, such as quorum, often followed from it."""
+    failed = (attempt for attempt in records.attempts if attempt.stopped)
+    retest = records.retests.get(workload)
+    still_holds = {
+        codes.BLOCKED: any(workload in (attempt.group, *attempt.blocked) for attempt in failed),
+        codes.HALTED: is_halted,
+        codes.STUCK: any(attempt.open and attempt.phase is Phase.STUCK for attempt in records.attempts),
+        "retest-wait": retest is not None and retest.stage is RetestStage.WAITS_FOR_ROLLOUT,
+    }
+    return not all(still_holds.get(code, True) for code in denial.codes)
 
 
 def _with_records(plan: MonkeyPlan, workload: str, records: FleetRecords, *, is_halted: bool) -> MonkeyPlan:
