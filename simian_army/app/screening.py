@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 from random import Random
 
 from simian_army.app.guard_tables import GUARD_TEXTS
+from simian_army.app.lasting_guards import LastingGuards
 from simian_army.core.errors import PlatformError, Refused
 from simian_army.core.fault_options import TARGET
 from simian_army.core.grouping import group_by
@@ -71,11 +72,14 @@ def screen_workloads(context: CheckContext, monkey: ConfiguredMonkey, only: str 
     eligible = [name for name, plan in own.items() if plan.code == codes.ELIGIBLE and only in ("", name)]
     for workload, denial in _held_by_budgets(context, monkey, {name: deciding[name] for name in eligible}):
         own[workload] = _denied(own[workload], deciding[workload], denial)
+    guards = LastingGuards(context, monkey)
+    for name in eligible:
+        own[name] = _without_denied_faults(guards, own[name], deciding[name], deciding[name])
 
     plans = defaultdict[str, list[MonkeyPlan]](list, {workload: [plan] for workload, plan in own.items()})
     for name, plan in own.items():
         try:
-            for pod, indirect in _plans_through(context, monkey, deciding[name], plan, only):
+            for pod, indirect in _plans_through(guards, deciding[name], plan, only):
                 plans[pod.group].append(indirect)
                 deciding.setdefault(pod.group, pod)
         except (PlatformError, Refused) as error:
@@ -133,10 +137,22 @@ def _plan(
     return _with_code(plan, _code_for_size(budget, monkey, members))
 
 
+def _without_denied_faults(guards: LastingGuards, plan: MonkeyPlan, target: Target, member: Target) -> MonkeyPlan:
+    """Remove the faults on ``target`` that are denied because of ``member``. If none is left, deny the plan."""
+    if plan.code != codes.ELIGIBLE:
+        return plan
+    denials = {kind: guards.find_denial(Fault(kind, target), member) for kind in plan.faults}
+    allowed = tuple(kind for kind, denial in denials.items() if denial is None)
+    denial = next(filter(None, denials.values()), None)
+    return _denied(plan, member, denial) if denial and not allowed else replace(plan, faults=allowed)
+
+
 def _plans_through(
-    context: CheckContext, monkey: ConfiguredMonkey, target: Target, plan: MonkeyPlan, only: str
+    guards: LastingGuards, target: Target, plan: MonkeyPlan, only: str
 ) -> Iterator[tuple[Target, MonkeyPlan]]:
     """Yield a pod and a plan for each workload that serves or calls the target, if its fault acts on traffic."""
+    context = guards.context
+    monkey = guards.monkey
     kinds = [kind for kind in plan.faults if context.kinds.options[kind].affects_callers]
     if plan.code != codes.ELIGIBLE or not kinds:
         return
@@ -154,7 +170,7 @@ def _plans_through(
     for pod in {pod.group: pod for pod in reach if pod.group not in ("", target.group)}.values():
         served = replace(plan, role="affected")
         denial = None if allows_fault(context, monkey, fault, pod) else first_denial(replace(fault, target=pod))
-        yield pod, _denied(served, pod, denial) if denial else served
+        yield pod, _denied(served, pod, denial) if denial else _without_denied_faults(guards, served, target, pod)
 
     may_restart = monkey.measures.restart_callers and context.kinds.options[fault.kind].uses_proxy_pods
     evicting = replace(monkey, use=RESTART_USE)

@@ -8,6 +8,7 @@ import pytest
 
 from simian_army.app.context import read_config
 from simian_army.app.without_ledger import open_uninstaller
+from simian_army.app.workload_views import read_workload_view
 from simian_army.cli.check import check
 from simian_army.platforms.kubernetes.kinds import CRD, POLICY_REPORTS, Kind
 from tests.stories.shop import EVICT_PODS, Shop, denials, disruption_budget, run_monkey
@@ -126,6 +127,9 @@ def test_workloads_that_break_a_policy_of_another_tool_get_no_faults(shop: Shop,
     said = " ".join(run_simian("why", "shop/web", cwd=shop.folder).stdout.split())
     assert f"kyverno/disallow-host-path: fail for replicaset shop/{web['name']}" in said
     assert "fix the policy violation" in said
+    with shop.app() as app:
+        view = read_workload_view(app, "shop/Deployment/web", app.monkeys_by_name.values())
+    assert [plan.code for plan in view.plans] == ["policies"]
 
 
 @pytest.mark.slow

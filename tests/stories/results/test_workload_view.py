@@ -37,6 +37,7 @@ from tests.stories.shop import (
     OPT_IN,
     OPT_OUT,
     Shop,
+    denials,
     finish,
     monkey,
     revert_all,
@@ -84,6 +85,13 @@ def fail_and_analyse(shop: Shop, app: App) -> str:
     return run
 
 
+def deny_and_analyse(shop: Shop, app: App) -> str:
+    run = fail(shop, app)
+    assert "recovery" in denials(run_monkey(app, "pods", 1, only=WEB))
+    simian(shop, "analyse", run, "--cause", "a private cause")
+    return run
+
+
 def request_retest(shop: Shop, app: App) -> str:
     run = fail(shop, app)
     shop.annotate("Deployment", "web", RETEST, f"{run}: a private cause")
@@ -123,6 +131,20 @@ def add_caller(shop: Shop, _app: App) -> None:
     shop.create(caller)
 
 
+def add_database(shop: Shop, _app: App) -> None:
+    database = workload("StatefulSet", "db", {OPT_IN: "enabled"}, replicas=3)
+    pod = database["spec"]["template"]["spec"]
+    pod["volumes"] = [{"name": "data", "emptyDir": {}}]
+    pod["containers"][0]["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
+    shop.create(database)
+
+
+def add_webhook(shop: Shop, _app: App) -> None:
+    hook = {"name": "check.example.com", "clientConfig": {"service": {"namespace": "shop", "name": "web"}}}
+    kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration"}
+    shop.create({**kind, "metadata": {"name": "check"}, "webhooks": [hook]})
+
+
 @dataclass(frozen=True)
 class Case:
     """All outputs have the ``shown`` patterns, and only an operator's have the ``private`` ones. RUN is the run.
@@ -138,6 +160,7 @@ class Case:
     private: Sequence[str] = ()
     has_next_run: bool = False
     told: str = ""
+    safety: str = ""
 
 
 SLOW = monkey("slow", "service-latency, latency: 1s", use="latency", select="{names: [web]}", restart_callers="true")
@@ -157,6 +180,10 @@ CASES = {
         name="shop/lone",
     ),
     "disruption budget": Case("denied", ["(?i)disruption ?budget"], name="shop/checkout"),
+    "data loss": Case("denied", ["emptyDir data"], add_database, name="shop/db"),
+    "webhook": Case("denied", ["the API server depends on"], add_webhook),
+    "conformity": Case("denied", ["disruption-budget|conformity rule"], safety="conformity: [disruption-budget]"),
+    "unreadable policy reports": Case("denied", ["cannot be read|API server failed"], safety="policies: [probes]"),
     "dry run": Case(
         "dry run", ["dry-run"], monkeys=(monkey("pods", "pod-evict", dry_run="true", schedule="{manual: true}"),)
     ),
@@ -204,6 +231,14 @@ CASES = {
         told=REQUEST,
         has_next_run=True,
     ),
+    "denied before its analysis": Case(
+        "eligible",
+        ["^(?!.*has not been analysed)"],
+        deny_and_analyse,
+        monkeys=(DELETE_WEB,),
+        told=REQUEST,
+        has_next_run=True,
+    ),
     "retest requested": Case(
         "eligible",
         ["The retest is requested, and monkey pods will run it on"],
@@ -243,9 +278,9 @@ CASES = {
 
 
 def owners_why(shop: Shop, published: NamespaceSummary, name: str, *, as_json: bool = False) -> str:
-    """Return what the plug-in prints about a Deployment for a user without pods/exec."""
+    """Return what the plug-in prints about a workload for a user without pods/exec."""
     namespace, _, short_name = name.partition("/")
-    entries = [each for each in published.workloads if (each.kind, each.name) == ("Deployment", short_name)]
+    entries = [each for each in published.workloads if each.kind != "Service" and each.name == short_name]
     source = PublishedSummary(namespace, published, None)
     captured = output.Captured([], [])
     with output.capturing(captured):
@@ -289,7 +324,9 @@ def messages_of(shop: Shop, chat: Receiver, tickets: Receiver) -> dict[str, list
 def test_every_output_shows_the_state(shop: Shop, case: Case) -> None:
     shop.label("Namespace", "shop", "simian-army/owner", "team")
     with receiver() as chat, receiver() as tickets:
-        shop.configure(*case.monkeys, cluster=PROXY_PODS, more=notices_to(chat, tickets) + SUMMARIES)
+        shop.configure(
+            *case.monkeys, cluster=PROXY_PODS, safety=case.safety, more=notices_to(chat, tickets) + SUMMARIES
+        )
         run = check_views(shop, case)
 
     for channel, messages in messages_of(shop, chat, tickets).items():
