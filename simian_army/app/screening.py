@@ -13,6 +13,7 @@ from random import Random
 
 from simian_army.app.guard_tables import GUARD_TEXTS
 from simian_army.app.lasting_guards import LastingGuards
+from simian_army.app.node_reach import find_reached_pods
 from simian_army.core.errors import PlatformError, Refused
 from simian_army.core.fault_options import TARGET
 from simian_army.core.grouping import group_by
@@ -73,17 +74,16 @@ def screen_workloads(context: CheckContext, monkey: ConfiguredMonkey, only: str 
     for workload, denial in _held_by_budgets(context, monkey, {name: deciding[name] for name in eligible}):
         own[workload] = _denied(own[workload], deciding[workload], denial)
     guards = LastingGuards(context, monkey)
-    for name in eligible:
-        own[name] = _without_denied_faults(guards, own[name], deciding[name], deciding[name])
+    own |= {name: _without_denied_faults(guards, own[name], deciding[name], deciding[name]) for name in eligible}
 
     plans = defaultdict[str, list[MonkeyPlan]](list, {workload: [plan] for workload, plan in own.items()})
-    for name, plan in own.items():
+    for subject, search in _indirect_searches(guards, own, deciding, only):
         try:
-            for pod, indirect in _plans_through(guards, deciding[name], plan, only):
+            for pod, indirect in search:
                 plans[pod.group].append(indirect)
                 deciding.setdefault(pod.group, pod)
         except (PlatformError, Refused) as error:
-            gaps.append(f"the callers of {deciding[name]}: {error}")
+            gaps.append(f"{subject}: {error}")
     faults = [(monkey.use, kind) for kind in kinds]
     consents = {name: find_consent(context, member, faults) for name, member in deciding.items() if kinds}
     return MonkeyScreening(dict(plans), deciding, consents, gaps)
@@ -147,6 +147,15 @@ def _without_denied_faults(guards: LastingGuards, plan: MonkeyPlan, target: Targ
     return _denied(plan, member, denial) if denial and not allowed else replace(plan, faults=allowed)
 
 
+def _indirect_searches(
+    guards: LastingGuards, own: Mapping[str, MonkeyPlan], targets: Mapping[str, Target], only: str
+) -> Iterator[tuple[str, Iterator[tuple[Target, MonkeyPlan]]]]:
+    """Yield each search for the workloads that are reached through another target, with what the search reads."""
+    for name, plan in own.items():
+        yield f"the callers of {targets[name]}", _plans_through(guards, targets[name], plan, only)
+    yield "the pods on its nodes", _plans_through_nodes(guards, own, targets, only)
+
+
 def _plans_through(
     guards: LastingGuards, target: Target, plan: MonkeyPlan, only: str
 ) -> Iterator[tuple[Target, MonkeyPlan]]:
@@ -182,6 +191,17 @@ def _plans_through(
             context, evicting, Fault(RESTART_FAULT, pod), pod
         )
         yield pod, replace(plan, role="caller", restarts=is_restarted and has_agreed)
+
+
+def _plans_through_nodes(
+    guards: LastingGuards, own: Mapping[str, MonkeyPlan], targets: Mapping[str, Target], only: str
+) -> Iterator[tuple[Target, MonkeyPlan]]:
+    """Yield a pod and a plan for each workload that has opted in, and runs on an eligible node or in its zone."""
+    nodes = [name for name, plan in own.items() if plan.code == codes.ELIGIBLE and targets[name].kind == "node"]
+    faults = [Fault(kind, targets[name]) for name in nodes for kind in own[name].faults]
+    for pod, node, kinds in find_reached_pods(guards.context, guards.monkey, faults, only):
+        plan = replace(own[group_label(node)], faults=kinds, role="affected", target=str(node))
+        yield pod, _without_denied_faults(guards, plan, node, pod)
 
 
 def _with_code(plan: MonkeyPlan, code: str) -> MonkeyPlan:

@@ -218,8 +218,8 @@ def _platform(fleet: Fleet, parts: Sequence[PlaceAnswer]) -> str:
 
 
 def _print_other_faults(view: WorkloadView, now: datetime) -> None:
-    """Print the faults that may reach a workload as a caller, and the results of its past faults."""
-    print_plans([plan for plan in view.plans if plan.role == "caller"], now)
+    """Print the faults that may reach a workload as a caller or through a node, and the results of its past faults."""
+    print_plans([plan for plan in view.plans if plan.is_incidental], now)
     print_results(view)
     if view.results:
         output.say(f"  To see what happened: {simian('report {}', view.results[0].run)}")

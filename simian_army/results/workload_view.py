@@ -69,6 +69,11 @@ class MonkeyPlan(Plan):
     remedy: str = ""
 
     @property
+    def is_incidental(self) -> bool:
+        """True if the faults reach the workload only as a caller or through a node, which does not make it eligible."""
+        return self.role == "caller" or (self.role == "affected" and self.target.startswith("node "))
+
+    @property
     def text(self) -> str:
         """A sentence about the plan, without the time of its next run."""
         monkey = f"Monkey {self.monkey}" if self.monkey else "A monkey"
@@ -144,7 +149,7 @@ class WorkloadView(Value):
     def state(self) -> WorkloadState:
         """The workload's eligibility for faults. Budgets and quorum may still deny a single fault."""
         consent = self.consent.code if self.consent else ""
-        plans = [plan for plan in self.plans if plan.code != codes.READ_ONLY and plan.role != "caller"]
+        plans = [plan for plan in self.plans if plan.code != codes.READ_ONLY and not plan.is_incidental]
         eligible = [plan for plan in plans if plan.code == codes.ELIGIBLE]
         applies = {
             WorkloadState.OPTED_OUT: consent == codes.OPTED_OUT,

@@ -24,6 +24,8 @@ from simian_army.features.summaries.cli.reading import PublishedSummary
 from simian_army.results.namespace_summary import NamespaceSummary, decode_summary
 from simian_army.terminal import output
 from simian_army.terminal.kubectl.cluster import Cluster
+from tests.console.faults import WEB as WEB_POD
+from tests.console.faults import record
 from tests.console.visitor import visiting
 from tests.monitoring.notifications.receiver import Receiver, receiver
 from tests.stories.failures import DELETE_WEB, run_that_fails, run_that_fails_two, simian
@@ -145,6 +147,12 @@ def add_webhook(shop: Shop, _app: App) -> None:
     shop.create({**kind, "metadata": {"name": "check"}, "webhooks": [hook]})
 
 
+def share_a_zone(shop: Shop, _app: App) -> None:
+    for node in ("node-a", "node-b"):
+        shop.label("Node", node, "topology.kubernetes.io/zone", "one")
+        shop.label("Node", node, f"{OPT_IN}.zone-outage", "enabled")
+
+
 @dataclass(frozen=True)
 class Case:
     """All outputs have the ``shown`` patterns, and only an operator's have the ``private`` ones. RUN is the run.
@@ -263,6 +271,26 @@ CASES = {
         "eligible",
         [f"The value of {RETEST} does nothing"],
         lambda shop, _: shop.annotate("Deployment", "web", RETEST, "abcdefghij: fixed"),
+        has_next_run=True,
+    ),
+    "on a node that may be drained": Case(
+        "not selected",
+        ["Monkey nodes may inject node-drain on node node-a, which affects it"],
+        monkeys=(monkey("nodes", "node-drain", select="{names: [node-a]}"),),
+        has_next_run=True,
+    ),
+    "data loss in a drain": Case(
+        "not selected",
+        ["Monkey nodes cannot inject node-drain on node node-a, which affects it: .*emptyDir data"],
+        add_database,
+        name="shop/db",
+        monkeys=(monkey("nodes", "node-drain", select="{names: [node-a]}"),),
+    ),
+    "in a zone that may fail": Case(
+        "not selected",
+        ["Monkey zones may inject zone-outage on node node-b, which affects it"],
+        share_a_zone,
+        monkeys=(monkey("zones", "zone-outage", select="{names: [node-b]}"),),
         has_next_run=True,
     ),
     "restarted as a caller": Case(
@@ -393,6 +421,19 @@ def test_unreadable_workload_is_not_called_missing_and_its_fault_can_be_stopped(
     assert "could not be read" in unreadable.text
     assert "Stop this" in unreadable.buttons
     assert "ould not" not in readable.text
+
+
+def test_callers_page_plots_the_fault_on_its_dependency(shop: Shop) -> None:
+    with shop.app() as app, visiting(shop) as visitor:
+        record(
+            app,
+            WEB_POD,
+            (Phase.INJECTED, {}),
+            (Phase.JUDGED, {"outcome": "clean", "pods": {"callers": ["shop/Deployment/search"]}}),
+        )
+        page = visitor.get("/workload", id="shop/search")
+
+    assert "Timeline of a-fault" in page.html
 
 
 def test_workload_without_pods_is_promised_no_run(shop: Shop) -> None:
