@@ -237,7 +237,7 @@ def test_losses_are_still_listed_when_another_metric_fails_the_release() -> None
     compared = pipeline.judge("v4", "v3", None, **fine, slowly=1.05, at_once=2)
     assert compared.judgement.verdict == "fail"
     assert compared.judgement.reason.startswith("at_once:")
-    assert {loss.name: loss.status for loss in losses(compared).metrics}["slowly"] == "fail"
+    assert {loss.name: loss.status for loss in losses(compared).metrics}["slowly"] == "harmed"
 
 
 def test_an_unknown_release_cannot_be_named_good_and_nothing_is_kept() -> None:
