@@ -61,7 +61,7 @@ class Leader:
         steps = {Phase.INTENDED: intent, Phase.CLOSED: None, Phase.JUDGED: outcome}
         failed = Run(run, about.get("monkey", "pods"), now, "")
         create = self.app.context.event_factory.create
-        found = (find_targets(self.app, "pod", f"{caller}-*")[0] for caller in callers)
+        found = (pod for caller in callers for pod in find_targets(self.app, "pod", f"{caller}-*"))
         owners = {pod.group: owners_of(pod) for pod in found}
         recorded = (create(phase, failed, target, data) for phase, data in steps.items())
         self.app.context.ledger.append(*(with_caller_owners(event, owners) for event in recorded))

@@ -212,7 +212,7 @@ def test_readers_see_a_late_recovery_without_writing(shop: Shop, run: str) -> No
     with visiting(shop) as visitor:
         page = visitor.get("/report", run=run).text
 
-    assert len(status["open"]) == 1
+    assert status["open"] == [], "the check also covers shop/two, which has not been analysed"
     assert "shop/one was healthy when checked at" in report["summary"]
     assert "shop/one was healthy when checked at" in page
     assert report["evidence"]["last"] == before
