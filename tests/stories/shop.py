@@ -140,7 +140,7 @@ class Shop:
             try:
                 yield app
             finally:
-                app.fault_holder._stop.set()  # the threads that follow a held fault would end with the process
+                _end_threads(app)
 
     def lose_ledger(self) -> None:
         """Delete the ledger and what belongs to it."""
@@ -244,6 +244,13 @@ class Shop:
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(self.server, "answer", answer_or_refuse)
             yield
+
+
+def _end_threads(app: App) -> None:
+    """End the threads that follow and measure a held fault, as the end of a process would. Nothing is recorded."""
+    app.fault_holder._stop.set()
+    for run in app.fault_holder.evidence.measurements.runs():
+        run.record.close()
 
 
 @contextmanager

@@ -13,6 +13,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from simian_army.cli.kubectl.server import LARGEST_MESSAGE
+from simian_army.core.versions import PROTOCOL
 from tests.cli.kubectl.laptop import AGENT_WITH_POLICY
 from tests.stories.operators.fleet import policy, restrict
 from tests.stories.shop import EVICT_PODS, Shop, agent_if
@@ -48,7 +49,7 @@ def session(shop: Shop, options, command, *arguments, day=None, variables=None, 
             except BrokenPipeError:  # the session has refused the message
                 return
 
-        for message in ({"type": "Start", **start}, *then):
+        for message in ({"type": "Start", "protocol": PROTOCOL, **start}, *then):
             send(message)
         for message in map(json.loads, process.stdout):
             if message["type"] == "Exit":

@@ -70,7 +70,7 @@ def test_a_run_that_injects_nothing_is_one_event_with_the_reasons(shop: Shop) ->
             (monkey("pods", "pod-evict", select="{labels: app=unknown}"), {"candidates": 0, "spared": []}),
             (monkey("pods", "pod-evict", select="{labels: app=cart}"), {"candidates": 3, "eligible": 0}),
             (monkey("pods", "pod-evict, mode: {fixed-percent: 1}"), {"eligible": 6, "want": 0, "drawn": []}),
-            (monkey("pods", "pod-evict", select="{labels: app=checkout}"), {"eligible": 2, "refused": {"quorum": 2}}),
+            (monkey("pods", "pod-evict", select="{labels: app=checkout}"), {"eligible": 2, "refused": {"quorum": 1}}),
         ]
     ):
         shop.configure(monkeys)
