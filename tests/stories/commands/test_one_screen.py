@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from simian_army.platforms.kubernetes import pod_feeds
 from tests.stories.large_fleet import LargeFleet, open_large_fleet
 
 pytestmark = pytest.mark.slow
@@ -34,7 +35,11 @@ SCREENS = [
 
 @pytest.fixture(scope="module", params=[200, 2000])
 def fleet(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[LargeFleet]:
-    with open_large_fleet(tmp_path_factory.mktemp("fleet"), request.param) as fleet:
+    with (
+        open_large_fleet(tmp_path_factory.mktemp("fleet"), request.param) as fleet,
+        pytest.MonkeyPatch.context() as patch,
+    ):
+        patch.setattr(pod_feeds, "WATCH_SECONDS", 2)  # the server outlives each test, which waits for its watches
         yield fleet
 
 
