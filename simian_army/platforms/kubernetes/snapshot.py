@@ -117,7 +117,7 @@ class Snapshot(KubernetesClient):
             reads = self._reads[everywhere]
             reads.setdefault(call.scope, set()).add(call)
             lists = [everywhere] if len(reads) > FEW and not self._is_confined else []
-            if len(reads[call.scope]) > FEW:
+            if len(reads[call.scope]) > FEW and (call.scope or not self._is_confined):
                 lists.append(replace(everywhere, scope=call.scope))
 
         for each in lists:
