@@ -335,7 +335,8 @@ def test_tenants_game_day_does_not_name_the_pod_at_risk(shop):
 def test_workload_without_a_priority_needs_no_nodes_or_other_pods(shop):
     fill_completely(shop, priority=0)
     with shop.refusing("GET /api/v1/nodes", code=500), shop.refusing("GET /api/v1/pods", code=500):
-        assert not denying_on_web(shop, cluster="namespaces: [shop]")
+        denying = denying_on_web(shop, cluster="namespaces: [shop]")
+    assert denying.keys() == {"quorum"}, "it cannot rule out a zonal shift"
 
 
 def test_confined_agent_evicts_unchecked_unless_it_should_read_everything(shop):

@@ -347,6 +347,7 @@ def test_check_applies_the_cooldown_only_to_faults(shop):
 def test_countdown_shows_the_deadline_as_an_upper_limit(shop):
     with running_test(shop) as (app, run):
         wait = current_wait(read_record(events(app, run=run)), app.context.clock.now())
+        revert_all(app)
 
     assert (wait.what, wait.until) == (TESTING, None)
 
