@@ -64,4 +64,4 @@ def test_opting_in_and_out(shop: Shop) -> None:
     label(shop, [word.replace("web", "search") for word in opt_in])
     assert "can be targeted now" in why()
     label(shop, [word.replace("web", "search") for word in opt_out])
-    assert denied in why()
+    assert "cannot be targeted now. It has opted out." in why()
