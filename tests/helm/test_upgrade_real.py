@@ -42,7 +42,13 @@ def test_an_upgrade_keeps_key_claim_and_place_of_records(
 
     installed = f"--set=config.fleet=shop,key.value={KEY},ledger.storageClass=disk"
     run("install", RELEASE, str(released_chart(tmp_path)), installed)
-    run("upgrade", RELEASE, str(CHART), values, *(["--set=config.fleet=shop"] if values == "--reset-values" else []))
+    run(
+        "upgrade",
+        RELEASE,
+        str(CHART),
+        values,
+        *(["--set=config.fleet=shop,ledger.storageClass=disk"] if values == "--reset-values" else []),
+    )
     secret = real_cluster.admin.get(f"/api/v1/namespaces/{space}/secrets/{FULL}-key")
     assert b64decode(secret["data"]["key"]).decode() == KEY, "the ledger opens with no other"
     assert names("deployments", "/apis/apps/v1") == {"agent", "watchdog"}
