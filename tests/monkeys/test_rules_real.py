@@ -138,6 +138,19 @@ def test_budget_that_selects_a_job(namespace: Namespace) -> None:
     until("the eviction to be allowed", lambda: may_evict(namespace, name))
 
 
+def test_budget_that_selects_a_daemonset(namespace: Namespace) -> None:
+    namespace.deploy(app("web"))
+    name, _ = pod_names(namespace, "app=web")
+    until("the budget's status", lambda: may_evict(namespace, name))
+    logs = job("logs", "web") | {"apiVersion": "apps/v1", "kind": "DaemonSet"}
+    logs["spec"]["template"]["spec"]["restartPolicy"] = "Always"
+    logs["spec"]["selector"] = {"matchLabels": {"app": "web"}}
+    namespace.deploy([logs])
+    until("the budget to fail", lambda: not may_evict(namespace, name))
+
+    assert "daemonsets.apps" in namespace.findings()["web", "blocked-drain"]["detail"]
+
+
 def test_unready_pods_that_block_a_drain(namespace: Namespace) -> None:
     namespace.deploy(app("web", 3))
     names = pod_names(namespace, "app=web")[:2]
