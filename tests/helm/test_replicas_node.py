@@ -82,7 +82,7 @@ def fleet(release, database, tmp_path):
     """The last release, with its own chart and image."""
     tree = released_tree(tmp_path)
     (tree / ".tools").symlink_to(REPOSITORY / ".tools")  # it has uv, unless that is on PATH
-    image = Archive(f"{IMAGE['repository']}:released", tmp_path / "released.tar")
+    image = Archive(f"{IMAGE['repository']}:released", release.node.folder / "released.tar")  # the node sees it
     subprocess.run([sys.executable, "-m", "tools.packaging.image", image.path, image.name], cwd=tree, check=True)
     release.node.load(image)
     release.deploy("web")
