@@ -86,6 +86,7 @@ volumeMounts: []               # - {name: company, mountPath: /etc/company, read
 
 agent:
   replicas: 1                  # more than 1 requires ledger.url; one is the leader, and the others stand by
+  installedIdentity: ""        # lets Argo CD and `helm template` roll the agents; see docs/reference/chart.md#rolling-updates
   grace: 60                    # termination grace period in seconds; the agent reverts its faults before it exits
   resources:
     requests: {cpu: 50m, memory: 192Mi}

@@ -32,10 +32,10 @@ def upgraded(helm: Helm, before: dict[str, Any], now: dict[str, Any], chart: Pat
     return rendered_over(helm, config, now)
 
 
-def rendered_over(helm: Helm, config: Obj, now: dict[str, Any]) -> list[Obj]:
-    """Render the chart in a cluster where the release has this ConfigMap."""
-    config["metadata"]["annotations"] = OWNED
-    with KubeServer([*map(space, (HOME, "shop", "till")), *map(defined, KINDS), config]) as server:
+def rendered_over(helm: Helm, installed: Obj, now: dict[str, Any]) -> list[Obj]:
+    """Render the chart in a cluster where the release has this object."""
+    installed["metadata"].setdefault("annotations", {}).update(OWNED)
+    with KubeServer([*map(space, (HOME, "shop", "till")), *map(defined, KINDS), installed]) as server:
         where = ("--dry-run=server", "--disable-openapi-validation", "--kube-apiserver", server.url)
         said = helm.run("template", RELEASE, str(CHART), "-n", HOME, "-f", str(helm.values(now)), *where, KUBECONFIG="")
     assert said.returncode == 0, said.stderr
@@ -149,3 +149,39 @@ def test_renamed_value_is_refused_with_its_successor(helm: Helm, given: dict[str
 
 def names(objects: list[Obj]) -> set[tuple[str, str]]:
     return {(one["kind"], one["metadata"]["name"]) for one in objects}
+
+
+POSTGRESQL = {"config": {"fleet": "shop"}, "ledger": {"url": "postgresql://db/simian"}}
+
+
+def agent_of(objects: list[Obj]) -> Obj:
+    return next(each for each in of_kind(objects, "Deployment") if each["metadata"]["name"] == f"{FULL}-agent")
+
+
+@pytest.mark.parametrize("can_look_up", [True, False], ids=["helm upgrade", "helm template"])
+@pytest.mark.parametrize(
+    ("before", "change", "strategy"),
+    [
+        (POSTGRESQL, {"config": {"fleet": "shop", "monkeys": [MONKEY]}}, "RollingUpdate"),
+        (POSTGRESQL, {"config": {"fleet": "till"}}, "Recreate"),
+        (POSTGRESQL, {"config": {"fleet": "shop", "leader": {"namespace": "shop"}}}, "Recreate"),
+        (POSTGRESQL, {"key": {"existingSecret": "new"}}, "Recreate"),
+        (POSTGRESQL, {"ledger": {"url": "postgresql://other/simian"}}, "Recreate"),
+        ({"ledger": {"existingClaim": "mine"}}, {}, "Recreate"),
+    ],
+    ids=["monkeys", "fleet", "election", "key", "ledger", "SQLite"],
+)
+def test_agents_roll_only_if_they_can_share_a_ledger_and_a_leader(
+    helm: Helm, before: Obj, change: Obj, strategy: str, can_look_up: bool
+) -> None:
+    installed = agent_of(helm.template(before))
+    if can_look_up:
+        objects = rendered_over(helm, installed, before | change)
+    else:
+        identity = installed["metadata"]["annotations"]["simian-army/identity"]
+        objects = helm.template(before | change | {"agent": {"installedIdentity": identity}})
+    assert agent_of(objects)["spec"]["strategy"]["type"] == strategy
+
+
+def test_agents_do_not_roll_if_the_installed_identity_is_unknown(helm: Helm) -> None:
+    assert agent_of(helm.template(POSTGRESQL))["spec"]["strategy"]["type"] == "Recreate"

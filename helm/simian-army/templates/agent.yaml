@@ -3,8 +3,8 @@
 {{- $ledger := include "simian-army.ledger" . -}}
 {{- $name := printf "%s-agent" (include "simian-army.fullname" .) -}}
 {{- $identity := include "simian-army.identity" . -}}
-{{- /* Empty under `helm template` and Argo CD, which cannot see what an upgrade changes. */ -}}
-{{- $installedIdentity := dig "metadata" "annotations" "simian-army/identity" "" (lookup "apps/v1" "Deployment" .Release.Namespace $name) -}}
+{{- /* `helm template` and Argo CD cannot look it up. A value that is outdated only stops the rolling updates. */ -}}
+{{- $installedIdentity := dig "metadata" "annotations" "simian-army/identity" .Values.agent.installedIdentity (lookup "apps/v1" "Deployment" .Release.Namespace $name) -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
