@@ -69,10 +69,10 @@ if TYPE_CHECKING:  # only a fleet with counters imports it
     from simian_army.engine.evidence.real_work import RealWorkWatch
 
 MAX_ATTEMPTS = 3
-"""How often a fault's last step may raise before its outcome is stored without the evidence."""
+"""How often a source's poll, or a fault's last step, may raise before the outcome is stored without that evidence."""
 
 RETRY_AFTER = 2.0
-"""The seconds between those attempts, which let a plug-in's failed request succeed."""
+"""The seconds between attempts at the last step, which let a plug-in's failed request succeed."""
 
 
 class EvidenceSources(Value):
@@ -152,8 +152,8 @@ class FaultTracker:
             if tracked.stage != "collecting":
                 continue
             signals = self._read_signals(tracked)
-            for name, source in self._sources.items():
-                if source.poll(tracked, signals):
+            for name in self._sources:
+                if self._poll(name, tracked, signals):
                     tracked.waits_for.add(name)
                 else:
                     tracked.waits_for.discard(name)
@@ -165,6 +165,18 @@ class FaultTracker:
             # An operator must learn of a stuck fault immediately, so it does not queue behind other faults' last reads.
             pool = "stuck" if any(tracked.ended.is_stuck for tracked in faults) else "verdicts"
             self.context.executor.submit(pool, partial(self._judge, faults))
+
+    def _poll(self, name: SourceName, tracked: TrackedFault, signals: Signals) -> bool:
+        """Return True while the verdict must wait for a source. One that keeps raising leaves a gap instead."""
+        if tracked.poll_errors[name] >= MAX_ATTEMPTS:
+            tracked.gap = f"an error prevented the evidence ({name}) from being gathered; the log has the details"
+            return False
+        try:
+            return self._sources[name].poll(tracked, signals)
+        except Exception:  # a plug-in may raise anything, and its fault still needs an outcome
+            logging.getLogger(__name__).exception("the evidence about %s could not be gathered", tracked.fault.target)
+            tracked.poll_errors[name] += 1
+            return True
 
     def _read_signals(self, tracked: TrackedFault) -> Signals:
         has_run_failed = tracked.probes is not None and tracked.probes.record.has_failed

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from datetime import datetime
 from typing import Any, Literal, Protocol, TypeAlias, TypeVar, cast
 
@@ -38,8 +39,8 @@ class TrackedFault(Struct, eq=False):
     - ``failures``: the workloads and probes that have failed, and which other run may be the cause.
     - ``horizon``: set if the fault was taken over after its recovery. Harm after this time is not blamed on it.
 
-    ``gap`` is why the sources could not be awaited. The last step has raised in ``attempts`` so far, and is not retried
-    before the monotonic time ``next_attempt``.
+    ``gap`` is why the sources could not be awaited, and ``poll_errors`` counts how often each has raised. The last step
+    has raised in ``attempts`` so far, and is not retried before the monotonic time ``next_attempt``.
 
     ``recovery``, ``pods`` and ``probes`` are the state of the sources that begin before that stage. The faults of a run
     share its ``probes``. The other sources ``store`` their state when they are first polled.
@@ -59,6 +60,7 @@ class TrackedFault(Struct, eq=False):
     horizon: datetime | None = None
 
     gap: str = ""
+    poll_errors: Counter[SourceName] = field(default_factory=Counter)
     attempts: int = 0
     next_attempt: float = 0.0
 

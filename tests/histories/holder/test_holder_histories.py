@@ -1,11 +1,15 @@
 """The real fault holder meets the criteria on generated histories. `make soak` runs a hundred times as many."""
 
+from itertools import chain, repeat
 from math import inf
 from unittest.mock import Mock
 
 import pytest
 
 from simian_army.core.events import Phase
+from simian_army.engine.evidence.cloud_workloads import CloudWorkloads
+from simian_army.engine.evidence.pod_watch import PodWatch
+from simian_army.engine.evidence.real_work import RealWorkWatch
 from simian_army.engine.evidence.verdicts import Verdicts
 from simian_army.results.outcomes import outcome_kind
 from tests.histories.holder.comparison import Comparison
@@ -119,6 +123,27 @@ def test_last_step_that_keeps_raising_stores_an_outcome(monkeypatch, harm_in, re
     monkeypatch.setattr(Verdicts, "judge", Mock(side_effect=TypeError))
     fault = PlannedFault("a", harm_in=harm_in, harm_at=1)
     assert results(simulate(History((fault,), has_probes=True, has_counters=True))) == [result]
+
+
+@pytest.mark.parametrize(
+    ("source", "harm_in", "result"),
+    [
+        (PodWatch, "", "inconclusive"),
+        (RealWorkWatch, "", "inconclusive"),
+        (PodWatch, "pods", "failed"),
+        (PodWatch, "probes", "failed"),
+        (CloudWorkloads, "counters", "failed"),
+    ],
+)
+def test_poll_that_keeps_raising_stores_an_outcome(monkeypatch, source, harm_in, result):
+    monkeypatch.setattr(source, "poll", Mock(side_effect=TypeError))
+    fault = PlannedFault("a", harm_in=harm_in, harm_at=1)
+    assert results(simulate(History((fault,), has_probes=True, has_counters=True))) == [result]
+
+
+def test_poll_that_raises_once_is_retried(monkeypatch):
+    monkeypatch.setattr(CloudWorkloads, "poll", Mock(side_effect=chain([TypeError], repeat(False))))
+    assert results(simulate(History((PlannedFault("a"),)))) == ["passed"]
 
 
 def test_next_process_finds_a_crash_that_its_watch_did_not_report():
