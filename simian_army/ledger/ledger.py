@@ -7,7 +7,7 @@ faults is updated in the same transaction, so after a crash that table lists eve
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import datetime, timedelta
 from operator import itemgetter
@@ -198,6 +198,21 @@ class SqlLedger(Struct):
         with self._writing() as (connection, _):
             stored = self._insert(connection, events)
         return self._announce(stored)
+
+    def append_halt(self, halt: AuditEvent, is_repeat: Callable[[Halt], bool]) -> AuditEvent | None:
+        """Store a HALTED event, unless ``is_repeat`` is true of the halt that is in force. In that case, return None.
+
+        The check is part of the write, so no resume can come in between, and no separate read can delay the halt.
+
+        Raises:
+            LedgerError: the transaction failed, so the fleet may not be halted.
+        """
+        with self._writing() as (connection, _):
+            in_force = find_halt(connection)
+            if in_force and is_repeat(in_force):
+                return None
+            stored = self._insert(connection, [halt])
+        return self._announce(stored)[0]
 
     def append_findings(self, findings: Sequence[AuditEvent]) -> None:
         """Record all of a run's findings in one transaction. Those that the ledger already has are only referenced.
