@@ -132,21 +132,22 @@ test-lowest: .venv/.ready ## run the demo with the lowest allowed version of eac
 
 ##@ Test with real components
 
-programs: .venv/.ready ## install and build the real tests' programs in advance
+programs: .venv/.ready ## install and build the programs of test-real and test-install in advance
 	@$(BIN)/python -m tools.cluster.build
 
 test-chart: .venv/.ready ## run the chart's tests that need no cluster
 	@$(PYTEST) -n $(WORKERS) -m "chart or not real" tests/helm
 
 test-real: .venv/.ready ## run the tests that need a real control plane, PostgreSQL, Helm or Chromium (REAL=1 installs them as root)
-	@$(PYTEST) -n $(WORKERS) --dist=loadgroup -m "real and not node and not crash"
+	@$(PYTEST) -n $(WORKERS) --dist=loadgroup -m "real and not node and not rollouts and not crash"
 
 test-install: .venv/.ready ## install the chart on a real node, and run the three monkeys (as root)
 	@REAL=1 $(PYTEST) $(NO_PROPERTIES) $(INSTALL_TEST)
 
 # Two cores serve one node at a time, and a node runs until its pytest session ends.
-test-node: .venv/.ready ## run the other tests that need a real node, which CI omits (as root)
+test-node: .venv/.ready ## run the tests that CI omits, which need a real node, Argo Rollouts or Flagger (as root)
 	@export REAL=1; status=0; \
+	$(PYTEST) $(NO_PROPERTIES) -m rollouts || status=1; \
 	$(PYTEST) $(NO_PROPERTIES) -m "node and not alone and not crash and not weaknesses" --ignore=$(INSTALL_TEST) || status=1; \
 	$(PYTEST) $(NO_PROPERTIES) -m alone || status=1; \
 	$(PYTEST) $(NODE_SLICE) || status=1; \

@@ -1,7 +1,7 @@
 """Provide the real components' programs, once per version, in ~/.cache/simian-army.
 
 They come from conda-forge if it has them, and are otherwise built from their Go modules. As a script,
-this module prepares all of them.
+this module prepares those that CI needs.
 """
 
 from __future__ import annotations
@@ -302,6 +302,5 @@ def _kwok(place: Path) -> Path:
 if __name__ == "__main__":
     for package in CONDA_VERSIONS:
         print(conda_package(package), flush=True)
-    # in the order in which CI needs them
-    for part in (toxiproxy, kwok, definitions, sarif_schema, argo_rollouts, flagger):
+    for part in (toxiproxy, kwok, definitions, sarif_schema):  # in the order in which CI needs them
         print(part(), flush=True)

@@ -26,6 +26,8 @@ from tools.cluster.plane import Cluster
 from tools.cluster.process import Part, free_port
 from tools.cluster.waiting import CLOCK, until
 
+pytestmark = pytest.mark.rollouts
+
 SECRET = "s" * 32
 RUNNING = ("good", "bad", "late")
 CASES = (*RUNNING, "no-data", "hangs")
