@@ -7,37 +7,15 @@ UV := $(or $(shell command -v uv 2>/dev/null),.tools/bin/uv)
 BIN := .venv/bin
 PYTEST := $(BIN)/pytest
 WORKERS ?= 4
-WEAKNESSES = $(BIN)/python -m tools.weaknesses
-# SERVICES=shutdown selects the repeated shutdown tests, SERVICES=demotion the real promotions, and no SERVICES selects everything
-COMPARED = $(filter-out shutdown demotion,$(SERVICES))
-COMPARES = $(if $(SERVICES),$(COMPARED),all)
-REPEATS_SHUTDOWN = $(if $(SERVICES),$(filter shutdown,$(SERVICES)),all)
-PROMOTES = $(if $(SERVICES),$(filter demotion,$(SERVICES)),all)
-PROMOTION_OPTIONS = $(if $(filter 1,$(REFRESH)),--refresh) $(if $(RESULTS),--results '$(RESULTS)') $(if $(PARALLEL),--parallel $(PARALLEL))
-SHUTDOWN_OPTIONS = $(if $(REPEATS),--repeats $(REPEATS)) $(if $(BUSY),--busy $(BUSY)) $(if $(PARALLEL),--parallel $(PARALLEL))
-WEAKNESS_OPTIONS = --services $(COMPARED:%='%') $(if $(RESULTS),--results '$(RESULTS)')
-# crash tests mostly wait for heartbeats, deadlines and timeouts
-crash: WORKERS = 8
-# one worker serves the shared cluster, and most other real tests wait
-test-real: WORKERS = 6
 # without cached bytecode, every worker and every process that a test starts would recompile all modules
 unexport PYTHONDONTWRITEBYTECODE
 
-IMAGE ?= simian-army:$(shell sed -n 's/^version = "\(.*\)"/\1/p' pyproject.toml)
-ARCHIVE := dist/image.tar
-QUICK_TESTS := $(addprefix tests/,core engine measuring recovery results safety config/test_load.py released/test_offered.py) \
-	$(patsubst %,tests/stories/%.py,chaos/test_flow chaos/test_held_faults guards/test_guards guards/test_halting recovery/test_crashes)
-# collecting every test file to find these would take longer than running them
-REGISTRY_TESTS = $(shell grep -rl --include='test_*.py' 'pytest.mark.registry' tests)
 # Hypothesis's plugin parses all our modules in each worker, so targets without property tests turn it off
 NO_PROPERTIES := -p no:hypothesispytest
-NODE_SLICE := tests/real/e2e/test_weaknesses_slice.py
-INSTALL_TEST := tests/real/e2e/test_context.py
-CRASH_TESTS := tests/crash
 
 EVERYDAY := demo quick test test-slow test-real coverage check format lint docs site clean
 
-.PHONY: help help-all demo quick test test-slow test-crash coverage test-chart test-real test-install test-node test-context test-lowest programs check format lint crash soak freezes mutants bench verdict latency monkeys packets fleet weaknesses cluster docs site screenshot lock image push release clean
+.PHONY: help help-all demo quick test test-slow test-crash coverage test-real test-install test-node test-context test-lowest programs check format lint crash soak freezes mutants bench verdict latency monkeys packets fleet weaknesses cluster docs site screenshot lock image push release clean
 
 help: ## list the everyday targets
 	@for target in $(EVERYDAY); do awk -F ':.*## ' -v target=$$target '$$1 == target {printf "  %-12s%s\n", $$1, $$2}' Makefile; done
@@ -107,6 +85,11 @@ clean: ## remove all generated files, except the cache of built test components
 
 ##@ Test with Python alone
 
+QUICK_TESTS := $(addprefix tests/,core engine measuring recovery results safety config/test_load.py released/test_offered.py) \
+	$(patsubst %,tests/stories/%.py,chaos/test_flow chaos/test_held_faults guards/test_guards guards/test_halting recovery/test_crashes)
+# collecting every test file to find these would take longer than running them
+REGISTRY_TESTS = $(shell grep -rl --include='test_*.py' 'pytest.mark.registry' tests)
+
 quick: .venv/.ready ## run the tests of registries and tables, the engine, the guards and recovery, in under a minute
 	@$(PYTEST) -q $(NO_PROPERTIES) -m registry $(REGISTRY_TESTS)
 	@$(PYTEST) -q -n $(WORKERS) --dist=worksteal $(NO_PROPERTIES) -m "not real and not slow and not registry" $(QUICK_TESTS)
@@ -118,7 +101,7 @@ test-slow: .venv/.ready ## run the slow and exhaustive tests that need only Pyth
 	@$(PYTEST) -n $(WORKERS) --dist=worksteal -m "slow and not real and not crash"
 
 test-crash: .venv/.ready ## run a seeded slice of `make crash`
-	@$(PYTEST) -n $(WORKERS) --dist=worksteal -m crash $(CRASH_TESTS)
+	@$(PYTEST) -n $(WORKERS) --dist=worksteal -m crash tests/crash
 
 coverage: .venv/.ready ## report the branch coverage of test, test-slow and test-crash in build/coverage; fastest on Python 3.14
 	@$(BIN)/coverage erase
@@ -132,12 +115,14 @@ test-lowest: .venv/.ready ## run the demo with the lowest allowed version of eac
 
 ##@ Test with real components
 
+NODE_SLICE := tests/real/e2e/test_weaknesses_slice.py
+INSTALL_TEST := tests/real/e2e/test_context.py
+
 programs: .venv/.ready ## install and build the programs of test-real and test-install in advance
 	@$(BIN)/python -m tools.cluster.build
 
-test-chart: .venv/.ready ## run the chart's tests that need no cluster
-	@$(PYTEST) -n $(WORKERS) -m "chart or not real" tests/helm
-
+# one worker serves the shared cluster, and most other real tests wait
+test-real: WORKERS = 6
 test-real: .venv/.ready ## run the tests that need a real control plane, PostgreSQL, Helm or Chromium (REAL=1 installs them as root)
 	@$(PYTEST) -n $(WORKERS) --dist=loadgroup -m "real and not node and not rollouts and not crash"
 
@@ -160,8 +145,10 @@ test-context: .venv/.ready ## install the chart in your own cluster, and run the
 
 ##@ Test exhaustively
 
+# crash tests mostly wait for heartbeats, deadlines and timeouts
+crash: WORKERS = 8
 crash: .venv/.ready ## kill an agent at every step, fail each of its API calls in every way, and run 1,500 random histories
-	@SIMIAN_CRASH=all $(PYTEST) -n $(WORKERS) --dist=worksteal $(CRASH_TESTS)
+	@SIMIAN_CRASH=all $(PYTEST) -n $(WORKERS) --dist=worksteal tests/crash
 
 soak: .venv/.ready ## fuzz the guards with a million random scenarios, the parsers with random text, and verdicts with 20,000 histories, and try each probe in every place; SIMIAN_SEED repeats a run
 	@export SIMIAN_SCENES=$${SIMIAN_SCENES:-1000000} SIMIAN_HISTORIES=$${SIMIAN_HISTORIES:-20000} SIMIAN_SEED=$${SIMIAN_SEED:-$$RANDOM$$RANDOM}; \
@@ -198,6 +185,16 @@ packets: .venv/.ready ## run the injector in a virtual machine, and measure its 
 fleet: .venv/.ready ## install the chart on a real node, and run all four monkeys together (as root); MINUTES=60 sets the length
 	@REAL=1 $(BIN)/python -m tests.real.fleet $(if $(MINUTES),--minutes '$(MINUTES)') $(if $(RESULTS),--results '$(RESULTS)')
 
+WEAKNESSES = $(BIN)/python -m tools.weaknesses
+# SERVICES=shutdown selects the repeated shutdown tests, SERVICES=demotion the real promotions, and no SERVICES selects everything
+COMPARED = $(filter-out shutdown demotion,$(SERVICES))
+COMPARES = $(if $(SERVICES),$(COMPARED),all)
+REPEATS_SHUTDOWN = $(if $(SERVICES),$(filter shutdown,$(SERVICES)),all)
+PROMOTES = $(if $(SERVICES),$(filter demotion,$(SERVICES)),all)
+PROMOTION_OPTIONS = $(if $(filter 1,$(REFRESH)),--refresh) $(if $(RESULTS),--results '$(RESULTS)') $(if $(PARALLEL),--parallel $(PARALLEL))
+SHUTDOWN_OPTIONS = $(if $(REPEATS),--repeats $(REPEATS)) $(if $(BUSY),--busy $(BUSY)) $(if $(PARALLEL),--parallel $(PARALLEL))
+WEAKNESS_OPTIONS = --services $(COMPARED:%='%') $(if $(RESULTS),--results '$(RESULTS)')
+
 weaknesses: .venv/.ready ## compare `simian test` with real failures on a real node (as root); REFRESH=1 observes those again
 	@REAL=1 $(BIN)/python -m tests.real.cluster.stock_programs
 	@$(if $(and $(COMPARES),$(filter 1,$(REFRESH))),$(WEAKNESSES) observe $(WEAKNESS_OPTIONS))
@@ -206,6 +203,9 @@ weaknesses: .venv/.ready ## compare `simian test` with real failures on a real n
 	$(if $(REPEATS_SHUTDOWN),$(WEAKNESSES).busy_shutdown $(SHUTDOWN_OPTIONS),true) && exit $$status
 
 ##@ Release
+
+IMAGE ?= simian-army:$(shell sed -n 's/^version = "\(.*\)"/\1/p' pyproject.toml)
+ARCHIVE := dist/image.tar
 
 lock: .venv/.ready ## lock the newest Debian packages for the image (needs apt, and Debian's keys)
 	@$(BIN)/python -m tools.packaging.debian

@@ -171,8 +171,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker(pytest.mark.real)
         if is_hypothesis_test(getattr(item, "obj", None)):
             item.add_marker(pytest.mark.slow)
-        if names & REAL == {"helm"}:
-            item.add_marker(pytest.mark.chart)
         if "real_node" in names or item.get_closest_marker("alone") or item.get_closest_marker("weaknesses"):
             item.add_marker(pytest.mark.node)
         clusters = names & {"real_node", "real_cluster"}
