@@ -96,13 +96,14 @@ def cloud_advice(cause: FailureCause) -> list[Advice]:
 
 
 def cloud_notes(workloads: Sequence[WorkloadEvidence]) -> Iterator[str]:
-    """Yield what could not be checked on AWS, and the crashes and failed launches that did not fail the run."""
+    """Yield what could not be checked on AWS, and the crashes and failed launches that did not affect the result."""
     for workload in workloads:
         problems = workload.cloud_problems or CloudProblems()
         yield from (f"Not checked: {gap}." for gap in problems.gaps)
         if problems.launch_error and workload.recovery != "late":
             yield f"A launch failed during the run: {problems.launch_error.rstrip('. ')}."
-        if problems.stopped_tasks and workload.recovery == "in time" and not workload.crashed:
+        is_in_verdict = workload.crashed or workload.unexplained_restart
+        if problems.stopped_tasks and workload.recovery == "in time" and not is_in_verdict:
             why = "tasks were crashing before the fault" if problems.was_crashing else "the service recovered"
             yield f"Ignored because {why}: {describe_stop(problems.stopped_tasks[-1])}."
 

@@ -406,7 +406,7 @@ def unschedulable(evidence: FaultEvidence) -> Reason:
 def unexplained_restart(evidence: FaultEvidence) -> Reason:
     """It is unknown whether the fault made a container crash, for example because of a gap in the watch."""
     restarts = _join(workload.unexplained_restart for workload in evidence.workloads)
-    text = f"it is unknown whether the fault made a pod crash: {restarts}"
+    text = f"it is unknown whether the fault made a container crash: {restarts}"
     return Reason(Code.RESTART_UNEXPLAINED, text) if restarts else NO_REASON
 
 

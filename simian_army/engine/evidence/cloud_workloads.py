@@ -58,19 +58,26 @@ class CloudWatch(Struct):
         return [*survivors, *(task for task in crashed if task.is_new and task.at >= self.recovered)]
 
     def add_to(self, workload: WorkloadEvidence) -> WorkloadEvidence:
-        """Return a workload's evidence with its first crashes, or else with its latest problems."""
+        """Return a workload's evidence with its first crashes, or else with its latest problems.
+
+        If its tasks were already crashing, another crash neither fails the run nor lets it pass.
+        """
         problems = self.problems[workload.name]
-        crashes = [] if problems.was_crashing else self.crashes(problems)
+        crashes = self.crashes(problems)
         tasks = tuple(crashes[:MAX_PODS]) or problems.stopped_tasks[-MAX_PODS:]
-        return replace(
+        workload = replace(
             workload,
             cloud_problems=replace(
                 problems, stopped_tasks=tasks, unhealthy_targets=problems.unhealthy_targets[:MAX_PODS]
             ),
-            crashed=bool(crashes),
-            crashed_at=min((task.at for task in crashes), default=None),
             release=Release(problems.deployed_at) if problems.is_deployed else None,
         )
+        if not crashes:
+            return workload
+        if problems.was_crashing:
+            doubt = f"{describe_stop(crashes[0])}, but tasks were also crashing before the fault"
+            return replace(workload, unexplained_restart=doubt)
+        return replace(workload, crashed=True, crashed_at=min(task.at for task in crashes))
 
     @property
     def has_unproven_task(self) -> bool:

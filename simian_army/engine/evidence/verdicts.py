@@ -186,8 +186,14 @@ def _with_cloud(evidence: FaultEvidence, cloud: CloudEvidence) -> FaultEvidence:
         seen = cloud.workloads.get(workload.name)
         if seen is None:
             return workload
-        crashed = replace(workload, crashed=seen.crashed, crashed_at=seen.crashed_at)
-        return replace(crashed, cloud_problems=seen.cloud_problems, release=seen.release)
+        return replace(
+            workload,
+            crashed=seen.crashed,
+            crashed_at=seen.crashed_at,
+            unexplained_restart=seen.unexplained_restart,
+            cloud_problems=seen.cloud_problems,
+            release=seen.release,
+        )
 
     return replace(
         evidence,

@@ -38,6 +38,13 @@ def stop_and_crash(estate: Estate, reason: str, exit_code: int) -> Done:
         return estate.simian(*STOP)
 
 
+def crash_earlier(estate: Estate, task: dict[str, Any], minutes: int) -> None:
+    estate.ecs.state.fail(task, exit_code=1)
+    task["stoppingAt"] = SystemClock().now() - timedelta(minutes=minutes)
+    while estate.ecs.state.step():
+        pass
+
+
 @pytest.mark.parametrize(("reason", "cause"), [(OUT_OF_MEMORY, "'out of memory'"), ("", "TEXT")])
 def test_crash_of_a_survivor_fails_the_run(estate: Estate, tasks: list, reason: str, cause: str) -> None:
     done = stop_and_crash(estate, reason, 137)
@@ -54,14 +61,17 @@ def test_sidecars_are_not_blamed_for_a_crash(estate: Estate, tasks: list) -> Non
     assert "container app exited with code 1" in " ".join(done.stdout.split())
 
 
-@pytest.mark.parametrize(("minutes", "code"), [(1, DONE), (30, FAILED)])
-def test_only_recent_crashes_excuse_another(estate: Estate, tasks: list, minutes: int, code: int) -> None:
-    estate.ecs.state.fail(tasks[0], exit_code=1)
-    tasks[0]["stoppingAt"] = SystemClock().now() - timedelta(minutes=minutes)
-    while estate.ecs.state.step():
-        pass
+@pytest.mark.parametrize(("minutes", "code"), [(1, INCONCLUSIVE), (30, FAILED)])
+def test_crash_after_a_recent_one_is_inconclusive(estate: Estate, tasks: list, minutes: int, code: int) -> None:
+    crash_earlier(estate, tasks[0], minutes)
     done = stop_and_crash(estate, "", 1)
-    assert (done.returncode, "crashing before the fault" in done.stdout) == (code, code == DONE)
+    assert done.returncode == code, done.stdout
+    assert "exited with code 1" in " ".join(done.stdout.split())
+
+
+def test_recent_crash_that_does_not_recur_can_pass(estate: Estate, tasks: list) -> None:
+    crash_earlier(estate, tasks[0], minutes=1)
+    assert estate.simian(*STOP).returncode == DONE
 
 
 @pytest.mark.parametrize(
