@@ -18,7 +18,8 @@ from simian_army.core.optional_methods import HasDefaultFaults, default_fault_of
 from simian_army.core.plugins import Plugin, installed, pick
 from simian_army.core.protocols import Monkey, missing_members
 from simian_army.core.proxy_faults import RESTART_FAULT
-from simian_army.core.resilience.names import TEST_POD
+from simian_army.core.resilience.masking import CREDENTIAL_EXPOSED, carries_credential
+from simian_army.core.resilience.names import SECRET_HEADERS, TEST_POD
 from simian_army.core.text import similar_faults, suggest, suggest_or_list
 
 Problem: TypeAlias = tuple[str, str, str]
@@ -81,7 +82,8 @@ def _fault_problems(plugin: Plugin, monkey: Monkey, arguments: Mapping[str, Any]
         # error has no key, blame the argument that its message mentions.
         refused = _refused_by_fault(monkey)
         return [(key or _first_named(text, arguments), text, hint) for key, text, hint in refused]
-    return list(_wrong_params(arguments))
+    exposed = _exposed_credentials(arguments) if TEST_POD in monkey.needs.faults else ()
+    return [*_wrong_params(arguments), *exposed]
 
 
 def _check_implied_faults(plugin: Plugin, arguments: Mapping[str, Any], faults: Sequence[str], on: str) -> None:
@@ -287,6 +289,23 @@ def _wrong_params(arguments: Mapping[str, Any]) -> Iterator[Problem]:
             continue
         for key, text, hint in installed("fault")[name].options.find_param_problems(name, params):
             yield f"{prefix}params.{key}".rstrip("."), text, hint
+
+
+def _exposed_credentials(arguments: Mapping[str, Any]) -> Iterator[Problem]:
+    """Yield a problem for each header in a ``with`` section that would put a credential into a test pod's spec."""
+    headers_by_key = {"headers": arguments.get("headers")}
+    for prefix, _, params in _configured_params(arguments):
+        headers_by_key[f"{prefix}params.headers"] = params.get("headers")
+
+    for key, headers in headers_by_key.items():
+        if not isinstance(headers, Mapping):
+            continue
+        for name in filter(carries_credential, map(str, headers)):
+            hint = (
+                "put its whole value in a Secret in each workload's namespace, and annotate the workload with "
+                f"{SECRET_HEADERS}={name}=SECRET/KEY"
+            )
+            yield f"{key}.{name}", f"this header {CREDENTIAL_EXPOSED}", hint
 
 
 def likely_typos(settings: Settings) -> Iterator[Problem]:

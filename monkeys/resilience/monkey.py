@@ -20,7 +20,7 @@ class ResilienceMonkey:
 
     Args:
         only: the tests to run: `startup`, `shutdown` or `dependency`; all by default.
-        headers: additional HTTP headers for every request.
+        headers: additional HTTP headers for every request, except those that carry credentials.
     """
 
     name: ClassVar[str] = RESILIENCE

@@ -14,7 +14,20 @@ MASK = "***"
 PAYLOADS = "payloads"
 """The parameter that holds the result of ``routes.pack_payloads``."""
 
+CREDENTIAL_EXPOSED = "usually carries a credential, which the test pod's spec and the ledger would store unencrypted"
+"""Why a test in a cluster refuses a literal header. The header's name precedes it."""
+
 _SHORTEST = 4
+
+_CREDENTIALS = re.compile(
+    r"auth(?!or\b)|cookie|credential|jwt|passw|secret|session|token|(api|access|functions|subscription)[-_]?key",
+    re.IGNORECASE,
+)
+
+
+def carries_credential(header: str) -> bool:
+    """Return True if a header usually carries a credential. ``Idempotency-Key`` and ``X-Author`` do not."""
+    return bool(_CREDENTIALS.search(header))
 
 
 def without_request_values(data: Json) -> Json:

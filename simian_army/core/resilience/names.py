@@ -18,6 +18,9 @@ It is required, even if empty, because only the owner knows whether a test pod w
 SQL or SQS looks like any other use of that server.
 """
 
+SECRET_HEADERS = "simian-army/secret-headers"  # noqa: S105 - the name of an annotation
+"""The annotation that names headers to read from Secrets, as in ``Authorization=test-login/token``."""
+
 # The names of the three resilience tests.
 STARTUP = "startup"
 SHUTDOWN = "shutdown"

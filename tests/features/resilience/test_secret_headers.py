@@ -5,10 +5,9 @@ import json
 import pytest
 
 from simian_army.core.errors import Refused
-from simian_army.core.resilience.names import SIDECAR, STARTUP
+from simian_army.core.resilience.names import SECRET_HEADERS, SIDECAR, STARTUP
 from simian_army.features.resilience.harness.main import add_secret_headers
 from simian_army.features.resilience.harness.messages import HEADER_FOLDER, decode_spec
-from simian_army.features.resilience.replicas.kubernetes.secret_headers import SECRET_HEADERS
 from tests.features.resilience.objects import web
 from tests.features.resilience.scripted_app import App
 from tests.features.resilience.simulation import World

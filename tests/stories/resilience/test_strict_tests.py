@@ -94,6 +94,29 @@ def test_credential_needs_a_secret_header(shop, name):
     assert not shop.writes()
 
 
+@pytest.mark.parametrize(
+    "monkey",
+    [
+        "use: resilience, with: {headers: {Authorization: s3cret}}",
+        "use: chaos, with: {fault: test-pod, params: {headers: {Authorization: s3cret}}}",
+    ],
+)
+def test_monkeys_credential_needs_a_secret_header(shop, monkey):
+    shop.configure(f"{{name: tests, on: kubernetes, schedule: {{manual: true}}, {monkey}}}")
+    done = simian(shop, "once", "tests")
+    assert done.returncode == 2
+    assert "simian-army/secret-headers=Authorization=SECRET/KEY" in done.stderr
+    assert "s3cret" not in done.stdout + done.stderr
+    assert not shop.writes()
+
+
+def test_monkeys_ordinary_header_is_accepted(shop):
+    shop.configure(
+        "{name: tests, use: resilience, on: kubernetes, schedule: {manual: true}, with: {headers: {Host: a}}}"
+    )
+    assert simian(shop, "once", "tests", "--dry-run").returncode == 0
+
+
 @pytest.mark.parametrize("name", ["Idempotency-Key", "X-Author", "Host"])
 def test_ordinary_header_is_accepted(shop, name):
     assert simian(shop, "test", "shop/web", "--header", f"{name}: a", "--dry-run").returncode == 0

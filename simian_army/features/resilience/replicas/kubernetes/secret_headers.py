@@ -7,23 +7,16 @@ from collections.abc import Iterable, Sequence
 
 from simian_army.core.errors import Refused, UsageError
 from simian_army.core.model import Json
+from simian_army.core.resilience.masking import CREDENTIAL_EXPOSED, carries_credential
+from simian_army.core.resilience.names import SECRET_HEADERS
 from simian_army.core.values import Value
 from simian_army.features.resilience.planning.options import TestOptions
 from simian_army.platforms.kubernetes.facts import at
-
-SECRET_HEADERS = "simian-army/secret-headers"  # noqa: S105 - the name of an annotation
-"""The annotation that names such headers, with a value such as ``Authorization=test-login/token``."""
 
 MAX_HEADERS = 10
 """The most Secret references that an annotation may add to the test pod. A login needs only a few headers."""
 
 _ENTRY = re.compile(r"([A-Za-z0-9_-]{1,100})=([a-z0-9][-a-z0-9.]{0,252})/((?!\.\.|\.\Z)[-\w.]{1,253})", re.ASCII)
-
-_CREDENTIALS = re.compile(
-    r"auth(?!or\b)|cookie|credential|jwt|passw|secret|session|token|(api|access|functions|subscription)[-_]?key",
-    re.IGNORECASE,
-)
-"""Finds the headers that usually carry credentials. ``Idempotency-Key`` and ``X-Author`` are not among them."""
 
 
 class SecretHeader(Value):
@@ -50,11 +43,10 @@ def parse_headers(entries: Sequence[str], source: str) -> list[SecretHeader]:
 
 def reject_credentials(names: Iterable[str]) -> None:
     """Raise ``UsageError`` if a ``--header`` with one of these names would expose a credential in the cluster."""
-    for name in filter(_CREDENTIALS.search, names):
+    for name in filter(carries_credential, names):
         raise UsageError(
-            f"--header {name} usually carries a credential, which the test pod's spec and the ledger would store "
-            "unencrypted. Put the header's whole value in a Secret in the workload's namespace, and pass "
-            f"--secret-header {name}=SECRET/KEY instead"
+            f"--header {name} {CREDENTIAL_EXPOSED}. Put the header's whole value in a Secret in the workload's "
+            f"namespace, and pass --secret-header {name}=SECRET/KEY instead"
         )
 
 
