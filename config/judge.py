@@ -71,8 +71,8 @@ class JudgeMetric(Section):
         default=FATAL,
         examples=["5x"],
         description=(
-            "For `role: scored`: the factor at which this metric alone makes the comparison fail. With `5x`, it fails "
-            "if the metric is clearly more than five times worse than in the control group."
+            "A scored metric fails the comparison on its own if it is clearly this many times worse than in the "
+            "control group."
         ),
     )
     limit: float | None = Field(

@@ -21,12 +21,13 @@ from simian_army.core.text import quoted, suggest_or_list
 from simian_army.judge.losses.history import HistoryStore
 from simian_army.judge.losses.history_file import HistoryFile
 from simian_army.judge.losses.names import Naming
-from simian_army.judge.metrics.allowance import Allowance
+from simian_army.judge.metrics.allowance import Allowance, parse_times
 from simian_army.judge.metrics.counters import raw_counter, refuse_counter
 from simian_army.judge.metrics.members import MEMBERS
 from simian_army.judge.metrics.releases import Measured, Releases, from_files, from_prometheus
 from simian_army.judge.metrics.series import Buckets
 from simian_army.judge.metrics.servers import server_of
+from simian_army.judge.model import FATAL
 from simian_army.judge.two_releases import Compared, add_to_history, compare, compare_as_kayenta
 from simian_army.terminal import output
 from simian_army.terminal.options import AsJson, parse_option
@@ -113,8 +114,15 @@ def judge(
             help="The value to use for missing samples, such as 0 for an error counter with no data yet. Repeatable.",
         ),
     ] = None,
-    # Released pipelines may pass --fatal. A certain regression of any size fails, so it changes nothing.
-    fatal: Annotated[str | None, typer.Option("--fatal", hidden=True)] = None,  # noqa: ARG001
+    fatal: Annotated[
+        str | None,
+        typer.Option(
+            "--fatal",
+            metavar="TIMES",
+            help="Fail on weaker evidence if one of many metrics gets worse by this factor. Defaults to 3x. A certain "
+            "regression beyond --allow fails regardless.",
+        ),
+    ] = None,
     header: Annotated[
         list[str] | None,
         typer.Option(
@@ -205,7 +213,7 @@ def judge(
         refuse_counter(name, measured.affected[name], measured.unaffected[name], find_counter)
     measured = _with_missing(measured, missing or ())
     allowed = _by_metric("--allow", allow or (), measured, Allowance.parse)
-    compared = _judge_as_kayenta(measured, allowed) if kayenta else compare(measured, allowed)
+    compared = _judge_as_kayenta(measured, allowed, fatal) if kayenta else compare(measured, allowed, _fatal(fatal))
     if store:
         compared = add_to_history(compared, store, naming, SystemClock().now())
     more = (
@@ -343,7 +351,13 @@ def _with_missing(measured: Measured, texts: Sequence[str]) -> Measured:
     return measured.without_gaps(_by_metric("--missing", named, measured, _parse_missing))
 
 
-def _judge_as_kayenta(measured: Measured, allowed: Mapping[str, Allowance]) -> Compared:
+def _fatal(text: str | None) -> float:
+    return parse_option("--fatal", text, parse_times) if text else FATAL
+
+
+def _judge_as_kayenta(measured: Measured, allowed: Mapping[str, Allowance], fatal: str | None) -> Compared:
+    if fatal:
+        raise UsageError("--fatal and --kayenta cannot be combined: omit one of them")
     for name, allowance in allowed.items():
         if not allowance.percent:
             why = f"Kayenta supports only percentages, but the allowed change for {name} is {allowance}"

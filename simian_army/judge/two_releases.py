@@ -17,7 +17,7 @@ from simian_army.judge.losses.names import Naming, find_good, name_releases
 from simian_army.judge.losses.totals import Loss, Losses, add_up
 from simian_army.judge.metrics.allowance import Allowance
 from simian_army.judge.metrics.releases import Measured
-from simian_army.judge.model import Judgement, Metric, MetricResult, Role, Series
+from simian_army.judge.model import FATAL, Judgement, Metric, MetricResult, Role, Series
 from simian_army.judge.words import WORST_FIRST, allowed_text, times_allowed
 
 USUAL = Allowance()
@@ -78,7 +78,7 @@ class Row(Value):
     loss: Loss | None
 
 
-def compare(measured: Measured, allowed: Mapping[str, Allowance]) -> Compared:
+def compare(measured: Measured, allowed: Mapping[str, Allowance], fatal: float = FATAL) -> Compared:
     """Compare two releases and return the result. ``allowed`` sets regression thresholds for individual metrics."""
     names = list(measured.affected)
     role: Role = "guard" if len(names) <= FEW else "scored"
@@ -86,6 +86,7 @@ def compare(measured: Measured, allowed: Mapping[str, Allowance]) -> Compared:
         replace(
             allowed.get(name, USUAL).metric(name, role),
             group=measured.queries.get(name, ""),
+            fatal=fatal,
             fails_if_certain=True,
             required=not measured.is_idle(name),
         )

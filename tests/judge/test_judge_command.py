@@ -33,6 +33,15 @@ def write(file: Path, values: list[Any], start: int = START) -> str:
     return file.name
 
 
+def write_releases(folder: Path, count: int, times: float, samples: int = 60) -> None:
+    """Write new.csv and old.csv with ``count`` metrics, of which the first is ``times`` as high in new.csv."""
+    for file, factor, seed in (("new.csv", times, 1), ("old.csv", 1.0, 100)):
+        series = [noisy(0.1, samples, seed + number) for number in range(count)]
+        series[0] = [value * factor for value in series[0]]
+        rows = [",".join(map(str, (START + 60 * minute, *row))) for minute, row in enumerate(zip(*series, strict=True))]
+        (folder / file).write_text("\n".join([",".join(["time", *(f"m{number}" for number in range(count))]), *rows]))
+
+
 # --- files
 
 
@@ -58,12 +67,19 @@ def test_certain_regression_fails_and_an_unclear_metric_blocks_only_among_a_few(
     tmp_path: Path, count: int, one: str, code: int
 ) -> None:
     times = {"worse": 2.0, "unclear": 1.1}[one]  # 10 % more is allowed: right at the limit, nobody can tell
-    for file, factor, seed in (("new.csv", times, 1), ("old.csv", 1.0, 100)):
-        series = [noisy(0.1, seed=seed + number) for number in range(count)]
-        series[0] = [value * factor for value in series[0]]
-        rows = [",".join(map(str, (START + 60 * minute, *row))) for minute, row in enumerate(zip(*series, strict=True))]
-        (tmp_path / file).write_text("\n".join([",".join(["time", *(f"m{number}" for number in range(count))]), *rows]))
+    write_releases(tmp_path, count, times)
     done = run_simian("judge", "new.csv", "old.csv", cwd=tmp_path)
+    assert done.returncode == code, done.stdout
+
+
+@pytest.mark.parametrize(
+    ("times", "options", "code"), [(1.5, "", UNCLEAR), (1.5, "--fatal 1.2x", FAIL), (2.5, "--fatal 5x", FAIL)]
+)
+def test_fatal_factor_decides_only_a_less_certain_regression(
+    tmp_path: Path, times: float, options: str, code: int
+) -> None:
+    write_releases(tmp_path, 20, times, samples=8)
+    done = run_simian("judge", "new.csv", "old.csv", *options.split(), cwd=tmp_path)
     assert done.returncode == code, done.stdout
 
 
@@ -182,6 +198,7 @@ def test_a_counter_is_refused_even_if_a_restart_made_it_look_good(tmp_path: Path
             "--allow little",
             "'little' is not a valid threshold: use a value such as 10% (allowed increase)",
         ),
+        ("time,latency\n1,2", "--fatal 0.5", "'0.5' is not a valid factor"),
         ("time,latency\n1,2", "--query up_$members --prometheus http://127.0.0.1", "inside a quoted label value"),
         ("time,latency\n1,2", "--missing nothing", "'nothing' is not a number: use a value such as 0"),
         ("time,latency\n1,2", "--query {$members} --prometheus http://127.0.0.1 --header token", "NAME: VALUE"),
