@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from simian_army.core.kubernetes.pods import KILLED, Excuse, PodChange, PodEvent, PodReport
+from simian_army.core.fault_evidence import WorkloadEvidence
+from simian_army.core.kubernetes.capacity import HIDDEN_POD
+from simian_army.core.kubernetes.pods import KILLED, Excuse, PodChange, PodEvent, PodReport, Preemption
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.text import join_first
 from simian_army.results.model import sentence
@@ -48,6 +50,23 @@ def excuse_notes(events: Sequence[PodEvent]) -> Iterator[str]:
     for excuse, text in _EXCUSES.items():
         if restarts := [event for event in events if event.excuse is excuse]:
             yield f"Restarts ignored because {text}: {_list(map(describe_crash, restarts))}."
+
+
+def describe_preemption(preemption: Preemption) -> str:
+    """Name a replacement pod and the pod that it preempted."""
+    victim = f"pod {preemption.victim}" if preemption.victim else HIDDEN_POD
+    return f"the replacement pod {preemption.replacement} preempted {victim}"
+
+
+def named_pods(report: PodReport, workloads: Iterable[WorkloadEvidence]) -> Iterator[tuple[str, str]]:
+    """Yield the ``namespace/name`` of each pod that a fault's outcome names, with its workload if that is known."""
+    yield from ((event.pod, event.group) for event in report.events)
+    for preemption in report.preemptions:
+        yield from ((pod, "") for pod in (preemption.replacement, preemption.victim) if pod)
+    for workload in workloads:
+        troubled = (*workload.unschedulable, *(workload.problems.pods if workload.problems else ()))
+        yield from ((pod.name, workload.name) for pod in troubled)
+        yield from ((change.pod, workload.name) for change in (*workload.replacements, *workload.role_changes))
 
 
 def _notes(reports: Sequence[PodReport]) -> Iterator[str]:

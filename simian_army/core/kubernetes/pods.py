@@ -159,6 +159,13 @@ class ContainerExit(Value):
     is_clean: bool = False
 
 
+class Preemption(Value, order=True):
+    """A ``replacement`` pod took the room of a ``victim``. Both are ``namespace/name``; a hidden victim is empty."""
+
+    replacement: str
+    victim: str
+
+
 class PodReport(Value, omit_defaults=True):
     """A summary of what happened to the pods between a fault's injection and its outcome.
 
@@ -170,6 +177,8 @@ class PodReport(Value, omit_defaults=True):
     - ``gaps``: messages that explain any missing measurements.
     - ``indirect_callers``: the nearest of ``Callers.indirect``, in any namespace.
     - ``uncalled_host``: the endpoint of a database or cache for which no caller was found.
+    - ``preemptions``: those that the result describes.
+    - ``nodes``: the nodes of the pods that the outcome names.
     """
 
     events: tuple[PodEvent, ...] = ()
@@ -180,6 +189,8 @@ class PodReport(Value, omit_defaults=True):
     gaps: tuple[str, ...] = ()
     indirect_callers: dict[str, str] = field(default_factory=dict)
     uncalled_host: str = ""
+    preemptions: tuple[Preemption, ...] = ()
+    nodes: tuple[str, ...] = ()
 
 
 class PodListener(Protocol):
@@ -248,8 +259,8 @@ class PodSource(Protocol):
             Forbidden, PlatformError: the workload cannot be read.
         """
 
-    def preemptions(self, groups: Collection[str], since: datetime, only_in: str) -> Sequence[str]:
-        """Describe the preemptions by these workloads' new pods, except those of placeholders.
+    def preemptions(self, groups: Collection[str], since: datetime, only_in: str) -> Sequence[Preemption]:
+        """Return the preemptions by these workloads' new pods, except those of placeholders.
 
         If ``only_in`` is set, pods in other namespaces are not named.
 

@@ -49,7 +49,7 @@ from simian_army.engine.evidence.tracked_fault import Signals, TrackedFault
 from simian_army.engine.evidence.watched_fault import WatchedFault
 from simian_army.measuring.run_measurements import MeasureContext, seconds_to_recover
 from simian_army.results.causes import describe_obstacle
-from simian_army.results.pods import NAMED, crash_reason
+from simian_army.results.pods import NAMED, crash_reason, describe_preemption, named_pods
 
 MAX_WAIT = timedelta(seconds=60)
 """How long an evicted pod may take to terminate before the outcome is recorded: twice the default grace period."""
@@ -447,7 +447,8 @@ class PodWatch(Struct):
         source = self._source(watched)
         try:
             if preemptions := source.preemptions(groups, watched.injected, watched.held.run.only_in):
-                watched.preemption = join_first(preemptions, NAMED, "; ")
+                watched.preemptions = tuple(preemptions[:NAMED])
+                watched.preemption = join_first(list(map(describe_preemption, preemptions)), NAMED, "; ")
         except Forbidden as error:  # the permission is optional
             watched.preemption_gap = f"preemptions by the replacement pods: {error}"
 
@@ -628,8 +629,10 @@ class PodWatch(Struct):
             for group in watched.histories
         }
         callers = watched.callers or Callers()
+        report = self._report(watched, crashes)
+        named = {pod for pod, _ in named_pods(report, workloads.values())}
         return PodEvidence(
-            self._report(watched, crashes),
+            replace(report, nodes=watched.nodes_of(named)),
             workloads,
             callers.groups,
             crash_reason(crashes),
@@ -668,6 +671,7 @@ class PodWatch(Struct):
             gaps=tuple(gaps)[:MAX_NAMES],
             uncalled_host=_uncalled_host(watched),
             indirect_callers=dict(callers.indirect or {}),
+            preemptions=watched.preemptions,
         )
 
 

@@ -18,6 +18,7 @@ from simian_army.core.kubernetes.pods import (
     Excuse,
     PodEvent,
     PodState,
+    Preemption,
     exits_of,
     members_of,
     pod_group,
@@ -69,7 +70,7 @@ class WatchedFault(Struct):
     - ``drained``: the nodes that a partial drain's workloads must leave; None if they could not be listed.
     - ``restarted``: the callers' pods that were evicted for the fault.
     - ``refusals``: describes the evictions that webhooks refused.
-    - ``preemption``: describes the pods that its replacements have preempted.
+    - ``preemption``: describes the pods that its replacements have preempted. ``preemptions`` has the first few.
     - ``preemption_gap``: why preemptions cannot be detected.
     - ``diagnoses``: the problems of each workload that crashed or did not recover.
     - ``rolled_out``: the workloads that may get a new pod template because of the fault.
@@ -103,6 +104,7 @@ class WatchedFault(Struct):
     restarted: tuple[Target, ...] = ()
     refusals: tuple[str, ...] = ()
     preemption: str = ""
+    preemptions: tuple[Preemption, ...] = ()
     preemption_gap: str = ""
     next_preemption_search: float = 0.0
     diagnoses: dict[str, Diagnosis] = field(default_factory=dict)
@@ -254,6 +256,11 @@ class WatchedFault(Struct):
     def arrivals(self, group: str) -> list[PodEvent]:
         """Return an event for each of a workload's new pods that has served."""
         return [event for pod in self.injection.new_pods(self.histories[group]) for event in pod.arrival()]
+
+    def nodes_of(self, names: Container[str]) -> tuple[str, ...]:
+        """Return the nodes on which the watched pods with these names (``namespace/name``) have run."""
+        pods = (pod for history in self.histories.values() for pod in history.pods.values())
+        return tuple(sorted({pod.latest.node for pod in pods if pod.name in names} - {""}))
 
     def problems(self, group: str, crashes: Sequence[PodEvent]) -> WorkloadProblems:
         """Return what is wrong with a watched workload's pods now."""

@@ -20,7 +20,7 @@ from simian_army.core.clock import read_clocks, whole_seconds_ahead
 from simian_army.core.errors import Forbidden, PlatformError
 from simian_army.core.kubernetes.label_selectors import selector_to_query
 from simian_army.core.kubernetes.pod_problems import WorkloadProblems
-from simian_army.core.kubernetes.pods import Callers, PodListener, PodState, pod_group
+from simian_army.core.kubernetes.pods import Callers, PodListener, PodState, Preemption, pod_group
 from simian_army.core.model import Target
 from simian_army.core.patterns import Scopes
 from simian_army.core.text import whole_number
@@ -105,8 +105,8 @@ class PodFeeds(Struct):
         start = read_release_start(self.finder, group, self._filtered_list(group), since + lead)
         return (start - lead).timestamp() if start else None
 
-    def preemptions(self, groups: Collection[str], since: datetime, only_in: str) -> Sequence[str]:
-        """Describe the preemptions by the pods that these workloads have created since a fault began."""
+    def preemptions(self, groups: Collection[str], since: datetime, only_in: str) -> Sequence[Preemption]:
+        """Return the preemptions by the pods that these workloads have created since a fault began."""
         return sorted(set(find_preemptions(self.finder, groups, since, only_in)))
 
     def with_events(self, group: str, problems: WorkloadProblems, since: datetime) -> WorkloadProblems:

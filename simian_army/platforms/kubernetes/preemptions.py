@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from datetime import datetime, timedelta
 
-from simian_army.core.kubernetes.capacity import HIDDEN_POD, is_placeholder
+from simian_army.core.kubernetes.capacity import is_placeholder
+from simian_army.core.kubernetes.pods import Preemption
 from simian_army.core.model import Json
 from simian_army.core.text import MAX_NAME, one_line
 from simian_army.platforms.kubernetes.facts import at
@@ -22,8 +23,8 @@ MAX_SKEW = timedelta(seconds=6)
 """How much older a new pod may seem: the ``skew`` guard allows 5 s, and creation times are in whole seconds."""
 
 
-def find_preemptions(finder: Finder, groups: Collection[str], since: datetime, only_in: str) -> Iterator[str]:
-    """Describe each preemption by a pod that one of these workloads has created at or after ``since``.
+def find_preemptions(finder: Finder, groups: Collection[str], since: datetime, only_in: str) -> Iterator[Preemption]:
+    """Yield each preemption by a pod that one of these workloads has created at or after ``since``.
 
     Raises:
         Forbidden, PlatformError: the Events or the pods cannot be listed.
@@ -39,8 +40,7 @@ def find_preemptions(finder: Finder, groups: Collection[str], since: datetime, o
         namespace = at(event, "metadata.namespace")
         name = one_line(str(at(event, "involvedObject.name")), MAX_NAME)
         if replacement and not _was_placeholder(finder, namespace, name):
-            victim = f"pod {namespace}/{name}" if only_in in ("", namespace) else HIDDEN_POD
-            yield f"the replacement pod {replacement} preempted {victim}"
+            yield Preemption(replacement, f"{namespace}/{name}" if only_in in ("", namespace) else "")
 
 
 def _new_pods(finder: Finder, namespaces: Collection[str], groups: Collection[str], since: datetime) -> dict[str, str]:
