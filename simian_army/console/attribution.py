@@ -17,7 +17,7 @@ from simian_army.core.callers import MAX_INDIRECT, TRAFFIC_FAULTS
 from simian_army.core.errors import UsageError
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.fault_events import fault_of
-from simian_army.core.kubernetes.pods import Callers
+from simian_army.core.kubernetes.pods import Callers, PodReport
 from simian_army.core.model import Target
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.payloads.results import OutcomeData
@@ -31,6 +31,7 @@ from simian_army.recovery.watchdog.state import WatchdogState
 from simian_army.results.affected_callers import affected_callers, call_path, describe_path, indirect_callers
 from simian_army.results.measurements import measurements_in
 from simian_army.results.phrases import monkey_text, short_names
+from simian_army.results.pods import named_pods
 from simian_army.results.real_work import stalled_workers
 from simian_army.results.record import FaultRecord
 from simian_army.results.view_reader import RunViews
@@ -50,19 +51,21 @@ No fault has a planned duration longer than this.
 AS_CALLER = "as a caller"
 
 
-class FaultCallers(Value):
-    """The callers of one fault.
+class FaultReach(Value):
+    """The callers of one fault, and the pods and nodes that it involved.
 
-    - ``affected``: those that the ledger records. Until the fault has a result, this includes the current ones.
+    - ``affected``: the callers that the ledger records. Until the fault has a result, they include the current ones.
     - ``possible``: other workloads that call the target now.
     - ``is_complete``: False if callers may be missing, because neither the agent nor the console could read them all.
     - ``indirect``: the recorded and the current indirect callers, each with the next workload on its path.
+    - ``involved``: the pods and nodes that its records name, such as ``node node-a``.
     """
 
     affected: frozenset[str] = frozenset()
     possible: frozenset[str] = frozenset()
     is_complete: bool = True
     indirect: Mapping[str, str] = {}
+    involved: frozenset[str] = frozenset()
 
 
 class Asked(Value):
@@ -92,17 +95,21 @@ class Asked(Value):
             return any(group_as_target(workload).scope == self.namespace for workload in workloads)
         return not self.groups.isdisjoint(workloads)
 
-    def way_of(self, intent: AuditEvent, callers: FaultCallers) -> str:
+    def way_of(self, intent: AuditEvent, reach: FaultReach) -> str:
         """Return how a fault affects the targets that the user looked up; empty if it does not.
 
         The result is "directly", ``AS_CALLER`` or "indirectly", as for the workloads on a node with a fault.
         """
-        return self._way_through_target(intent) or (AS_CALLER if self.is_among(callers.affected) else "")
+        if way := self._way_through_target(intent):
+            return way
+        if self.is_among(reach.affected):
+            return AS_CALLER
+        return "" if reach.involved.isdisjoint(map(str, self.targets)) else "indirectly"
 
-    def path_to(self, callers: FaultCallers) -> Sequence[str]:
+    def path_to(self, reach: FaultReach) -> Sequence[str]:
         """Return the path on which one of these targets indirectly calls a fault's target; empty if there is none."""
-        caller = next((caller for caller in callers.indirect if self.is_among([caller])), None)
-        return call_path(caller, callers.indirect) if caller else ()
+        caller = next((caller for caller in reach.indirect if self.is_among([caller])), None)
+        return call_path(caller, reach.indirect) if caller else ()
 
     def _way_through_target(self, intent: AuditEvent) -> str:
         data = IntentData.of(intent)
@@ -113,10 +120,9 @@ class Asked(Value):
         names = {(target.kind, target.scope, target.name) for target in self.targets}
         if data.group in groups or (data.target_kind, data.scope, data.name) in names:
             return "directly"
-        is_on_node = any(("node", "", node) in names for node in data.places.get("node", ()))
-        return "indirectly" if is_on_node or groups.intersection(groups_around(intent)) else ""
+        return "indirectly" if groups.intersection(groups_around(intent)) else ""
 
-    def may_be_affected_by(self, intent: AuditEvent, callers: FaultCallers) -> bool:
+    def may_be_affected_by(self, intent: AuditEvent, reach: FaultReach) -> bool:
         """Return True if a fault could have affected these targets in a way that the ledger does not record.
 
         The ledger does not list affected workloads that are on a different platform from the fault.
@@ -125,10 +131,10 @@ class Asked(Value):
         data = IntentData.of(intent)
         if data.platform not in platforms:
             return data.platform != "kubernetes"  # an instance may be its node, or a proxy may be in front of it
-        if self.is_among(callers.possible) or not callers.is_complete:
+        if self.is_among(reach.possible) or not reach.is_complete:
             return True
         scopes = {target.scope for target in self.targets}
-        calling = (*callers.affected, *callers.indirect)
+        calling = (*reach.affected, *reach.indirect)
         namespaces = namespaces_of(intent) | {group_as_target(caller).scope for caller in calling}
         if {target.kind for target in self.targets} == {"service"} and scopes & namespaces:
             return True  # the ledger does not record which pods are behind a Service
@@ -157,7 +163,7 @@ class PastFault(Value):
     is_certain: bool
     has_lasting_harm: bool
     may_have_lasted: bool
-    callers: FaultCallers
+    reach: FaultReach
     path: Sequence[str] = ()
     restarted_pods: int = 0
 
@@ -212,10 +218,11 @@ def read_outcomes(ledger: SqlLedger, intents: Sequence[AuditEvent]) -> dict[int,
     return outcomes
 
 
-def combine_callers(intent: AuditEvent, outcomes: Sequence[AuditEvent], current: Callers | None) -> FaultCallers:
-    """Combine a fault's recorded callers with the ``current`` ones, which are None if they were not looked up."""
+def combine_reach(intent: AuditEvent, outcomes: Sequence[AuditEvent], current: Callers | None) -> FaultReach:
+    """Combine a fault's recorded reach with the ``current`` callers, which are None if they were not looked up."""
+    involved = frozenset(map(str, _involved_in(intent, outcomes)))
     if not has_callers(intent):
-        return FaultCallers()
+        return FaultReach(involved=involved)
     recorded = affected_callers([intent, *outcomes])
     reports = [OutcomeData.of(event).pods for event in outcomes]
     is_recorded = any(report and not report.gaps for report in reports)
@@ -223,46 +230,50 @@ def combine_callers(intent: AuditEvent, outcomes: Sequence[AuditEvent], current:
     if current is None:
         has_checked_callers = IntentData.of(intent).fault in TRAFFIC_FAULTS and bool(recorded)
         is_complete = (is_recorded or has_checked_callers) and len(indirect) < MAX_INDIRECT
-        return FaultCallers(recorded, is_complete=is_complete, indirect=indirect)
+        return FaultReach(recorded, is_complete=is_complete, indirect=indirect, involved=involved)
     affected = recorded if outcomes else recorded | current.groups
-    return FaultCallers(
+    return FaultReach(
         affected=affected,
         possible=current.groups - affected,
         is_complete=(is_recorded or not current.gaps) and current.indirect is not None,
         indirect={**(current.indirect or {}), **indirect},
+        involved=involved,
     )
 
 
 def targets_in(intents: Sequence[AuditEvent], outcomes: Mapping[int, Sequence[AuditEvent]]) -> Iterator[Target]:
-    """Yield the targets affected by the faults in ``intents``, for matching against a user's search.
-
-    Each fault's target is followed by a minimal ``Target`` for its node, for each pod that its outcome names, and for
-    each workload that it affected indirectly. The data comes from the ledger, so it includes deleted targets.
-    """
+    """Yield everything that these faults affected, and their indirect callers, for matching against a user's search."""
     for intent in intents:
-        target = fault_of(intent)[0].target
-        yield target
-        for node in IntentData.of(intent).places.get("node", ()):
-            yield Target("kubernetes", "node", node, node, "", "", None, {})
-        for pod, group in (named for outcome in outcomes[intent.seq] for named in _pods_in(outcome)):
+        yield from affected_targets(intent, outcomes[intent.seq])
+        yield from map(group_as_target, indirect_callers([intent, *outcomes[intent.seq]]))
+
+
+def affected_targets(intent: AuditEvent, outcomes: Sequence[AuditEvent]) -> Iterator[Target]:
+    """Yield a fault's target, and then a minimal ``Target`` for each pod, node and workload that it affected.
+
+    The data comes from the ledger, so it includes deleted targets.
+    """
+    target = fault_of(intent)[0].target
+    yield target
+    yield from _involved_in(intent, outcomes)
+    yield from map(group_as_target, affected_callers([intent, *outcomes]))
+    for group in groups_around(intent):
+        scope = target.scope if target.scope and group.startswith(f"{target.scope}/") else group.partition("/")[0]
+        kind, _, name = group.removeprefix(f"{scope}/").partition("/")
+        yield Target(target.platform, kind.lower(), group, name, scope, group, None, {})
+
+
+def _involved_in(intent: AuditEvent, outcomes: Sequence[AuditEvent]) -> Iterator[Target]:
+    """Yield the pods that a fault's outcomes name, and the nodes on which those and its target ran."""
+    nodes = list(IntentData.of(intent).places.get("node", ()))
+    for outcome in map(OutcomeData.of, outcomes):
+        report = outcome.pods or PodReport()
+        nodes += report.nodes
+        for pod, group in named_pods(report, outcome.evidence.workloads if outcome.evidence else ()):
             namespace, _, name = pod.partition("/")
             yield Target("kubernetes", "pod", pod, name, namespace, group, None, {})
-        events = [intent, *outcomes[intent.seq]]
-        yield from map(group_as_target, (*affected_callers(events), *indirect_callers(events)))
-        for group in groups_around(intent):
-            scope = target.scope if target.scope and group.startswith(f"{target.scope}/") else group.partition("/")[0]
-            kind, _, name = group.removeprefix(f"{scope}/").partition("/")
-            yield Target(target.platform, kind.lower(), group, name, scope, group, None, {})
-
-
-def _pods_in(outcome: AuditEvent) -> Iterator[tuple[str, str]]:
-    """Yield the ``namespace/name`` and the workload of each pod that a fault's outcome names."""
-    data = OutcomeData.of(outcome)
-    yield from ((event.pod, event.group) for event in (data.pods.events if data.pods else ()))
-    for workload in data.evidence.workloads if data.evidence else ():
-        yield from ((pod.name, workload.name) for pod in workload.unschedulable)
-        yield from ((pod.name, workload.name) for pod in (workload.problems.pods if workload.problems else ()))
-        yield from ((replacement.pod, workload.name) for replacement in workload.replacements)
+    for node in nodes:
+        yield Target("kubernetes", "node", node, node, "", "", None, {})
 
 
 def identify(name: str, known: Sequence[Target]) -> Asked:
@@ -276,12 +287,13 @@ def identify(name: str, known: Sequence[Target]) -> Asked:
     """
     scopes = {target.scope for target in known}
     name = name.lower() if name.lower() in scopes else name
-    called = [target for target in known if is_called(name, target)]
-    if not called and name not in scopes:
-        similar = [target for target in known if is_part_of_name(name, target)]
-        called = similar if len(set(map(_label, similar))) == 1 else []
+    called = [target for target in known if is_whole_name(name, target)]
+    if not called and name.lower().removeprefix("namespace ") not in scopes:
+        called = [target for target in known if is_part_of_name(name, target)]
+        if len(labels := sorted(set(map(_label, called)))) > 1:
+            raise UsageError(f"{name} is part of several names; use one of: {join_first(labels, 10)}")
     if name in scopes or not called:
-        found = resolve(f"namespace {name}" if called else name, known)
+        found = resolve(f"namespace {name}" if called else name.lower(), known)
         if isinstance(found, NamedScope):
             platform = next(target.platform for target in known if target.scope == found.scope)
             return Asked(f"namespace {found.scope}", namespace=found.scope, platform=platform)
@@ -296,27 +308,32 @@ def _label(target: Target) -> str:
     return target.group if target.group and target.kind != "node" else str(target)
 
 
+def is_whole_name(text: str, target: Target) -> bool:
+    """Return True if the text is a name of a target or its workload, in any case."""
+    return is_called(text, target) or is_called(text.lower(), target) or text.lower() == target.group.lower()
+
+
 def is_part_of_name(text: str, target: Target) -> bool:
     """Return True if the name of a target or its workload contains the text, in any case."""
-    names = (f"{target.scope}/{target.name}", target.group, short_names(target.group))
+    names = (str(target), target.group, short_names(target.group))
     return any(text.lower() in name.lower() for name in names)
 
 
 def read_faults(
     views: RunViews,
     watchdog: WatchdogState,
-    intents: Sequence[tuple[AuditEvent, FaultCallers]],
+    intents: Sequence[tuple[AuditEvent, FaultReach]],
     asked: Asked,
     moment: datetime,
 ) -> list[PastFault]:
     """Read the history of the faults that are relevant to the user's search.
 
-    ``intents`` holds the initial event and the callers of each fault. A fault is relevant if it affected the targets
+    ``intents`` holds the initial event and the reach of each fault. A fault is relevant if it affected the targets
     that the user looked up (``asked``), or if it may have been active at the time of the incident (``moment``).
     """
     ledger = views.ledger
     late = _late_runs(ledger)
-    callers = {intent.seq: of_fault for intent, of_fault in intents}
+    reach = {intent.seq: of_fault for intent, of_fault in intents}
     ways = {intent.seq: asked.way_of(intent, of_fault) for intent, of_fault in intents}
     wanted = [
         intent for intent, _ in intents if ways[intent.seq] or intent.run in late or was_planned_for(intent, moment)
@@ -344,8 +361,8 @@ def read_faults(
                 is_certain=intent.target in injected,
                 has_lasting_harm=has_lasting_harm(fault, events),
                 may_have_lasted=may_last,
-                callers=callers[intent.seq],
-                path=() if way else asked.path_to(callers[intent.seq]),
+                reach=reach[intent.seq],
+                path=() if way else asked.path_to(reach[intent.seq]),
                 restarted_pods=restarted_pods if way else 0,
             )
             found.append(past)
@@ -414,7 +431,7 @@ def doubts_about(faults: Sequence[PastFault], asked: Asked, moment: datetime) ->
             yield f"{about} was reverted by the watchdog at an unknown time"
         elif fault.path and (is_near or fault.may_have_lasted):
             yield f"{about} is a possible cause: {describe_path(fault.path, fault.name)}"
-        elif is_near and asked.may_be_affected_by(fault.intent, fault.callers):
+        elif is_near and asked.may_be_affected_by(fault.intent, fault.reach):
             yield f"{about} {fault.describe_time(moment)}, and may have affected this target"
 
 

@@ -6,10 +6,12 @@ from collections.abc import Mapping
 from functools import partial
 
 from simian_army.app.dependency_impact import read_dependencies, read_impact
+from simian_army.app.fleet import Fleet
 from simian_army.console.model import Console, View
 from simian_army.core.errors import UsageError
-from simian_army.core.text import MAX_NAME, one_line
+from simian_army.core.text import MAX_NAME, join_first, one_line
 from simian_army.report import dependency_impact as text
+from simian_army.results.dependency_impact import Impact
 from simian_army.results.resilience.self_reports import CAVEAT
 
 MAX_ROWS = 200
@@ -27,9 +29,22 @@ def _read(console: Console, query: Mapping[str, str]) -> Mapping[str, object]:
     with console.fleet() as fleet:
         try:
             if name:
-                impact = read_impact(fleet, name)
+                impact = _find_impact(fleet, name.lower())
                 return values | {"impact": impact, "gaps": impact.gaps}
             known, gaps = read_dependencies(fleet)
         except UsageError as error:
             return values | {"problem": str(error)}
     return values | {"known": list(known.items()), "gaps": gaps}
+
+
+def _find_impact(fleet: Fleet, name: str) -> Impact:
+    """Read the impact of the dependency with this name, or else of the only known one whose name contains it."""
+    try:
+        return read_impact(fleet, name.removeprefix("service "))
+    except UsageError:
+        similar = [known for known in read_dependencies(fleet)[0] if name in known]
+        if not similar:
+            raise
+    if len(similar) > 1:
+        raise UsageError(f"{name} is part of several names; use one of: {join_first(similar, 10)}")
+    return read_impact(fleet, similar[0])

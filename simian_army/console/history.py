@@ -10,18 +10,19 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache, partial
 
-from simian_army.console.attribution import groups_around, is_part_of_name
+from simian_army.console.attribution import affected_targets, is_part_of_name, is_whole_name, read_outcomes
 from simian_army.console.model import Console, View
 from simian_army.console.runs import ShownRun, group_by_run, show_runs
 from simian_army.core.errors import UsageError
 from simian_army.core.events import AuditEvent, Phase
-from simian_army.core.payloads.faults import IntentData
-from simian_army.core.targets import LONGEST_NAME, group_as_target, is_called
+from simian_army.core.model import Target
+from simian_army.core.targets import LONGEST_NAME, group_as_target
 from simian_army.core.text import quoted, typed
 from simian_army.core.values import Value, replace
 from simian_army.ledger.ledger import SqlLedger
-from simian_army.results.affected_callers import affected_callers
+from simian_army.results.game_day_progress import read_progress
 from simian_army.results.model import EXIT_CODES
+from simian_army.results.phrases import monkey_text
 from simian_army.results.view_reader import RunViews
 
 PAGE_SIZE = 25
@@ -37,7 +38,7 @@ class Filters(Value):
     """The conditions that a listed run meets. An empty one matches every run.
 
     ``hides_idle`` leaves out the runs that did nothing, unless no other run matches. If ``is_partial``,
-    ``workload`` may be any part of a name, in any case.
+    ``workload`` may be any part of a name. So may ``monkey``, unless it is the whole name of one that has run.
     """
 
     workload: str = ""
@@ -46,9 +47,14 @@ class Filters(Value):
     hides_idle: bool = False
     is_partial: bool = False
 
+    def matches(self, target: Target) -> bool:
+        """Return True if the filter names this target, its workload or its namespace."""
+        is_namespace = self.workload.lower().removeprefix("namespace ") == target.scope
+        return is_namespace or (is_part_of_name if self.is_partial else is_whole_name)(self.workload, target)
+
     def is_named(self, workload: str) -> bool:
         """Return True if the filter names this workload, such as ``shop/Deployment/web``."""
-        matches = is_part_of_name if self.is_partial else is_called
+        matches = is_part_of_name if self.is_partial else is_whole_name
         return matches(self.workload, group_as_target(workload))
 
 
@@ -80,8 +86,10 @@ def find_runs(ledger: SqlLedger, views: RunViews, filters: Filters, before: int)
     last = None
     search_end = cache(partial(_find_search_end, ledger, before))  # a full page does not need it
     decoded = 0
-    while starts := ledger.run_starts(filters.monkey, before=before, limit=PAGE_SIZE):
-        by_id = {start.run: start for start in starts}
+    monkey = filters.monkey.removeprefix("monkey ")
+    entry = monkey if ledger.run_starts(monkey, before=ledger.last_seq() + 1, limit=1) else ""
+    while starts := ledger.run_starts(entry, before=before, limit=PAGE_SIZE):
+        by_id = {start.run: start for start in starts if _is_part_of_monkey(monkey, start.entry)}
         ids = list(_affecting(ledger, list(by_id), filters) if filters.workload else by_id)
         events = ledger.read_runs(ids)
         runs = show_runs(views, group_by_run(ids, events).values(), filters.is_named if filters.workload else None)
@@ -98,7 +106,7 @@ def find_runs(ledger: SqlLedger, views: RunViews, filters: Filters, before: int)
     listed = found or idle[:PAGE_SIZE]
     if len(listed) == PAGE_SIZE:
         _, last = listed[-1]
-    has_older = last and ledger.run_starts(filters.monkey, before=last.seq, limit=1)
+    has_older = last and ledger.run_starts(entry, before=last.seq, limit=1)
     return HistoryPage([run for run, _ in listed], last if has_older else None, len(idle) if found else 0)
 
 
@@ -108,19 +116,30 @@ def _find_search_end(ledger: SqlLedger, before: int) -> int:
     return oldest[0].seq if oldest else 0
 
 
+def _is_part_of_monkey(text: str, entry: str) -> bool:
+    """Return True if a monkey's name, or the words that pages show for it, contain the text in any case."""
+    return any(text.lower() in name.lower() for name in (entry, monkey_text(entry)))
+
+
 def _affecting(ledger: SqlLedger, runs: Sequence[str], filters: Filters) -> Iterator[str]:
-    """Yield the runs whose faults affected the filter's workload or namespace, directly or indirectly."""
-    name = filters.workload
-    facts = [*ledger.read_runs(runs, Phase.INTENDED), *ledger.read_runs(runs, Phase.JUDGED)]
-    for run, events in group_by_run(runs, facts).items():
-        groups = set(affected_callers(events))
-        names = set[str]()
-        for intent in (event for event in events if event.phase is Phase.INTENDED):
-            data = IntentData.of(intent)
-            groups.update((data.group, *groups_around(intent)))
-            names.update((data.name, f"{data.scope}/{data.name}"))
-        if name in names or any(name == group_as_target(group).scope or filters.is_named(group) for group in groups):
+    """Yield the runs whose faults affected the filter's target or namespace, directly or indirectly."""
+    intents = ledger.read_runs(runs, Phase.INTENDED)
+    outcomes = read_outcomes(ledger, intents)
+    for run, own in group_by_run(runs, intents).items():
+        targets = (target for intent in own for target in affected_targets(intent, outcomes[intent.seq]))
+        if any(map(filters.matches, targets)):
             yield run
+
+
+def _runs_with_id(ledger: SqlLedger, text: str) -> list[Sequence[AuditEvent]]:
+    """Return the events of the run with this ID, or of each run of the game day with this ID, newest first."""
+    words = text.lower().split()
+    events = ledger.query(run=words[-1]) if words else ()
+    if any(event.phase is Phase.FIRED for event in events):
+        return [events]
+    days = read_progress(event for event in events if event.phase is Phase.GAMEDAY)
+    ids = [run for day in days for step in day.steps.values() for attempt in step.tries for run in attempt.runs]
+    return list(group_by_run(reversed(ids), ledger.read_runs(ids)).values())
 
 
 def _read(console: Console, query: Mapping[str, str]) -> Mapping[str, object]:
@@ -137,16 +156,16 @@ def _read(console: Console, query: Mapping[str, str]) -> Mapping[str, object]:
     if not re.fullmatch(r"[0-9]{0,18}", before):
         raise UsageError(f"{quoted(before)} is not a valid page; open History to start from the newest run")
     search = partial(find_runs, context.ledger, console.views(), before=int(before or context.ledger.last_seq() + 1))
-    events = list(context.ledger.query(run=filters.workload.lower())) if filters.workload else []
-    is_run = any(event.phase is Phase.FIRED for event in events)
-    page = HistoryPage(show_runs(console.views(), [events]), None) if is_run else search(filters)
-    # A whole name comes first, so that shop/web does not also find shop/web-admin.
-    if filters.workload and not (page.runs or before or filters.result or filters.monkey):
-        similar = search(replace(filters, is_partial=True))
-        if similar.runs:
-            page = similar
-            filters = replace(filters, is_partial=True)
-            given["partial"] = "1"
+    runs = _runs_with_id(context.ledger, filters.workload)
+    page = HistoryPage(show_runs(console.views(), runs), None) if runs else search(filters)
+    # A whole name comes first, so that shop/web does not also find shop/web-admin, whatever the other filters are.
+    is_unknown = filters.workload and not (page.runs or before or filters.is_partial)
+    if is_unknown and (filters.result or filters.monkey):
+        is_unknown = not search(Filters(filters.workload)).runs
+    if is_unknown and (similar := search(replace(filters, is_partial=True))).runs:
+        page = similar
+        filters = replace(filters, is_partial=True)
+        given["partial"] = "1"
     return {
         "page": page,
         "filters": filters,

@@ -25,7 +25,7 @@ from simian_army.console.attribution import (
     MARGIN,
     Asked,
     PastFault,
-    combine_callers,
+    combine_reach,
     doubts_about,
     identify,
     namespaces_of,
@@ -169,11 +169,11 @@ def _answer(console: Console, name: str, moment: datetime) -> Mapping[str, objec
     if asked is None:
         why_not = [prospect.error] if prospect.error else []
         return {"verdict": Answer("Unknown.", sentence(prospect.unknown_name), "inconclusive", why_not)}
-    with_callers = [
-        (intent, combine_callers(intent, outcomes[intent.seq], prospect.callers.get(intent.seq))) for intent in intents
+    with_reach = [
+        (intent, combine_reach(intent, outcomes[intent.seq], prospect.callers.get(intent.seq))) for intent in intents
     ]
     faults = sorted(
-        read_faults(console.views(), around.watchdog, with_callers, asked, moment),
+        read_faults(console.views(), around.watchdog, with_reach, asked, moment),
         key=lambda fault: fault.distance(moment),
     )
     near = [fault for fault in faults if fault.distance(moment) <= MARGIN]

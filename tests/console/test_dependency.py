@@ -20,6 +20,13 @@ def test_page_lists_dependencies_and_their_users(shop, visitor):
     assert "gateway" not in text
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["Shop/Redis", "service shop/redis", "REDI"])
+def test_search_accepts_parts_of_names_in_any_case(shop, visitor, name):
+    add_users_of_redis(shop)
+    assert "What breaks if shop/redis fails?" in visitor.get("/dependency", name=name).text
+
+
 def test_invalid_name_stays_text(visitor):
     page = visitor.get("/dependency", name="<b>redis</b>")
     assert ("<b>" in page.html, "is not valid" in page.text) == (False, True)

@@ -76,10 +76,32 @@ def test_filters_on_a_read_only_ledger(place):
         assert found(monkey="other") == found(workload="shop/we") == found(result="inconclusive") == ""
 
 
-@pytest.mark.parametrize(("text", "runs"), [("shop/web", "eda"), ("ADMIN", "b"), ("Shop/We", "edba"), ("c", "c")])
-def test_search_accepts_a_run_id_and_parts_of_names(ledger, visitor, text, runs):
+@pytest.mark.parametrize(
+    ("query", "runs"),
+    [
+        ({"workload": "shop/web"}, "eda"),
+        ({"workload": "SHOP/DEPLOYMENT/WEB"}, "eda"),
+        ({"workload": "namespace shop"}, "edba"),
+        ({"workload": "pod shop/web-1"}, "edba"),
+        ({"workload": "ADMIN"}, "b"),
+        ({"workload": "Shop/We"}, "edba"),
+        ({"workload": "run c"}, "c"),
+        ({"workload": "Shop/We", "result": "passed"}, "db"),
+        ({"workload": "admin", "monkey": "NOD"}, "b"),
+        ({"workload": "shop/web", "monkey": "nodes"}, ""),
+        ({"monkey": "monkey pods"}, "eda"),
+        ({"monkey": "Od"}, "edba"),
+    ],
+)
+def test_search_accepts_printed_names_and_their_parts(ledger, visitor, query, runs):
     record_all(ledger)
-    assert listed(visitor.get("/history", workload=text)) == runs
+    assert listed(visitor.get("/history", **query)) == runs
+
+
+def test_whole_name_of_a_monkey_finds_no_other(ledger, visitor):
+    record(ledger, "a", recovered_at_once)
+    record(ledger, "b", recovered_at_once, "pods-at-night")
+    assert listed(visitor.get("/history", monkey="pods")) == "a"
 
 
 def test_paging_keeps_the_filters(ledger, visitor, monkeypatch):

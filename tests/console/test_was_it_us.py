@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import UTC, datetime
 from zoneinfo import ZoneInfo
 
@@ -10,13 +11,24 @@ import pytest
 from simian_army.console.was_it_us import parse_time
 from simian_army.core.errors import UsageError
 from simian_army.core.events import Phase, Run
-from simian_army.core.kubernetes.pods import PodChange, PodEvent, PodReport
+from simian_army.core.kubernetes.pods import PodChange, PodEvent, PodReport, Preemption
 from simian_army.core.model import Target
 from simian_army.core.payloads.results import OutcomeData
 from tests.console.faults import INJECTED, REVERTED, WEB, record
 from tests.console.visitor import Visitor, visiting
 from tests.console.was_it_us import ask
-from tests.stories.shop import CORDON_NODES, Shop, monkey, result, revert_all, run_monkey, running_agent, workload
+from tests.stories.shop import (
+    CORDON_NODES,
+    Shop,
+    monkey,
+    result,
+    revert_all,
+    run_monkey,
+    running_agent,
+    skip_time,
+    workload,
+)
+from tools.cluster.waiting import BUSY
 
 
 @pytest.mark.slow
@@ -51,6 +63,49 @@ def test_deleted_pod_that_only_the_outcome_names_is_found(shop: Shop, visitor: V
         pods = PodReport((PodEvent(app.context.clock.now(), PodChange.TERMINATED, "shop/web-gone", WEB.group),))
         record(app, WEB, INJECTED, REVERTED, (Phase.JUDGED, dict(OutcomeData(pods=pods).data)))
     assert ask(visitor, "web-gone").startswith("✗ Yes.")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("fault", "params"), [("scale-down", "{to: 3}"), ("rollout-restart", "{}")])
+def test_every_pod_in_a_report_is_known_with_its_node(shop: Shop, visitor: Visitor, fault: str, params: str) -> None:
+    shop.configure(monkey("web", f"{fault}, params: {params}", select="{names: [web]}"), budget="max_percent: 100")
+    before = shop.pods("web")
+    with shop.app() as app:
+        run = run_monkey(app, "web").run.id
+        assert shop.server.settle(BUSY)
+        app.fault_holder.tick()
+        skip_time(shop, app, 600)
+        result(app, run)
+    report = visitor.get("/report", run=run).text
+    named = [pod for pod in {*before, *shop.pods("web")} if pod in report]
+    assert set(named) - set(shop.pods("web"))
+
+    for name in (*named, "node node-a"):
+        assert ask(visitor, name, "9m").startswith(f"✗ Yes. {fault} on "), name
+        assert run in visitor.get("/history", workload=name).text, name
+    assert not ask(visitor, "node node-b", "9m").startswith("✗ Yes.")
+
+
+@pytest.mark.slow
+def test_preempted_pod_is_known(shop: Shop, visitor: Visitor) -> None:
+    with shop.app() as app:
+        pods = PodReport(preemptions=(Preemption("shop/web-new", "batch/report-1"),))
+        record(app, WEB, INJECTED, REVERTED, (Phase.JUDGED, dict(OutcomeData(pods=pods).data)))
+    assert ask(visitor, "pod batch/report-1").startswith("✗ Yes.")
+
+
+@pytest.mark.slow
+def test_fault_is_not_called_active_after_its_end(shop: Shop, visitor: Visitor) -> None:
+    with shop.app() as app:
+        record(app, WEB, INJECTED, REVERTED)
+    shop.clock.passed += 150
+    assert re.search(r"affected shop/Deployment/web, 2 min \d+ s before", ask(visitor, "shop/web"))
+    assert re.search(r"affected shop/Deployment/web, [^,]* after", ask(visitor, "shop/web", "6m"))
+
+
+@pytest.mark.slow
+def test_part_of_several_names_lists_them(shop: Shop, visitor: Visitor) -> None:
+    assert "shop/Deployment/cart, shop/Deployment/checkout" in ask(visitor, "Shop/C")
 
 
 @pytest.mark.slow
