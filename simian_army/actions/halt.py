@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 class Halted(Value):
     """The result of halting the fleet.
 
-    - ``event``: the ledger event that records the halt.
+    - ``event``: the ledger event that records the halt. It is None if the halt ``is_repeat`` of the one in force.
     - ``ledger_error``: why the ledger could not be written. In that case, the halt file is used instead.
     - ``configmap``: the namespace and name of the ConfigMap that has the halt, if that was used instead of the file.
     - ``doubt``: a warning for the user if an agent might not notice the halt.
@@ -42,23 +42,32 @@ class Halted(Value):
     configmap: str = ""
     doubt: str = ""
     pending: Sequence[str] = ()
+    is_repeat: bool = False
 
 
-def halt_fleet(loaded: LoadedConfig, reason: str, acting: str = "", *, look_for_agent: bool = True) -> Halted:
+def halt_fleet(
+    loaded: LoadedConfig, reason: str, acting: str = "", *, look_for_agent: bool = True, skip_repeat: bool = False
+) -> Halted:
     """Halt the fleet by writing to the ledger or, if that fails, to the file or the ConfigMap (``halt.fallback``).
 
     ``acting`` is recorded as the halt's author, and defaults to the current user. If ``look_for_agent`` is True, the
-    result includes a warning when the halt might not reach an agent.
+    result includes a warning when the halt might not reach an agent. With ``skip_repeat``, a halted fleet gets another
+    halt only if that has a new reason.
 
     Raises:
         LedgerError: neither the ledger nor the fallback can be written.
     """
     why = reason.strip() or NO_REASON
+
+    def is_repeat(in_force: Halt) -> bool:
+        return skip_repeat and why in (NO_REASON, in_force.reason)
+
     try:
         with open_context(loaded, acting=acting) as context:
-            data = HaltData(reason=why, source="cli")
-            (event,) = context.ledger.append(context.event_factory.create(Phase.HALTED, payload=data))
-            return Halted(why, event, doubt=_doubt(context) if look_for_agent else "", pending=_pending(context))
+            halt = context.event_factory.create(Phase.HALTED, payload=HaltData(reason=why, source="cli"))
+            event = context.ledger.append_halt(halt, is_repeat)
+            doubt = _doubt(context) if look_for_agent else ""
+            return Halted(why, event, doubt=doubt, pending=_pending(context), is_repeat=event is None)
     except LedgerError as ledger_error:
         return _halt_without_ledger(loaded, why, acting, ledger_error)
 

@@ -93,8 +93,9 @@ def _stop_everything(visit: Visit) -> Answer:
     The halt alone is not enough, because there may be no running agent to revert the faults.
     """
     loaded = visit.console.context.loaded
+    reason = visit.values.get("reason", "")
     try:
-        halted = halt_fleet(loaded, visit.values.get("reason", ""), visit.actor, look_for_agent=False)
+        halted = halt_fleet(loaded, reason, visit.actor, look_for_agent=False, skip_repeat=True)
     except SimianError as failure:  # revert the faults even if the halt failed
         answer = _answer([_result_of(partial(_revert, visit, ""))], "the fleet")
         text = f"new faults can still start. {answer.word} {answer.text}"
@@ -107,7 +108,7 @@ def _stop_everything(visit: Visit) -> Answer:
         lines.append("The halt also rejects the runs that were awaiting approval.")
     result = f"{answer.word} {answer.text}"
     leader, error = visit.console.readings.leader.begin()()
-    if halted.event and leader and leader.config is None:
+    if not halted.ledger_error and leader and leader.config is None:
         text = f"{leader.name} may be using a different ledger. To halt that agent, use its own console. {result}"
         return Answer(
             "The halt applies only to agents that use this ledger:",
@@ -117,13 +118,15 @@ def _stop_everything(visit: Visit) -> Answer:
         )
     if halted.configmap:
         lines.append(f"The halt is stored in ConfigMap {halted.configmap}, which every agent reads.")
-    elif halted.event is None:
+    elif halted.ledger_error:
         lines.append(f"The halt is stored in {halt_file(loaded).where}, so it only affects agents that read that file.")
     elif not leader and not error:
         lines.append(
             "No agent is using this ledger. If your agent runs in a cluster, it has not been halted: use that agent's "
             "console to halt it."
         )
+    if halted.is_repeat and not (left.held or left.doubts or left.ended):
+        return Answer.already_done("the fleet is halted, and no faults are active.", lines)
     return Answer("Halted:", f"new faults are blocked. {result}", answer.status, lines)
 
 

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 
 import pytest
 
+from simian_army.actions.halt import halt_fleet
 from simian_army.core.events import Phase
 from simian_army.core.threads import in_background
-from tests.console.faults import cordon
+from tests.console.faults import cordon, halt_of
 from tests.console.runs import events
 from tests.console.visitor import visiting
 from tests.stories.failures import DELETE_WEB, run_that_fails
@@ -39,6 +41,33 @@ def test_every_halt_is_shown_until_it_is_lifted(shop):
     assert page.count("is halted: incident 7") == 1
     assert page.count("is halted: incident 8") == 1
     assert "last week" not in page
+
+
+def test_repeated_halt_changes_nothing(shop, visitor):
+    press = partial(visitor.post, "/halt", reason="incident 7")
+    double_click = [reply.result().text for reply in [in_background(press), in_background(press)]]
+    assert sorted("Already done" in text for text in double_click) == [False, True]
+    assert "Already done" in replace(visitor, name="Bob").post("/halt").text
+    assert len(events(shop, Phase.HALTED)) == 1
+
+
+def test_halt_after_a_resume_is_no_repeat(shop):
+    shop.configure(more=MAY_START)
+    with visiting(shop) as visitor:
+        visitor.post("/halt")
+        visitor.post("/resume", reason="over")
+        assert "Halted:" in visitor.post("/halt").text
+    assert halt_of(shop)
+
+
+def test_repeated_halt_reverts_what_is_still_active(shop):
+    shop.configure(CORDON_NODES)
+    with shop.app() as app:
+        cordon(shop, app, "node-a")
+        halt_fleet(app.context.loaded, "incident 7")
+    with visiting(shop) as visitor:
+        assert "Stopped 1 fault" in visitor.post("/halt").text
+    assert shop.cordoned() == []
 
 
 def test_denied_test_is_not_reported_as_started(shop):
