@@ -23,6 +23,7 @@ class LedgerOutage(Struct):
 
     clock: Clock
     began: float | None = None
+    last_error: str = ""
 
     @property
     def is_ongoing(self) -> bool:
@@ -35,7 +36,8 @@ class LedgerOutage(Struct):
         tried_at = self.clock.monotonic()
         try:
             yield
-        except LedgerError:
+        except LedgerError as error:
+            self.last_error = str(error)
             self.began = tried_at if self.began is None else self.began
             if self.clock.monotonic() - self.began >= MAX_OUTAGE:
                 raise

@@ -159,7 +159,8 @@ class SentRequest(Struct):
 
     def is_answered(self) -> bool:
         """Return whether the agent has handled every fault of the run, or has refused the request."""
-        self._read()
+        with self.outage.tolerated():
+            self._read()
         return self.answer is not None
 
     def wait_until_begun(self, stop: threading.Event) -> None:

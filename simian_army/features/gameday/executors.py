@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 
 from msgspec import Struct, field
 
@@ -50,6 +51,7 @@ class LocalExecutor(Struct):
     approvals: Callable[[], None]
     _last_approval_check: float = 0.0
     _rehearsal: Rehearsal = field(default_factory=Rehearsal)
+    _runs: list[str] = field(default_factory=list)
 
     def run_step(self, step: Step, day: GameDayProgress, number: int) -> None:
         monkey = replace(self.monkey_of(step), waiver=day.waiver)
@@ -58,6 +60,7 @@ class LocalExecutor(Struct):
             engine = replace(engine, context=self._rehearsal.context_for_step(engine.context))
         found = find_candidates(engine.context, monkey, named=step.target)
         run = engine.new_run(monkey, self.clock.now())
+        self._runs.append(run.id)
         self.log.start_step(day, number, run.id)
         fired = engine.fire_among(found, monkey, run)
         if day.dry_run:
@@ -71,7 +74,8 @@ class LocalExecutor(Struct):
     def inject_approved(self) -> None:
         if self.clock.monotonic() - self._last_approval_check >= APPROVALS_INTERVAL:
             self._last_approval_check = self.clock.monotonic()
-            self.approvals()
+            with suppress(LedgerError):  # the game day's next read waits for the ledger
+                self.approvals()
 
     def revert(self, runs: list[str], why: Reason) -> list[str]:
         for run in runs:
@@ -81,6 +85,9 @@ class LocalExecutor(Struct):
             wait_until(self.clock, lambda: not self._held(runs), LONGEST_WAIT)
         return self._held(runs)
 
+    def abandon(self, why: Reason) -> bool:
+        return bool(self.revert(self._runs, why))
+
     def _held(self, runs: list[str]) -> list[str]:
         return sorted({run for run in runs if self.fault_holder.active.held(run)})
 
@@ -88,7 +95,8 @@ class LocalExecutor(Struct):
 class AgentExecutor(Struct):
     """Delegates each step to the running agent.
 
-    ``attendance`` names the lock, if any, that this process must hold for a step's faults to continue.
+    ``attendance`` names the lock, if any, that this process must hold for a step's faults to continue, and
+    ``release_lock`` releases it.
     """
 
     context: Context
@@ -96,6 +104,7 @@ class AgentExecutor(Struct):
     log: GameDayLog
     watch: AgentWatch
     attendance: RequestData
+    release_lock: Callable[[], None]
     _interrupted: threading.Event = field(default_factory=threading.Event)
     _is_cut_off: bool = False
 
@@ -134,6 +143,12 @@ class AgentExecutor(Struct):
             raise
         wait_until(self.agent.clock, lambda: not self._held(runs), LONGEST_WAIT)
         return self._held(runs)
+
+    def abandon(self, _why: Reason, /) -> bool:
+        self._interrupted.set()
+        self._is_cut_off = True
+        self.release_lock()
+        return True  # only the ledger shows what the agent has reverted
 
     def _held(self, runs: list[str]) -> list[str]:
         """Return the runs in ``runs`` that still have active, revertible faults."""

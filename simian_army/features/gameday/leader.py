@@ -11,12 +11,14 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from datetime import timedelta
 from hashlib import sha256
-from typing import TypeAlias
+from typing import TypeAlias, cast
 
 from simian_army.agent.game_day_steps import GameDayPlan
 from simian_army.app.day_locks import DayLocks
+from simian_army.core.backends import Ledger
 from simian_army.core.errors import LedgerError, UsageError
 from simian_army.core.events import Phase
+from simian_army.core.ledger_outage import LedgerOutage
 from simian_army.core.payloads.game_days import DayStartData
 from simian_army.core.printed_commands import simian
 from simian_army.core.threads import PeriodicTask
@@ -24,6 +26,7 @@ from simian_army.core.values import Value, replace
 from simian_army.core.waivers import Waiver
 from simian_army.features.gameday.halts import HaltHistory
 from simian_army.features.gameday.log import AlreadyLed, GameDayLog
+from simian_army.features.gameday.patient_ledger import PatientLedger
 from simian_army.features.gameday.runner import GameDayRunner
 from simian_army.features.gameday.running_steps import (
     POLL_INTERVAL,
@@ -127,7 +130,7 @@ class DayLeader(Value):
                 day = log.resume(goes_on, plan, start) if goes_on else log.start(plan, options.from_step or 1, start)
                 options.on_begin(day.id)
                 with _obeying_stop(log, day, stop):
-                    steps = _steps(plan, dependencies, stop, log, day)
+                    steps = _patient_steps(plan, dependencies, stop, log, day)
                     steps.stopped_by = options.stopped_by
                     steps.is_attended = options.patience is not None and not log.dry_run
                     day = GameDayRunner(steps, options.patience or DEFAULT_PATIENCE).run()
@@ -226,6 +229,16 @@ def _steps(
     return RunningSteps(
         plan, log, executor, dependencies.steady_states, clock, stop, day, halts, dependencies.alert_watches
     )
+
+
+def _patient_steps(
+    plan: GameDayPlan, dependencies: RunnerDependencies, stop: threading.Event, log: GameDayLog, day: GameDayProgress
+) -> RunningSteps:
+    """Return steps that wait for the ledger during an outage."""
+    ledger = PatientLedger(log.ledger, LedgerOutage(log.event_factory.clock))
+    steps = _steps(plan, dependencies, stop, replace(log, ledger=cast("Ledger", ledger)), day)
+    ledger.wait = steps.wait_for_ledger
+    return steps
 
 
 class _StopOrder(Value):

@@ -41,7 +41,7 @@ class GameDayRunner(Struct):
         """Run the remaining steps of a game day. If one does not go as expected, revert everything.
 
         Raises:
-            LedgerError: progress cannot be recorded.
+            LedgerGone: progress cannot be recorded.
             AgentGone: the agent has stopped. Rerunning the same command resumes the game day.
             AlreadyLed: another process has taken over the game day.
         """
@@ -50,26 +50,15 @@ class GameDayRunner(Struct):
             problem = self._earlier_failure() or steps.begin_steady_state(DAY) or self._resume()
             problem = problem or self._run_steps() or steps.end_steady_state(DAY)
             result, why = self._break_off(*problem) if problem else _without_problem(steps)
+            return self._record_end(result, why)
         except LedgerError as error:
-            # Unlike a run, a game day does not wait for the ledger: it could not revert a step that breaks its probes.
-            raise ledger_gone(error, f"game day {steps.day.id}", may_be_active=True) from error
+            raise ledger_gone(error, f"game day {steps.day.id}", may_be_active=steps.abandon()) from error
         finally:
             # Stop the threads even after an error, because the process may keep running.
             for monitor in steps.monitors.values():
                 monitor.close()
             for number in list(steps.alerts):
                 steps.close_alerts(number)
-        passes = [run_result(steps.record(step)) for step in steps.day.steps.values() if step.state == DONE]
-        is_done = result in (DONE, PARTLY_DONE)
-        tested_nothing = is_done and not _tested(steps)
-        has_users = is_done and not (tested_nothing or steps.day.dry_run or _is_one_plain_step(steps))
-        details = DayEndData(
-            qualifier=worst_qualifier(step.qualifier for step in passes),
-            users=steps.describe_users() if has_users else "",
-            tested_nothing=tested_nothing,
-        )
-        steps.log.end(steps.day, result, why, details)
-        return steps.log.read(steps.day.id)
 
     def give_up(self, why: str) -> None:
         """Revert all faults of an interrupted game day, and end it."""
@@ -128,6 +117,20 @@ class GameDayRunner(Struct):
         steps = self.steps
         is_alone = number in steps.running and not steps.plan.steps[number - 1].overlap
         return steps.wait_for_end(number) if is_alone else None
+
+    def _record_end(self, result: str, why: str) -> GameDayProgress:
+        steps = self.steps
+        passes = [run_result(steps.record(step)) for step in steps.day.steps.values() if step.state == DONE]
+        is_done = result in (DONE, PARTLY_DONE)
+        tested_nothing = is_done and not _tested(steps)
+        has_users = is_done and not (tested_nothing or steps.day.dry_run or _is_one_plain_step(steps))
+        details = DayEndData(
+            qualifier=worst_qualifier(step.qualifier for step in passes),
+            users=steps.describe_users() if has_users else "",
+            tested_nothing=tested_nothing,
+        )
+        steps.log.end(steps.day, result, why, details)
+        return steps.log.read(steps.day.id)
 
     def _break_off(self, result: str, why: str) -> Ending:
         """End the game day early and revert its faults. Return the final result and the reason for it.

@@ -101,6 +101,10 @@ class StepExecutor(Protocol):
         """
         ...
 
+    def abandon(self, why: Reason, /) -> bool:
+        """End the faults of all steps without using the ledger. Return True if one may still be active."""
+        ...
+
 
 class RunningSteps(Struct):
     """Starts, tracks and reverts a game day's steps. Methods return an `Ending` if the game day cannot continue.
@@ -116,6 +120,8 @@ class RunningSteps(Struct):
     - ``alerts``: the watches of each running step that expects alerts.
     - ``is_still_failing``: True if a probe was failing when its measurement ended.
     - ``_deadline``: once the game day has failed, the monotonic time at which all measuring ends.
+    - ``_is_reverting``, ``_is_sampling``: True during work that must not wait for the ledger.
+    - ``_is_abandoned``: True once the steps' faults were ended during an outage of the ledger.
     """
 
     plan: GameDayPlan
@@ -137,6 +143,9 @@ class RunningSteps(Struct):
     _broken_at: float | None = None
     _deadline: float = math.inf
     _read: int = 0
+    _is_reverting: bool = False
+    _is_sampling: bool = False
+    _is_abandoned: bool = False
 
     def refresh(self) -> GameDayProgress:
         """Reload the game day's progress from the ledger, and return it.
@@ -158,6 +167,17 @@ class RunningSteps(Struct):
         if self.day.stopped:
             self.stop.set()
         return self.day
+
+    def wait_for_ledger(self) -> bool:
+        """Pause before a ledger call is retried, or return False to give up. A revert that is due happens first."""
+        if self._is_reverting or self.broken or self.steady_state_problem():
+            self.abandon()
+        return not (self._is_sampling or self.clock.wait(self.stop, POLL_INTERVAL))
+
+    def abandon(self) -> bool:
+        """End the faults of all steps while the ledger is unavailable. Return True if one may still be active."""
+        self._is_abandoned = True
+        return self.executor.abandon(self._revert_reason("", "its ledger is unavailable"))
 
     def stopped(self, when: str) -> Ending:
         """Return ``STOPPED`` and the reason the game day stopped. ``when`` is a phrase such as ``before step 2``."""
@@ -240,6 +260,8 @@ class RunningSteps(Struct):
             if problem := self._interruption(number):
                 return self._end(number, *problem)
             self.executor.inject_approved()
+        if self._is_abandoned and (problem := self._interruption(number)):  # the step's record does not show the harm
+            return self._end(number, *problem)
         record = self._with_probes(number, record, halt)
         if problem := self._await_alerts(number, record):
             return self._end(number, *problem)
@@ -263,14 +285,18 @@ class RunningSteps(Struct):
 
         ``state`` is the game day's final state, if the game day is ending.
         """
-        steps = [only] if only else self.log.read(self.day.id).steps.values()
-        runs = [run for step in steps for run in step.runs]
-        self.log.cancel_pending(runs, why)
-        held = {event.run for event, _ in self.log.ledger.open_faults()} & set(runs)
-        if not held:
-            return []
-        self.log.note(self.day, "reverting ...")
-        return self.executor.revert(sorted(held), self._revert_reason(state, why))
+        self._is_reverting = True
+        try:
+            steps = [only] if only else self.log.read(self.day.id).steps.values()
+            runs = [run for step in steps for run in step.runs]
+            self.log.cancel_pending(runs, why)
+            held = {event.run for event, _ in self.log.ledger.open_faults()} & set(runs)
+            if not held:
+                return []
+            self.log.note(self.day, "reverting ...")
+            return self.executor.revert(sorted(held), self._revert_reason(state, why))
+        finally:
+            self._is_reverting = False
 
     def record(self, progress: StepProgress) -> RunRecord:
         """Return the ledger's record of a step's run."""
@@ -336,7 +362,9 @@ class RunningSteps(Struct):
             seconds = max(sampling.AFTER, monitor.record.lag())
             self.log.note(self.day, f"continuing to measure the steady state for at least {seconds:g} s")
         runs = sorted(self._runs_of(number) - monitor.earlier_runs)
+        self._is_sampling = True
         conclusion = monitor.finish(self.stop, runs, self._is_halted, self._deadline)
+        self._is_sampling = False
         if conclusion.result != "held" and monitor.still_failing():
             self.is_still_failing = True
         if conclusion.result == "broken":

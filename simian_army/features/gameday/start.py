@@ -56,9 +56,10 @@ def _open_dependencies(
         def ask_agent(agent: AgentClient) -> RunnerDependencies:
             steady_states, alert_watches = closing.enter_context(open_steady_states(context, plan))
             watch = AgentWatch(context.lease, context.clock)
-            attendance = closing.enter_context(_attending_steps(context))
+            lock = closing.enter_context(ExitStack())
+            attendance = lock.enter_context(_attending_steps(context))
             return RunnerDependencies(
-                lambda log: AgentExecutor(context, agent, log, watch, attendance),
+                lambda log: AgentExecutor(context, agent, log, watch, attendance, lock.close),
                 steady_states,
                 alert_watches=alert_watches,
             )

@@ -20,6 +20,8 @@ from tools.command import run_simian
 
 pytestmark = pytest.mark.slow
 
+WAITING_COMMANDS = ["once nodes", "inject node-cordon node/node-a --hold 1h --no-measure"]
+
 
 @pytest.fixture
 def fail_reads(shop, monkeypatch):
@@ -54,11 +56,12 @@ def test_command_rides_out_a_restart(shop, fail_reads, monkeypatch, agent):
     assert done.returncode == DONE
 
 
-def test_longer_outage_names_the_run_and_its_active_fault(shop, fail_reads, monkeypatch):
+@pytest.mark.parametrize("command", WAITING_COMMANDS, ids=["once", "inject"])
+def test_longer_outage_names_the_run_and_its_active_fault(shop, fail_reads, monkeypatch, command):
     monkeypatch.setattr(ledger_outage, "MAX_OUTAGE", 0)
     with agent_if(shop, runs=True):
         fail_reads(1000)
-        done = run_simian("once", "nodes", "--json", cwd=shop.folder)
+        done = run_simian(*command.split(), "--json", cwd=shop.folder)
     ending = json.loads(done.stdout.splitlines()[-1])
     assert done.returncode == INCONCLUSIVE
     assert f"run {ending['run']}" in ending["verdict"]["reason"]

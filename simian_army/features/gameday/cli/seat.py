@@ -15,7 +15,8 @@ from msgspec import Struct
 
 from simian_army.actions.open_days import how_to_go_on, how_to_resume
 from simian_army.app.day_locks import RENEW_EVERY
-from simian_army.core.errors import SimianError
+from simian_army.core.errors import LedgerError, SimianError
+from simian_army.core.ledger_outage import LedgerOutage, ledger_gone
 from simian_army.core.printed_commands import simian
 from simian_army.features.gameday.cli.screen import Screen
 from simian_army.features.gameday.control import OrderRequest, give_order, offers
@@ -95,7 +96,11 @@ class Seat(Struct):
         self.screen.count_down(self.follower)
 
     def watch(self) -> int:
-        """Follow a game day that is running in another process, and return the game day's exit code when it ends."""
+        """Follow a game day that is running in another process, and return the game day's exit code when it ends.
+
+        Raises:
+            LedgerGone: the ledger stayed unavailable for longer than a restart takes.
+        """
         screen = self.screen
         follower = self.follower
         clock = self.screen.context.clock
@@ -103,9 +108,14 @@ class Seat(Struct):
         alive = clock.monotonic()
         looked = 0.0
         is_led: bool | None = True
+        outage = LedgerOutage(clock)
         while True:
             turn = follower.day.turn
-            self.look()
+            try:
+                with outage.tolerated():
+                    self.look()
+            except LedgerError as error:
+                raise ledger_gone(error, f"game day {follower.day.id}", may_be_active=True) from error
             day = follower.day
             now = clock.monotonic()
             if day.result:
@@ -114,7 +124,7 @@ class Seat(Struct):
                 is_led = locks.is_kept(day)
                 looked = now
             is_due = follower.waiting(clock.now())[0] or (day.wait and day.wait.until > clock.now())
-            if is_led or day.turn != turn or (is_led is None and is_due):
+            if is_led or outage.is_ongoing or day.turn != turn or (is_led is None and is_due):
                 alive = now
             if now - alive > (GONE_AFTER if is_led is False else SILENT_FOR):
                 return self._report_loss(is_sure=is_led is False)
