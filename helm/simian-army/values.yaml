@@ -90,7 +90,7 @@ agent:
   grace: 60                    # termination grace period in seconds; the agent reverts its faults before it exits
   resources:
     requests: {cpu: 50m, memory: 192Mi}
-    limits: {memory: 1536Mi}   # shared with the sessions of `kubectl simian`; a lower limit admits fewer at a time
+    limits: {memory: 1792Mi}   # shared with the sessions of `kubectl simian`; a lower limit admits fewer at a time
   annotations: {}
   labels: {}
   nodeSelector: {}

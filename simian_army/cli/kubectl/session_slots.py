@@ -23,14 +23,18 @@ from simian_army.core.operators import SECRET_COMMAND
 LIMIT_FILES = (Path("/sys/fs/cgroup/memory.max"), Path("/sys/fs/cgroup/memory/memory.limit_in_bytes"))
 """The container's memory limit, with cgroup v2 and v1."""
 
-LONG_SESSION = 120 << 20
-"""The bytes that a waiting `inject` needs in a cluster of 2,000 workloads."""
+# The sizes cover the peak private memory that was measured with 2,000 workloads, 6,000 pods and a year of history.
+LONG_SESSION = 128 << 20
+"""The bytes for a long-running command. A waiting `inject` needed 61 MiB, and a dry run of conformity checks 125."""
 
-SHORT_SESSION = 140 << 20
-"""The bytes that the largest of the other commands, `why`, needs in such a cluster."""
+SHORT_SESSION = 160 << 20
+"""The bytes for any other command. `why` needed 65 MiB, `plan` 126 and `suggest` 158."""
 
-RESERVED_MEMORY = 640 << 20
-"""The bytes for the agent, its console, the commands that are never refused, and the sessions that wait for a slot."""
+MAX_WAITING = 32
+"""How many sessions may wait for a slot. Each needs 14 MiB meanwhile, so any further one is refused immediately."""
+
+RESERVED_MEMORY = 800 << 20
+"""The bytes for the agent with its console (195 MiB), the waiting sessions, and three commands that need no slot."""
 
 PATIENCE = 10.0
 """Seconds that a session waits for a slot, which is long enough for a few short commands to finish."""
@@ -72,24 +76,38 @@ def take_slot(kind: SlotKind, clock: Clock) -> None:
         return
 
     slots = count_slots(limit)[kind]
-    deadline = clock.monotonic() + PATIENCE
-    while not any(_lock(f"simian-{kind}-{slot}.lock") for slot in range(slots)):
-        if clock.monotonic() >= deadline:
-            raise Refused(
-                f"the agent is busy: its memory limit of {limit >> 20} MiB has no room for more {kind} commands (the "
-                f"maximum is {slots}). Nothing was started. Try again later, or ask an administrator to raise the "
-                "chart value agent.resources.limits.memory"
-            )
-        clock.wait(threading.Event(), RETRY_EVERY)
+    if _lock_one(kind, slots) is None and not _wait_for_slot(kind, slots, clock):
+        raise Refused(
+            f"the agent is busy: its memory limit of {limit >> 20} MiB has no room for more {kind} commands (the "
+            f"maximum is {slots}). Nothing was started. Try again later, or ask an administrator to raise the "
+            "chart value agent.resources.limits.memory"
+        )
 
 
-def _lock(name: str) -> bool:
-    file = os.open(Path(tempfile.gettempdir(), name), os.O_RDWR | os.O_CREAT, 0o600)
-    with suppress(BlockingIOError):
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        return True
-    os.close(file)
-    return False
+def _wait_for_slot(kind: SlotKind, slots: int, clock: Clock) -> bool:
+    place_in_queue = _lock_one("waiting", MAX_WAITING)
+    if place_in_queue is None:
+        return False
+    try:
+        deadline = clock.monotonic() + PATIENCE
+        while clock.monotonic() < deadline:
+            clock.wait(threading.Event(), RETRY_EVERY)
+            if _lock_one(kind, slots) is not None:
+                return True
+        return False
+    finally:
+        os.close(place_in_queue)
+
+
+def _lock_one(name: str, count: int) -> int | None:
+    """Lock one of ``count`` numbered files, and return its descriptor. Return None if all are locked."""
+    for number in range(count):
+        file = os.open(Path(tempfile.gettempdir(), f"simian-{name}-{number}.lock"), os.O_RDWR | os.O_CREAT, 0o600)
+        with suppress(BlockingIOError):
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            return file
+        os.close(file)
+    return None
 
 
 def _read_memory_limit() -> int | None:
