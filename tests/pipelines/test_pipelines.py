@@ -30,7 +30,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.real_date]
 PAGE = (HOME / "docs/guides/ci.md").read_text()
 CONFIG, TEST_WORKFLOW, TEST_GITLAB = blocks("guides/ci.md", "yaml")
 COMPOSE_WORKFLOW = (HOME / "examples/pipelines/compose-github.yaml").read_text()
-WORKFLOW = blocks("guides/conformity.md", "yaml")[0]
+WORKFLOW = (HOME / "examples/pipelines/conform-github.yaml").read_text()
 STEPS = (HOME / "examples/pipelines/judge-github.yaml").read_text()
 GITLAB = (HOME / "examples/pipelines/judge-gitlab.yaml").read_text()
 (CHECK,) = (step for step in yaml.safe_load(WORKFLOW)["jobs"]["conform"]["steps"] if step.get("id") == "conform")
