@@ -49,9 +49,7 @@ class CountersSection(ProbeSection):
     errors: Annotated[tuple[Selector, ...], BeforeValidator(to_list)] = Field(
         default=(), description="Selector, or list of selectors, for the counters of the requests that failed."
     )
-    counted_by: CountedBy | None = Field(
-        default=None, description="Who counts `requests`. A server's own counters cannot earn a plain pass."
-    )
+    counted_by: CountedBy | None = Field(default=None, description="Who counts `requests`.")
     matchers: Annotated[tuple[LabelMatcher, ...], BeforeValidator(to_list)] = Field(
         default=(),
         description='Labels to add to every query, such as `cluster="staging"` if the server stores several clusters.',
@@ -64,8 +62,10 @@ class CountersSection(ProbeSection):
     proxy_timeout: Duration | None = Field(
         default=None,
         le=timedelta(minutes=10),
-        description="How long the proxy lets a request hang, including its retries, before it counts an error. Each "
-        "run waits that long. The default is `3m` for `ingress-nginx`, and otherwise `1m`.",
+        description=(
+            "How long the proxy lets a request hang, including its retries, before it counts an error. The default is "
+            "`3m` for `ingress-nginx`, and otherwise `1m`."
+        ),
     )
     timeout: Duration | None = Field(
         default=timedelta(seconds=5),

@@ -41,7 +41,7 @@ class HaltSection(Section):
         default="file",
         description=(
             "Where `simian halt` stores a halt while the ledger is unavailable. With PostgreSQL, the chart sets "
-            "`configmap`, because its agents share no file."
+            "`configmap`."
         ),
     )
 

@@ -90,23 +90,22 @@ class MonkeySection(Section):
     traffic: bool | None = Field(
         default=None,
         description=(
-            "Whether to send test requests to each affected workload's Service, and fail the run on repeated errors. "
-            "If unset, they are sent unless the fault is meant to take that Service down. Kubernetes only."
+            "Whether to send test requests to each affected workload's Service. If unset, they are sent unless the "
+            "fault is meant to take that Service down. Kubernetes only."
         ),
     )
     callers: bool | None = Field(
         default=None,
         description=(
-            "Whether to send test requests to the opted-in workloads that call an affected Service, and fail the run "
-            "on repeated errors. If unset, they are sent. On AWS, this applies only to the callers of a `db-failover`."
+            "Whether to send test requests to the opted-in workloads that call an affected Service. If unset, they are "
+            "sent. On AWS, this applies only to the callers of a `db-failover`."
         ),
     )
     restart_callers: bool = Field(
         default=False,
         description=(
             "If true, restart the callers before and after a `service-latency` or `dependency-latency` fault, so that "
-            "their connection pools feel the delay. Only measured callers that have opted in to both that fault and "
-            "`pod-evict` are restarted. Implies `callers: true`."
+            "their connection pools feel the delay. Implies `callers: true`."
         ),
     )
     judge: JudgeSection | None = Field(

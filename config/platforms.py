@@ -163,10 +163,7 @@ class Kubernetes(Section):
         default=500,
         ge=1,
         le=10_000,
-        description=(
-            "Number of objects per page in list requests. "
-            "If you leave this at 500, requests that fetch only metadata use a page size of 2000 instead."
-        ),
+        description="Number of objects per page in list requests.",
     )
     timeout: Duration = Field(default=timedelta(seconds=5), description="Request timeout.")
     exec: bool = Field(
@@ -174,13 +171,16 @@ class Kubernetes(Section):
     )
     read_all_namespaces: bool = Field(
         default=False,
-        description="Let the agent read pods, their owners and Events outside `namespaces`, so that it can keep the "
-        "replacements of evicted pods from preempting other pods.",
+        description=(
+            "Let the agent read pods, their owners and Events outside `namespaces`, for the `preemption` guard."
+        ),
     )
     search_configmaps: bool | None = Field(
         default=None,
-        description="If true, also search ConfigMaps for a Service's name when discovering which workloads call that "
-        "Service. Unless it is false, `simian test` searches the ConfigMaps that the workload refers to.",
+        description=(
+            "If true, also search ConfigMaps when looking for a Service's callers. Unless it is false, `simian test` "
+            "searches the ConfigMaps that the workload refers to."
+        ),
     )
     labels: Labels = Field(
         default={},
@@ -262,7 +262,7 @@ class Aws(Section):
         default=False,
         description=(
             "Judge faults on Auto Scaling groups and ECS services by the requests that their Application Load "
-            "Balancers count. Each run then takes about six minutes longer, and CloudWatch bills the reads."
+            "Balancers count. CloudWatch bills the reads."
         ),
     )
     page_size: int = Field(default=200, ge=5, le=1000, description="Number of results per page in list requests.")

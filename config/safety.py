@@ -225,19 +225,14 @@ class Safety(Section):
     opt_in: OptIn = optional_section("Labels and annotations from other tools that also count as an opt-in.")
     blackouts: tuple[BlackoutSection, ...] = Field(
         default=(),
-        description="Time windows during which no new faults start. Active faults are reverted when a window begins.",
+        description="Time windows without faults.",
     )
     budget: FleetBudget = optional_section("Fleet-wide fault limits.")
-    by_hand: ByHandSection | None = Field(
-        default=None, description="Limits on faults without a monkey. A monkey's own limits do not apply to them."
-    )
+    by_hand: ByHandSection | None = Field(default=None, description="Limits on faults without a monkey.")
     waivable: tuple[Literal["cooldown", "hours"], ...] = Field(
         default=(),
         examples=["[cooldown, hours]"],
-        description=(
-            "Limits that a person may waive for one command, with `--waive` and a reason. `hours` means the blackouts "
-            "that have only `daily` and `weekdays`."
-        ),
+        description="Limits that a person may waive for one command, with `--waive` and a reason.",
     )
     min_age: Duration = Field(
         default=timedelta(0), description="Minimum age at which a target becomes eligible for faults."
@@ -269,17 +264,12 @@ class Safety(Section):
             "cordoned or not ready."
         ),
     )
-    max_stuck: int = Field(
-        default=3, ge=1, description="Block new faults once this many faults are stuck (could not be reverted)."
-    )
+    max_stuck: int = Field(default=3, ge=1, description="Block new faults once this many faults are stuck.")
     recovery_limit: Duration = Field(
         default=timedelta(minutes=5),
         gt=timedelta(0),
         le=timedelta(hours=1),
-        description=(
-            "Time limit for a group to recover from a fault. If recovery takes longer, faults on that group are "
-            "denied until you record the cause with `simian analyse`."
-        ),
+        description="Time limit for a group to recover from a fault. If recovery takes longer, the run fails.",
     )
     max_tolerance: Duration | None = Field(
         default=None,

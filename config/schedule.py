@@ -64,10 +64,7 @@ class Schedule(Section):
     rest: Duration = Field(
         default=timedelta(0),
         le=timedelta(days=1),
-        description=(
-            "With `after: rollout`, how long a new revision must be stable before the monkey runs. The wait is never "
-            "shorter than `min_age`."
-        ),
+        description="With `after: rollout`, how long a new revision must be stable before the monkey runs.",
     )
     between: Window | None = Field(
         default=None, description="Daily time window in which runs may start, such as `09:00-16:00`."

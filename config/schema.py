@@ -44,28 +44,20 @@ class Settings(Section):
     fleet: str = Field(
         pattern=r"^[a-z0-9][a-z0-9-]{0,39}$",
         examples=["shop-eu"],
-        description=(
-            "Unique name of this fleet (Simian Army installation). Included in events, and in the annotations or "
-            "tags added to fault targets."
-        ),
+        description="Unique name of this fleet (Simian Army installation).",
     )
     dry_run: bool = Field(
         default=True,
-        description=(
-            "If `true`, select targets, run checks and log the results, but change nothing. If `false`, inject faults."
-        ),
+        description="If `true`, select targets, run checks and log the results, but change nothing.",
     )
     timezone: Zone = Field(default="UTC", description="IANA time zone for schedules, blackouts and displayed times.")
     ledger: SecretStr = Field(
         default=SecretStr("sqlite:///simian.db"),
-        description="SQLite or PostgreSQL URL of the ledger. An SQLite path is relative to the configuration file.",
+        description="SQLite or PostgreSQL URL of the ledger.",
     )
     key: SecretStr = Field(
         examples=["${file:simian.key} (for a new fleet, generate the key with `openssl rand -hex 32`)"],
-        description=(
-            "Secret of at least 16 characters, used to sign the ledger, watchdog records, and the annotations or "
-            "tags added to fault targets."
-        ),
+        description="Secret of at least 16 characters, used to sign the ledger and the data that undoes faults.",
     )
     earlier_keys: tuple[SecretStr, ...] = Field(
         default=(),

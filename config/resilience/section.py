@@ -55,8 +55,7 @@ class ResilienceSection(Section):
         default=_DEFAULT.drain,
         ge=_SECOND,
         le=timedelta(minutes=2),
-        description="To pass the shutdown test, a pod must keep serving requests for this long after it is deleted. "
-        "Cloud load balancers often need 25 to 70 s.",
+        description="To pass the shutdown test, a pod must keep serving requests for this long after it is deleted.",
     )
     hang: Duration = Field(
         default=_DEFAULT.hang,
@@ -74,8 +73,10 @@ class ResilienceSection(Section):
         default=None,
         ge=_SECOND,
         le=timedelta(minutes=30),
-        description="How long a dependency refuses connections. By default it is 45 s, or longer if the workload's "
-        "probes need more time to react. Some clients give up only after two minutes.",
+        description=(
+            "How long a dependency refuses connections. By default it is 45 s, or longer if the workload's probes need "
+            "more time to react."
+        ),
     )
     burst: int = Field(
         default=_DEFAULT.burst,

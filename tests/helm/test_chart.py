@@ -54,13 +54,13 @@ def test_lint_finds_nothing(helm: Helm) -> None:
 
 def test_every_documented_section_renders(helm: Helm) -> None:
     documented = re.findall(r"^## ([a-z_]+)$", (DOCS / "reference/configuration.md").read_text(), re.MULTILINE)
-    sections: dict[str, Any] = {name: {} for name in documented if name not in ("platforms", "monkeys", "personal")}
+    sections: dict[str, Any] = {name: {} for name in documented if name not in ("platforms", "monkeys")}
     sections["notices"] = []
     sections["game_day_objects"] = {"monkeys": ["pods"]}
     sections["resilience"] = {"image": "registry.example.com/python:3.13", "drain": "30s"}
     objects = helm.template({**config(**sections), "gameDays": {"enabled": True}})
     written = yaml.safe_load(config_of(objects, helm.folder).read_text())
-    assert set(documented) - set(written) == {"personal"}, "only a configuration without a fleet has that section"
+    assert set(documented) - set(written) == set()
     assert written["resilience"] == sections["resilience"]
 
 

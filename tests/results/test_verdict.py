@@ -39,7 +39,7 @@ def test_example_gets_its_result(name):
 
 
 @pytest.mark.registry
-def test_every_rule_has_an_example_and_a_row_in_the_manual():
+def test_every_rule_has_an_example_and_every_harm_is_in_the_manual():
     assert all(any(rule(EXAMPLES[rule.__name__][0])) for rule in FAILURE_RULES)
     assert all(rule(EXAMPLES[rule.__name__][0]) for rule in DOUBT_RULES)
     assert manual.part("results") in manual.PAGE.read_text()

@@ -59,12 +59,15 @@ UNITS = {"d": 86400, "h": 3600, "m": 60, "s": 1}
 RELATIVE_PATH = re.compile(r" (The path is|Paths are) relative to the configuration file\.")
 """The page states this once, under "Value formats"."""
 
+GENERATED = ("personal",)
+"""The top-level keys that only `simian test` writes, and that users therefore need not know."""
+
 
 def sections() -> dict[str, type[Section]]:
     """Return each section by its path, such as ``monkeys[].select``. A reused section gets its first path."""
     found: dict[str, type[Section]] = {"": Settings}
     for path, part in _inside(Settings, ""):
-        if not any(issubclass(known, part) for known in found.values()):
+        if path not in GENERATED and not any(issubclass(known, part) for known in found.values()):
             found[path] = part
     return found
 
@@ -86,6 +89,8 @@ def part(name: str) -> str:
     }
     for key, field in fields_of(section).items():
         if key in shared and key not in vars(section)["__annotations__"]:  # the table of that section has it
+            continue
+        if section is Settings and key in GENERATED:
             continue
         default = "required" if field.default is REQUIRED else _quoted(field.default)
         rows.append((f"`{field.alias}`", _type(field), default, RELATIVE_PATH.sub("", field.description)))

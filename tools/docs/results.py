@@ -1,16 +1,14 @@
-"""Generate the table of results from the rules in ``results/verdict.py``."""
+"""Generate the list of what fails a run from the rules in ``results/verdict.py``."""
 
 from __future__ import annotations
 
-from simian_army.results.verdict import DOUBT_RULES, FAILURE_RULES
-from tools.docs.tables import DOCS, table
+from simian_army.results.verdict import FAILURE_RULES
+from tools.docs.tables import DOCS
 
 PAGE = DOCS / "reference" / "results.md"
 
 
 def part(name: str) -> str:
-    """Return the rules in the order in which they apply."""
+    """Return one item for each rule that finds harm."""
     assert name == "results", name
-    failures = [("failed", str(rule.__doc__)) for rule in FAILURE_RULES]
-    doubts = [("inconclusive", str(rule.__doc__)) for rule in DOUBT_RULES]
-    return table(("result", "cause"), [*failures, *doubts, ("passed", "None of the above.")])
+    return "\n".join(f"- {rule.__doc__}" for rule in FAILURE_RULES)

@@ -26,7 +26,7 @@ def _section(check: Check[Any]) -> Iterator[str]:
     yield f"## {check.id}"
     yield check.why
     yield f"**Evidence:** {check.evidence}."
-    yield f"**Fix:** {check.advice} {check.caveat}".rstrip()
+    yield f"**Fix:** {check.advice}"
     if check.settings:
         yield table(("library", "what works"), ((each.library, each.text) for each in check.settings))
     if older := SPLIT_FROM.get(check.id):

@@ -38,8 +38,7 @@ PROCESSES = (
 class AsgSuspend(AwsFault):
     """Suspend an Auto Scaling group's processes, so that the group does not replace failed instances.
 
-    - Denied if all requested processes are already suspended. The revert resumes only the processes that the fault
-      suspended.
+    - The revert resumes only the processes that the fault suspended.
     - `AddToLoadBalancer` is suspended only together with `Launch`.
     """
 

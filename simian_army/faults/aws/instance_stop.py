@@ -88,8 +88,8 @@ class InstanceStop(AwsFault):
     """Stop an EC2 instance and start it again.
 
     - The instance is shut down, not hibernated, so any data in RAM is lost.
-    - Denied if the instance would [lose data or its address, or might not
-      restart](../guides/aws.md#stop-an-instance), unless the `accept` parameter lists that risk.
+    - Denied if the instance could lose its public address or instance store, or might not restart, unless `accept`
+      lists that risk.
     - Denied for Auto Scaling group members, Spot Instances, instances that boot from instance store, and [container
       hosts](../guides/aws.md#container-hosts).
     - Denied if IAM would not allow the restart, and during a zonal shift of the instance's load balancer.

@@ -47,7 +47,7 @@ class InstanceTerminate(MomentaryFault):
     - Denied for instances with scale-in protection, unless `accept` overrides it.
     - Denied if the health of its group's load balancer targets cannot be read. For a Classic Load Balancer or VPC
       Lattice, `accept` can override this.
-    - Denied if its group [could not replace it](../guides/aws.md#terminate-an-instance).
+    - Denied if the instance is not `InService`, or its group could not replace it, as during an instance refresh.
     """
 
     name: ClassVar[str] = "instance-terminate"

@@ -20,7 +20,6 @@ _LONGEST_REASON = 255  # StopTask's limit, in characters
 class TaskStop(MomentaryFault):
     """Stop one of an ECS service's tasks. The service starts a new one.
 
-    - Ends when the service has as many healthy tasks as before, or its desired number if that is lower.
     - Denied for a standalone or protected task, or a service's only task. Also denied during a deployment or after a
       failed deployment. See [ECS tasks](../guides/aws.md#ecs-tasks).
     """

@@ -30,7 +30,6 @@ class ConfigFault(KeyFault):
     """Change one key of a ConfigMap.
 
     - A mounted file changes within about a minute. An environment variable changes only when a pod starts.
-    - If the key holds a file, edits to unaffected lines survive the revert.
     - Denied for an immutable ConfigMap, or if the old and new values do not fit in the fault's annotation (8 KiB).
     - Pods that read the ConfigMap through the API cannot be detected, so their opt-in is not checked.
     - The old value is stored in the ledger permanently. Use `secret-fault` for sensitive values.

@@ -28,7 +28,6 @@ The shell that runs the command may die along with the container, in which case 
 class ContainerKill(ExecFault):
     """Send SIGTERM to a container's main process. The kubelet restarts the container.
 
-    - Takes effect once the container restarts. This must happen within the pod's grace period plus 15 s (75 s at most).
     - See [which container is chosen](#choosing-a-container).
     - A process that ignores SIGTERM is not affected, and SIGKILL does not work from inside a container.
     - Denied unless the container has `/bin/sh`, `restartPolicy: Always` and its own process namespace.
@@ -76,6 +75,7 @@ class ContainerKill(ExecFault):
             )
 
     def observe(self, fault: Fault) -> Evidence:
+        """Check that the container has restarted."""
         undo = fault.undo or {}
         pod = self.port.get(fault.target)
         if pod is None:

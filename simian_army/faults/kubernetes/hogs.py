@@ -134,8 +134,7 @@ class HogFault(KubernetesFault):
 class CpuHog(HogFault):
     """Consume CPU on the target's node, from a separate pod.
 
-    - Takes effect once the new pod is ready. Its CPU request equals its limit, so it does not start on a node with too
-      little unreserved CPU.
+    - The pod's CPU request equals its limit, so it does not start on a node with too little unreserved CPU.
     """
 
     name = "cpu-hog"
@@ -158,10 +157,7 @@ class CpuHog(HogFault):
 class MemoryHog(HogFault):
     """Consume memory on the target's node, from a separate pod.
 
-    - Takes effect once the new pod has allocated the memory. The pod's memory request equals its limit, so it does not
-      start on a node with too little unreserved memory.
-    - The pod requests 0.1 cores per GiB, up to one core. If the allocation takes more than 15 s, the fault is
-      reported as having no effect.
+    - The pod's memory request equals its limit, so it does not start on a node with too little unreserved memory.
     - Pods that use more memory than they requested may be evicted, so the guards count the target as unavailable.
     """
 

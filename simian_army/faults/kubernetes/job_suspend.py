@@ -28,7 +28,6 @@ _FINISHED = frozenset({"Complete", "Failed", "SuccessCriteriaMet", "FailureTarge
 class JobSuspend(FieldFault):
     """Suspend a Job: its running pods are terminated, and no new ones are created.
 
-    - Takes effect once the Job has no active pod.
     - A resumed Job repeats its unfinished work, and its `activeDeadlineSeconds` timer is reset.
     """
 
@@ -63,6 +62,7 @@ class JobSuspend(FieldFault):
         yield "the Job's running pods will lose their progress, and new pods will start when the Job is resumed"
 
     def observe(self, fault: Fault) -> Evidence:
+        """Check that the Job has no active pod."""
         changed, job = observe_field(self.port, fault, self.change(fault.undo or {}))
         if not changed.holds:
             return changed

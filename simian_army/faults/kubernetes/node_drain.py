@@ -28,7 +28,6 @@ from simian_army.faults.kubernetes.node_cordon import NodeCordon
 class NodeDrain(DrainFault, NodeCordon):
     """Cordon a node and evict its pods. Their controllers create replacements on other nodes.
 
-    - Takes effect once at least one pod is terminating or gone, or if there are no pods to evict.
     - Each eviction is tried once, so a pod stays if its PodDisruptionBudget allows no disruption at that moment.
     - The drain skips DaemonSet, static, completed and unowned pods; Simian Army's own pods; and pods created or changed
       since the guards ran.
@@ -59,6 +58,7 @@ class NodeDrain(DrainFault, NodeCordon):
         evict_pods(self.port, evictable_pods(fault.others), grace_param(fault), mark.deadline)
 
     def observe(self, fault: Fault) -> Evidence:
+        """Check that at least one pod is terminating or gone, unless there are none to evict."""
         cordoned = super().observe(fault)
         if not cordoned.holds:
             return cordoned

@@ -49,8 +49,8 @@ _VALUE = re.compile(rf"({_NAME})?")
 class NodeTaint(KubernetesFault):
     """Taint a node.
 
-    - `NoExecute` ignores PodDisruptionBudgets and also evicts DaemonSet pods. The fault takes effect once all pods that
-      do not tolerate the taint are terminating or gone. It is denied if any such pod has no controller.
+    - `NoExecute` ignores PodDisruptionBudgets and also evicts DaemonSet pods. It is denied if it would evict a pod that
+      has no controller.
     - The revert removes the taint only if it is unchanged.
     """
 
@@ -125,6 +125,7 @@ class NodeTaint(KubernetesFault):
         self.port.patch(fault.target, [*self.port.mark(node, mark), *keep_node(node, mark.undo), add_taint])
 
     def observe(self, fault: Fault) -> Evidence:
+        """Check that the node has the taint, and that the pods which it evicts are terminating or gone."""
         node = self.port.get(fault.target)
         taint = (fault.undo or {}).get("taint", {})
         if node is None:

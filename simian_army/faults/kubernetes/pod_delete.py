@@ -11,7 +11,6 @@ class PodDelete(PodRemoval):
     """Delete a pod. Its controller creates a new one.
 
     - Kubernetes ignores PodDisruptionBudgets when it deletes a pod, but the `quorum` guard still enforces them.
-    - A pod that has changed since the guards checked it is not deleted.
     """
 
     name = "pod-delete"

@@ -28,8 +28,6 @@ _IMAGE_ERRORS = ("ErrImage", "ImagePull", "InvalidImage", "RegistryUnavailable")
 class PodFailure(KubernetesFault):
     """Break a pod's containers by giving them an image that does not exist. The pod keeps its name and node.
 
-    - Takes effect once every changed container has stopped or restarted. The time limit for this is
-      the pod's grace period plus 15 s (75 s at most).
     - Denied unless the pod has `restartPolicy: Always`, because otherwise the containers would not restart.
     - An older kubelet may not restart a native sidecar whose image changes. The fault then has no effect.
     - The revert does not reset the containers' restart counts.
@@ -100,6 +98,7 @@ class PodFailure(KubernetesFault):
             raise altered_error(fault, "its images", reverted)
 
     def observe(self, fault: Fault) -> Evidence:
+        """Check that every changed container has stopped or restarted."""
         undo = fault.undo or {}
         pod = self.port.get(fault.target)
         if pod is None:

@@ -22,8 +22,6 @@ _REVISION = ("metadata", "annotations", RESTARTED_REVISION)
 class RolloutRestart(MomentaryFault):
     """Restart a Deployment, StatefulSet or DaemonSet: all its pods are replaced, as its rollout strategy allows.
 
-    - Takes effect once the workload's controller has observed the new pod template.
-    - Outdates no earlier result: the annotation `simian-army/restarted-revision` keeps the workload's revision.
     - Denied if no pod would be replaced: the workload has no pods, is paused, uses `OnDelete`, or has a `partition`
       that excludes all pods.
     """
@@ -86,6 +84,7 @@ class RolloutRestart(MomentaryFault):
         self.port.patch(fault.target, [same_version(workload), *restart, *revision])
 
     def observe(self, fault: Fault) -> Evidence:
+        """Check that the workload's controller has observed the new pod template."""
         workload = self.port.get(fault.target)
         if workload is None:
             return Evidence(holds=False, detail=f"the {fault.target.kind} is gone")

@@ -31,7 +31,6 @@ _REPLICAS = ("spec", "replicas")
 class ScaleDown(FieldFault):
     """Scale a Deployment or StatefulSet down.
 
-    - Takes effect once all excess pods (for a StatefulSet, at least one) are terminating or gone.
     - Denied if `to` is below a HorizontalPodAutoscaler's `minReplicas`. `to: 0` disables the autoscaler, so it is
       allowed unless KEDA manages the workload. If `to` is above 0, the autoscaler may still scale the workload back up.
     - Denied for a StatefulSet that deletes volume claims on scale-down.
@@ -117,6 +116,7 @@ class ScaleDown(FieldFault):
             raise
 
     def observe(self, fault: Fault) -> Evidence:
+        """Check that all excess pods, or at least one of a StatefulSet's, are terminating or gone."""
         undo = fault.undo or {}
         changed, workload = observe_field(self.port, fault, self.change(undo))
         if not changed.holds:

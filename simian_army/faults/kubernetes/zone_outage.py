@@ -50,8 +50,7 @@ class ZoneOutage(DrainFault):
 
     The target can be any node in the zone.
 
-    - Takes effect once all nodes are cordoned and the first pod, if there is any to evict, is terminating or gone.
-    - A zone is protected if it contains the agent's node, or a node with `simian-army/opt-out`.
+    - Denied for a zone with the agent's node, or with a node that has opted out.
     - A node that joins the zone later is not cordoned.
     - Evictions stop when the fault's duration (`hold`) is over, or after 2 minutes.
     """
@@ -150,6 +149,7 @@ class ZoneOutage(DrainFault):
         evict_pods(self.port, pods, grace_param(fault), mark.deadline)
 
     def observe(self, fault: Fault) -> Evidence:
+        """Check that all nodes are cordoned, and that the first pod to evict, if any, is terminating or gone."""
         uids = (fault.undo or {}).get(MARKED_OBJECTS, [])
         marked = self.port.listed("node", marks.LABEL)
         cordoned = [uid for uid in uids if uid in marked and is_cordoned(marked[uid])]

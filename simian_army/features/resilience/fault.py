@@ -64,8 +64,6 @@ class ResilienceTests(ResiliencePod):
     """Test how a workload starts, stops and handles failing dependencies, on one extra pod that gets no traffic.
 
     - `simian test` and the `resilience` monkey use this fault; see [Test a service](../guides/test-a-service.md).
-    - Requires the label `simian-army/resilience=enabled` on the workload itself, and the annotation
-      [`simian-army/test-env`](../guides/opt-in.md#resilience-tests).
     """
 
     params = PARAMS

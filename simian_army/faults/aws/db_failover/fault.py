@@ -33,8 +33,7 @@ class DbFailover(MomentaryFault):
     """Fail a database or cache over to its standby, without failing back.
 
     - Supports Aurora, DocumentDB, Neptune and Multi-AZ databases, and ElastiCache with `select.kinds: [cache]`.
-    - Ends when another instance is serving as the writer and the original instances are available.
-    - See [restrictions and timeouts](../guides/aws.md#database-and-cache-failovers).
+    - See [the risks](../guides/aws.md#database-and-cache-failovers).
     """
 
     clock: Clock = field(default_factory=SystemClock)

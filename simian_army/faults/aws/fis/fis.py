@@ -64,10 +64,8 @@ class _Start(Struct):
 class Fis(AwsFault):
     """Run an AWS Fault Injection Service (FIS) experiment template. The revert stops the experiment.
 
-    - Takes effect once FIS has selected its resources and started the experiment, within 75 s.
     - The template needs a stop condition, and must not run longer than the fault's duration (`hold`).
-    - Irreversible actions need `safety.allow_irreversible: [fis]`. See [FIS
-      experiments](../guides/aws.md#fis-experiments).
+    - See [FIS experiments](../guides/aws.md#fis-experiments).
     """
 
     clock: Clock = field(default_factory=SystemClock)
@@ -222,6 +220,7 @@ class Fis(AwsFault):
         return _START_TAKES
 
     def observe(self, fault: Fault) -> Evidence:
+        """Check that FIS has selected its resources and started the experiment."""
         obj = self.port.get(fault.target)
         mark = _mark_among(obj["Tags"], fault) if obj else None
         if mark is None:

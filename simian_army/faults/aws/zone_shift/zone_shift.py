@@ -50,9 +50,8 @@ _MAX_PERCENT = 50  # one of two zones
 class ZoneShift(AwsFault):
     """Shift a load balancer, Auto Scaling group or EKS cluster away from one zone.
 
-    - Takes effect once Application Recovery Controller (ARC) has applied the shift. `hold` must be at least a minute.
+    - `hold` must be at least a minute.
     - Zonal shift must be enabled on the target. See the [other requirements](../guides/aws.md#zonal-shifts).
-    - Pods in the `all_pods_of` clusters need not opt in. See [who must opt in](../guides/aws.md#zonal-shifts).
     """
 
     _started: dict[str, str] = field(default_factory=dict)  # shift IDs by comment, as lists are eventually consistent
@@ -182,6 +181,7 @@ class ZoneShift(AwsFault):
         self._started[comment] = Shift.of(answer).id
 
     def observe(self, fault: Fault) -> Evidence:
+        """Check that Application Recovery Controller (ARC) has applied the shift."""
         zone = _zone(fault)
         managed = self._managed(fault.target)
         if managed is None:

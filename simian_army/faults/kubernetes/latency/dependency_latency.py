@@ -53,10 +53,8 @@ class DependencyLatency(ProxyFault):
     """Slow down, disrupt or cut connections to an external host.
 
     - Points an `ExternalName` Service at two proxy pods, which forward to the host. TLS passes through.
-    - Takes effect once a client connects through the proxy pods. This must happen within 75 s.
-    - The host must be listed in `platforms.kubernetes.proxy_pods.hosts`.
-    - Affects only new connections, once DNS caches expire. To reach connection pools, set
-      `restart_callers`. See [external hosts](../guides/latency.md#external-hosts).
+    - A client must connect through the proxy pods within 75 s.
+    - Affects only new connections, once DNS caches expire. See [external hosts](../guides/latency.md#external-hosts).
     - Callers in other namespaces need no opt-in, but [can opt
       out](../guides/opt-in.md#faults-on-a-service-that-you-call).
     """

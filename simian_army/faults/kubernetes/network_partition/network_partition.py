@@ -32,8 +32,7 @@ _LABEL_PATH = f"/metadata/labels/{LABEL.replace('/', '~1')}"
 class NetworkPartition(KubernetesFault):
     """Cut a pod off from the network with a NetworkPolicy.
 
-    - Takes effect once the policy selects the pod and a network plugin known to enforce policies (or `enforcer`) is
-      ready on every node. No traffic is sent to verify the partition.
+    - No traffic is sent to verify the partition, so it needs a network plugin that is known to enforce policies.
     - Established connections may stay open, depending on the plugin.
     - Denied for host-network pods. Also denied if another NetworkPolicy applies to the pod in the same direction,
       because any traffic that it allows would still get through.
@@ -121,6 +120,7 @@ class NetworkPartition(KubernetesFault):
             raise policy.delete_unused(mark, error) from error
 
     def observe(self, fault: Fault) -> Evidence:
+        """Check that the policy selects the pod, and that its enforcer is ready on every node."""
         pod = self.port.get(fault.target)
         policy = CreatedObject(self.port, POLICY, fault)
         if pod is None or _label(pod) != policy.name:

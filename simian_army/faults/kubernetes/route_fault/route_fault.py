@@ -37,7 +37,6 @@ class RouteFault(KubernetesFault):
 
     - Adds the fault to every HTTP or gRPC route of the target, except a VirtualService's redirects and direct
       responses. Needs no proxy pods.
-    - Takes effect once the target is updated and its status shows no error. This is not verified with real traffic.
     - Callers need no opt-in, but [can opt out](../guides/opt-in.md#faults-on-a-service-that-you-call).
     - See [side effects and restrictions](../guides/latency.md#requests-in-a-mesh-or-gateway).
     """
@@ -156,6 +155,7 @@ class RouteFault(KubernetesFault):
             restore_owners(self.port, fault.target, routes.path, owners_from_undo(mark.undo))
 
     def observe(self, fault: Fault) -> Evidence:
+        """Check that the target is updated, and that its status shows no error. No request is sent."""
         obj = self.port.get(fault.target)
         if obj is None:
             return Evidence(holds=False, detail=f"the {fault.target.kind} is gone")

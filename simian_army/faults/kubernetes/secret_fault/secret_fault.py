@@ -70,9 +70,7 @@ class SecretFault(KeyFault):
     - A mounted file changes within about a minute. An environment variable changes only when a pod starts.
     - The original value is backed up in another Secret. The ledger, annotations, logs
       and notifications hold only a salted digest.
-    - If the key holds a file, edits to unaffected lines survive the revert.
     - Denied for immutable Secrets, TLS Secrets, service account tokens and Helm releases.
-    - Denied if it would remove a required value, such as an SSH key. For Docker credentials, `empty` writes `{}`.
     """
 
     port: KubernetesSecretPort

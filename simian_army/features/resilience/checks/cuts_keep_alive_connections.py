@@ -60,8 +60,9 @@ CHECK = Check(
     shown_by=("shutdown",),
     why="Proxies and other services keep their connections, so a preStop sleep does not move them to another pod. "
     "Each busy connection loses a request in every rollout.",
-    evidence="After it has stopped listening, the server answers further requests on a connection without `Connection: "
-    "close`, and then closes it during a request. Closing it in any other way is not a weakness",
+    # Closing a connection in any other way is not a weakness.
+    evidence="After it has stopped listening, the server answers further requests on a connection without "
+    "`Connection: close`, and then closes it during a request",
     verdict=verdict,
     advice="Once the server is shutting down, send `Connection: close` with every response, and close idle "
     "connections.",

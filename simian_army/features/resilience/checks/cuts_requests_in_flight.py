@@ -104,9 +104,9 @@ CHECK = Check(
     shown_by=("slowed_shutdown", "shutdown"),
     why="Slow requests, uploads and streams break off in every rollout, and a client cannot tell whether they took "
     "effect.",
-    evidence="A request or stream from before the stop signal (in a cluster, from within `drain`) is cut, or a request "
-    "in flight at the signal gets an error status, on two replicas in a row. A connection that is reset in the listen "
-    "backlog does not count",
+    # A connection that is reset in the listen backlog does not count.
+    evidence="A request or stream from before the stop signal (in a cluster, from within `drain`) is cut, or a "
+    "request in flight at the signal gets an error status, on two replicas in a row",
     verdict=verdict,
     advice="On SIGTERM, stop accepting connections, and close pools and exit only when the requests in flight have "
     "finished. Make sure that the signal reaches the server, and that the grace period outlasts the slowest request.",

@@ -81,8 +81,9 @@ CHECK = Check(
     shown_by=("failover",),
     why="The dependency has failed over and is healthy, but the service keeps failing until the kernel gives up on "
     "the old connections, which takes about 15 minutes.",
-    evidence="After a silent failover under a full pool, most requests still fail or go unanswered in the last half of "
-    "`reconnect` (150 s), or the pod stays unready. A fresh pod works, and then does the same for 30 s",
+    # As a control, a fresh pod must work, and then do the same for 30 s.
+    evidence="After a silent failover under a full pool, most requests still fail or go unanswered in the last half "
+    "of `reconnect` (150 s), or the pod stays unready",
     needs=Trait.DEAD_CONNECTIONS,
     verdict=verdict,
     advice="Close a connection when a call on it times out, instead of returning it to the pool. A deadline around the "

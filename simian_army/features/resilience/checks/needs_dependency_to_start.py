@@ -76,9 +76,9 @@ CHECK = Check(
     title="Cannot start while {dependency} is down",
     shown_by=("cold_start",),
     why="Running pods survive the outage, but no rollout, scale-up or replaced node does.",
+    # As a control, a start with the dependency must succeed.
     evidence="A new pod cannot start while a dispensable dependency is down. Or a pod that was started while a "
-    "dependency of any kind was down still does not serve after that dependency has returned. In both cases, a "
-    "start with the dependency succeeds",
+    "dependency of any kind was down still does not serve after that dependency has returned",
     needs=Trait.START,
     verdict=verdict,
     advice="Connect to this dependency on first use or in the background, and keep retrying, instead of connecting "

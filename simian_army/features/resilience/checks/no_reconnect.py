@@ -64,8 +64,9 @@ CHECK = Check(
     title="Does not reconnect when {dependency} returns",
     shown_by=("refusal",),
     why="A short outage of the dependency lasts until every pod has been restarted by hand.",
+    # As a control, a fresh pod must work, and then do the same for 30 s.
     evidence="Requests or the readiness probe still fail `reconnect` (150 s) after the dependency has returned from "
-    "any failure. A fresh pod works, and then does the same for 30 s",
+    "any failure",
     needs=Trait.DOWN,
     verdict=verdict,
     advice="Reconnect when a connection fails, or use a connection pool that does so automatically. That includes "

@@ -59,8 +59,8 @@ CHECK = Check(
     title="Loses requests because its preStop hook fails",
     shown_by=("shutdown",),
     why="The manifest looks safe, but SIGTERM arrives immediately, so every rollout fails requests.",
-    evidence="The preStop hook fails, and requests are lost. A hook that stops the server, and is then killed with its "
-    "container, is mentioned but is not a weakness",
+    # A hook that stops the server, and is then killed with its container, is mentioned but is not a weakness.
+    evidence="The preStop hook fails, and requests are lost",
     verdict=verdict,
     advice="Check that the image has the programs that the preStop hook runs. To wait, use the `sleep` action, which "
     "needs none.",
