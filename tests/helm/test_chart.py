@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 from collections import Counter
 from pathlib import Path
 from typing import Any
@@ -258,6 +259,12 @@ def test_the_notes_say_how_to_push_the_image_until_it_names_a_registry(helm: Hel
     assert f"make push IMAGE=registry.example/team/simian-army:{project.about()['version']}" in helm.notes(config())
     pushed = {"image": {"repository": "registry.example/team/simian-army"}}
     assert "make push" not in helm.notes(config() | pushed)
+
+
+def test_suggested_monkey_comes_with_blackouts(helm: Helm) -> None:
+    (command,) = (line for line in helm.notes({}).splitlines() if "config.monkeys=" in line)
+    blackouts = shlex.split(command)[-1].removeprefix("config.safety.blackouts=")
+    assert json.loads(blackouts) == [{"weekdays": ["sat", "sun"]}, {"daily": "17:00-09:00"}]
 
 
 def test_the_notes_halt_where_the_agent_looks(helm: Helm) -> None:
