@@ -52,7 +52,7 @@ ledger:
   existingClaim: ""
   size: 1Gi
   storageClass: ""             # empty for the cluster's default, "-" for no StorageClass
-  volumeName: ""
+  volumeName: ""               # an existing PersistentVolume to use, with storageClass "-"
   accessModes: [ReadWriteOnce]
   keep: true                   # if false, `helm uninstall` and Argo CD delete the claim and the generated key
 
