@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from operator import attrgetter
@@ -289,22 +290,22 @@ def retest_command(run: str, target: str = "") -> str:
     return simian("inject --retest {} --target {}", run, target) if target else simian("inject --retest {}", run)
 
 
-def closing_runs(events: Sequence[AuditEvent], later_outcomes: Iterable[AuditEvent]) -> list[str]:
-    """Return the runs whose outcomes closed the failures of the run with these events; empty if one is still open."""
+def closing_runs(events: Sequence[AuditEvent], later_outcomes: Iterable[AuditEvent]) -> dict[str, list[str]]:
+    """Return the runs that closed each workload's failures in the run with these events; none while one is open."""
     log = FailureLog([WriteOffData.of(event) for event in events if event.key.startswith(f"{WRITTEN_OFF}/")])
     for judged in without_revised(event for event in events if event.phase is Phase.JUDGED):
         log.add(judged, workload_results(judged))
 
-    def count_open() -> int:
-        return sum(failure.judged.run == events[0].run for failure in log)
+    def count_open() -> Counter[str]:
+        return Counter(failure.workload for failure in log if failure.judged.run == events[0].run)
 
-    runs = list[str]()
+    runs = {workload: list[str]() for workload in count_open()}
     for judged in without_revised(later_outcomes):
         open_before = count_open()
         log.add(judged, workload_results(judged))
-        if count_open() < open_before and judged.run not in runs:
-            runs.append(judged.run)
-    return [] if count_open() else runs
+        for workload in open_before - count_open():
+            runs[workload].append(judged.run)
+    return runs | {workload: [] for workload in count_open()}
 
 
 def dependency_of(outcome: OutcomeData) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
 from simian_army.core.causes import CauseCode
@@ -195,7 +196,16 @@ def _faults_result(run: RunRecord, measured: Sequence[Result]) -> Result:
         workloads=tuple(item for outcome in outcomes for item in outcome.results.items()),
         callers=tuple(caller for outcome in outcomes for caller in outcome.exposures),
     )
-    return combined.with_later(*(text for each in results for text in each.later))
+    return combined.with_later(*_later_notes(run, results))
+
+
+def _later_notes(run: RunRecord, results: Sequence[Result]) -> list[str]:
+    """Describe the first few faults that ended after their result, and count the others."""
+    notes = list(dict.fromkeys(text for each in results for text in each.later))
+    if len(notes) <= NAMED + 1:
+        return notes
+    audit = simian("audit --run {}", run.run)
+    return [*notes[:NAMED], f"{len(notes) - NAMED} more faults ended after their result; `{audit}` lists them."]
 
 
 def _with_open_failures(run: RunRecord, found: Result) -> Result:
@@ -228,7 +238,7 @@ def _explain_several(run: RunRecord, ranked: Sequence[Result]) -> Explanation:
     """Combine the explanations of a run's faults, which are ``ranked`` with the worst first."""
     first = ranked[0].explanation
     outcomes = [fault.judgement for fault in run.injected]
-    steps = dict.fromkeys(step for each in ranked if each.kind == ranked[0].kind for step in each.explanation.next)
+    steps = _next_steps([each for each in ranked if each.kind == ranked[0].kind])
     others = [each for each in ranked if each.explanation.headline != first.headline]
     count = len(run.injected)
 
@@ -259,6 +269,16 @@ def _explain_several(run: RunRecord, ranked: Sequence[Result]) -> Explanation:
         if len(failed) > 1:
             explanation = replace(explanation, headline=f"{len(failed)} workloads failed. {first.headline}")
     return replace(explanation, next=tuple(steps), notes=()).with_notes(*map(short_names, notes))
+
+
+def _next_steps(results: Sequence[Result]) -> Iterator[Advice]:
+    """Yield the results' distinct steps. The same advice is given for only a few targets, unless a fault is stuck."""
+    urgent = {step for each in results if each.state == STUCK for step in each.explanation.next}
+    repeats = Counter[str]()
+    for step in dict.fromkeys(step for each in results for step in each.explanation.next):
+        repeats[step.text] += 1
+        if repeats[step.text] <= NAMED or step in urgent:
+            yield step
 
 
 def _users(run: RunRecord, found: Result, outcomes: Sequence[OutcomeData]) -> str:

@@ -5,7 +5,7 @@ A failure shows as soon as it is certain. Every other result waits until the run
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from enum import StrEnum
 from functools import cached_property
@@ -30,6 +30,7 @@ from simian_army.results.game_days import BROKEN, DONE, ended_step_result
 from simian_army.results.model import Result, as_untested, result, sentence
 from simian_army.results.outcomes import outcome_kind
 from simian_army.results.pending_runs import how_to_reject
+from simian_army.results.phrases import name_list
 from simian_army.results.record import FaultRecord, RunRecord, read_record
 from simian_army.results.running import GameDayStep, Wait, is_incomplete, next_wait
 from simian_army.results.runs import run_result
@@ -177,10 +178,17 @@ class RunView(Value, dict=True):
         analyses = filter(is_analysis, self.events)
         return list(dict.fromkeys(AnalysisData.of(event).author or event.actor for event in analyses))
 
-    @cached_property
+    @property
     def closed_by(self) -> Sequence[str]:
         """The runs whose retests closed this run's failures; empty while one of them is open."""
-        return closing_runs(self.events, self.related.retests) if self.related.retests else ()
+        return self._retests_of(self._closing_runs) if all(self._closing_runs.values()) else ()
+
+    @cached_property
+    def _closing_runs(self) -> Mapping[str, Sequence[str]]:
+        return closing_runs(self.events, self.related.retests) if self.related.retests else {}
+
+    def _retests_of(self, workloads: Iterable[str]) -> list[str]:
+        return list(dict.fromkeys(run for workload in workloads for run in self._closing_runs[workload]))
 
     def only(self, fault: FaultRecord) -> RunView:
         """Return the view that the run would have if this were its only fault."""
@@ -198,10 +206,14 @@ class RunView(Value, dict=True):
         return FaultView(fault, alone.stage, found if is_known else None)
 
     def _amend(self, found: Result) -> Result:
-        """Add what no outcome stores: that the failure has been closed, or that the run was never completed."""
+        """Add what no outcome stores: that failures have been closed, or that the run was never completed."""
         if found.kind == "failed" and self.closed_by:
             closed = f"This failure is closed: the retest in run {join_first(self.closed_by, NAMED)} passed."
             return replace(found, explanation=replace(found.explanation, next=())).with_later(closed)
+        judged = (workload for fault in self.record.injected for workload in fault.judgement.results)
+        if found.kind == "failed" and (fixed := [workload for workload in judged if self._closing_runs.get(workload)]):
+            retests = join_first(self._retests_of(fixed), NAMED)
+            return found.with_later(f"The failure of {name_list(fixed)} is closed: the retest in run {retests} passed.")
         if not self.is_abandoned or found.kind in ("failed", "inconclusive"):
             return found
         cause = "the process that ran it stopped before it had recorded a result"

@@ -156,6 +156,7 @@ def test_printed_retest_closes_only_its_own_failure(shop: Shop, run: str) -> Non
 
     assert retested.returncode == 0, retested
     assert list(failures(shop)) == ["shop/two"]
+    assert "The failure of shop/one is closed" in simian(shop, "report", run).stdout
     report = period(shop)
     assert report["fixed"] == [ONE]
     assert report["failing"] == [TWO]
