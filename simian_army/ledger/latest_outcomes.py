@@ -97,28 +97,30 @@ def find_latest_outcomes(database: Database, *, embedded: bool) -> Iterator[tupl
             yield from_row(row), read_subject_data(row, "intent")
 
 
-def find_latest_tests(database: Database, *, embedded: bool) -> Iterator[AuditEvent]:
+def find_latest_tests(database: Database, *, embedded: bool, before: int = 0) -> Iterator[AuditEvent]:
     """Yield the latest TESTED event for each combination of workload, cluster, test, experiments and finding.
 
     The oldest event comes first. These events are enough to work out a workload's current test results and open
     weaknesses, unless one of them names the successor of a route. If ``embedded`` is True, yield events
-    from the built-in demo servers instead of from real platforms.
+    from the built-in demo servers instead of from real platforms. If ``before`` is set, only earlier rows count.
 
     Raises:
         LedgerError: the ledger cannot be read.
     """
-    seqs = _find_seqs(database, _TESTS, Phase.TESTED, embedded=embedded)
+    seqs = _find_seqs(database, _TESTS, Phase.TESTED, embedded=embedded, before=before)
     return map(from_row, _read(database, "SELECT * FROM events", seqs))
 
 
-def _find_seqs(database: Database, queries: Mapping[str, str], phase: Phase, *, embedded: bool) -> list[int]:
+def _find_seqs(
+    database: Database, queries: Mapping[str, str], phase: Phase, *, embedded: bool, before: int = 0
+) -> list[int]:
     with database.read() as connection:
-        last = connection.value("SELECT max(seq) FROM events") or 0
+        last = before - 1 if before else connection.value("SELECT max(seq) FROM events") or 0
         dialect = connection.dialect
     step = last + 1 if dialect == "sqlite" else SEARCHED_AT_ONCE
     seqs = set[int]()
     for after in range(0, last, step):
-        filters = {"phase": str(phase), "embedded": int(embedded), "after": after, "to": after + step}
+        filters = {"phase": str(phase), "embedded": int(embedded), "after": after, "to": min(after + step, last)}
         with database.read() as connection:
             # One row, because SQLite's driver reacquires the GIL for each, which is slow while other threads compute.
             found = connection.value(_AS_ONE_ROW[dialect].format(queries[dialect]), **filters)

@@ -456,9 +456,9 @@ class PeriodReport(Value):
     It lists the tested workloads, recurring problems and all planned fixes (remedies) that are still outstanding.
 
     ``coverage`` is the test coverage at the end of the period, or None if the workloads could not be listed.
-    ``failing`` names the workloads that are failing today, and ``fixed`` those that failed in the period and have
-    passed a retest of each failure. ``gaps`` are the sentences of the ``summary`` that say what the report lacks,
-    or that the fleet is paused. ``conformity`` is None if no conformity monkey ran in the period.
+    ``failing`` names the workloads that are failing today, and ``fixed`` those that no longer are, because a
+    retest in the period closed a failure. ``gaps`` are the sentences of the ``summary`` that say what the report
+    lacks, or that the fleet is paused. ``conformity`` is None if no conformity monkey ran in the period.
     """
 
     title: str

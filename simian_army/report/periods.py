@@ -27,6 +27,7 @@ from simian_army.core.subjects import Location, Subject, is_other_cluster, name_
 from simian_army.core.text import join_first
 from simian_army.core.times import TimeForm, fleet_zone, format_time
 from simian_army.core.values import Value, replace
+from simian_army.ledger.latest_outcomes import find_latest_tests
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.report.coverage import STATUS_OF_STATE, untested_text
 from simian_army.report.model import (
@@ -57,6 +58,7 @@ from simian_army.results.outcomes import workload_results
 from simian_army.results.phrases import short_names
 from simian_army.results.record import RunRecord
 from simian_army.results.resilience.closing import Unsettled, experiments_of, settle
+from simian_army.results.resilience.history import summarize_tests
 from simian_army.results.resilience.result import report_result
 from simian_army.results.view_reader import RunViews
 
@@ -103,10 +105,12 @@ class WorkloadTests(Struct):
 
     All results are counted, but only the failures and the latest result are stored in full. ``unresolved`` has, for
     each run, the weaknesses that it found and that no later test has closed or found again. ``open_runs`` are those in
-    which the workload failed a fault, until a retest closes that failure.
+    which the workload failed a fault, until a retest closes that failure. ``inherited`` has the open weaknesses from
+    before the period.
     """
 
     latest: TestedFault
+    inherited: Unsettled
     result_kinds: Counter[ResultKind] = field(default_factory=Counter)
     kinds: dict[str, None] = field(default_factory=dict)
     problems: list[Problem] = field(default_factory=list)
@@ -147,6 +151,10 @@ class WorkloadTests(Struct):
 
     def _update_weaknesses(self, run: str, report: ResilienceReport) -> set[str]:
         """Apply a report, and return the earlier runs all of whose weaknesses it has found again or ruled out."""
+        inherited = settle(self.inherited, report)
+        self.has_closed |= len(inherited) < len(self.inherited)
+        self.inherited = inherited
+
         found = {(test.title, each.id): each for test in report.tests for each in test.weaknesses}
         remaining = {
             earlier: {key: left for key, left in settle(unsettled, report).items() if key not in found}
@@ -186,8 +194,10 @@ def read_period(  # noqa: PLR0913 - the last three are optional
     tested: dict[str, WorkloadTests] = {}
     by_week = Counter[tuple[date, str]]()
     faults = _fault_results(ledger, RunViews(ledger, until, find_leader), since)
+    inherited = _read_earlier_weaknesses(ledger, since, cluster)
     for found in merge(faults, _test_results(ledger, since), key=attrgetter("at")):
-        workload = tested.setdefault(name_with_cluster(found.name, found.cluster, cluster), WorkloadTests(found))
+        name = name_with_cluster(found.name, found.cluster, cluster)
+        workload = tested.setdefault(name, WorkloadTests(found, inherited.get(name, {})))
         workload.add(found, causes_of(causes, found.run, found.name))
         by_week[_monday(found.at), found.result.kind] += 1
     is_same_cluster = coverage and not is_other_cluster(coverage.cluster, cluster)
@@ -357,6 +367,16 @@ def _test_results(ledger: SqlLedger, since: datetime) -> Iterator[TestedFault]:
             subject = subjects_of(intent)[0] if intent else Subject(report.workload, None, report.revision or None)
             about = event.run, event.at, RESILIENCE_TEST, report.workload, data.cluster
             yield TestedFault(*about, found, subject, location_in([event]), report, limit=limit)
+
+
+def _read_earlier_weaknesses(ledger: SqlLedger, since: datetime, cluster: str) -> dict[str, Unsettled]:
+    """Return each workload's weaknesses that were open at ``since``; none if no later test could have closed them."""
+    first = next(ledger.read({"phase": Phase.TESTED}, since=since), None)
+    earlier = find_latest_tests(ledger.database, embedded=first.embedded, before=first.seq) if first else ()
+    return {
+        workload: {key: each.unsettled for key, each in tests.weaknesses.items() if not each.weakness.exempt}
+        for workload, tests in summarize_tests(earlier, cluster).items()
+    }
 
 
 def _read_runs(ledger: SqlLedger, ids: set[str]) -> tuple[dict[str, RunRecord], dict[tuple[str, str], AuditEvent]]:

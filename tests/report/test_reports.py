@@ -15,10 +15,14 @@ from markdown_it import MarkdownIt
 
 from simian_army.agent.game_day_steps import GameDayPlan, Step
 from simian_army.app.context import open_context, read_config
+from simian_army.core.causes import CauseCode, FailureCause
 from simian_army.core.events import EventFactory, Phase
 from simian_army.core.fault_events import fault_json, subjects_data
+from simian_army.core.fault_evidence import FaultEvidence, WorkloadEvidence, WorkloadResult
 from simian_army.core.kubernetes.pods import PodChange, PodEvent, PodReport
 from simian_army.core.model import Fault, Target
+from simian_army.core.payloads.results import OutcomeData, ResilienceData
+from simian_army.core.resilience.model import ResilienceReport
 from simian_army.core.subjects import Subject
 from simian_army.core.values import replace
 from simian_army.features.gameday.log import GameDayLog
@@ -57,6 +61,7 @@ from tests.report.recording import (
     record_findings,
     record_weeks,
 )
+from tests.stories.resilience_results import DRAINS, DROPS_REQUESTS
 from tools.simulations.ledger_history import fill
 
 
@@ -425,6 +430,39 @@ def test_a_period_follows_a_failure_past_a_failed_retest(ledger: SqlLedger) -> N
     assert still_open.fixed == ()
     assert closed.fixed == ("shop/Deployment/web",)
     assert ["passed" in problem.retest for problem in closed.workloads[0].problems] == [True, True]
+
+
+def test_weakness_counts_as_fixed_only_in_the_period_that_closed_it(ledger: SqlLedger) -> None:
+    recorder = Recorder(ledger)
+    fixed = []
+    for day, test in enumerate((DROPS_REQUESTS, DRAINS, DRAINS)):
+        recorder.clock.advance(86400)
+        tested = ResilienceData(report=ResilienceReport("shop/Deployment/web", "1", (test,)))
+        recorder.record(f"day-{day}", Phase.TESTED, payload=tested)
+        now = recorder.clock.now()
+        fixed.append(read_period(ledger, now - timedelta(hours=1), now, "shop").fixed)
+    assert fixed == [(), ("shop/Deployment/web",), ()]
+
+
+def test_report_of_many_failures_repeats_no_note_or_advice_for_each(ledger: SqlLedger) -> None:
+    recorder = Recorder(ledger)
+    recorder.record("run", Phase.FIRED)
+    for name in (f"web{number}" for number in range(18)):
+        pod = Target("kubernetes", "pod", name, name, "shop", f"shop/Deployment/{name}", None, {})
+        failed = OutcomeData(
+            outcome="bad",
+            group=pod.group,
+            evidence=FaultEvidence((WorkloadEvidence(pod.group, "target", "late"),)),
+            causes=(FailureCause(pod.group, CauseCode.MISSING_IMAGE, "No image.", pod=f"shop/{name}"),),
+            results={pod.group: WorkloadResult("failed", "target", failure=name)},
+        )
+        recorder.record("run", Phase.INTENDED, pod, **fault_json(Fault("pod-evict", pod, {}, {}, timedelta(0)), NOON))
+        recorder.record("run", Phase.JUDGED, pod, payload=failed)
+        recorder.record("run", Phase.CLOSED, pod, recovered=400.0)
+    explanation = recorder.report("run").explanation
+    assert explanation.headline.startswith("18 workloads failed")
+    assert "15 more faults ended" in explanation.notes[-1]
+    assert len(explanation.next) <= 8
 
 
 def test_a_period_names_the_workloads_that_were_refused_every_time(ledger: SqlLedger) -> None:
