@@ -7,8 +7,9 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from simian_army.actions.open_days import open_days
 from simian_army.app.context import HOW_TO_WRITE, SQLITE, Context, actor, earlier_keys, fleet_key, parse_ledger_url
-from simian_army.app.lease import LeasePlace, lease_of, uses_kubernetes_lease
+from simian_army.app.lease import LeasePlace, day_locks_of, lease_of, uses_kubernetes_lease
 from simian_army.config.load import insert_secrets
 from simian_army.core.errors import LedgerError, NotLeader, UsageError
 from simian_army.core.files import beside
@@ -96,6 +97,15 @@ def write_waiting(context: Context, earlier: EarlierLedger) -> None:
         outbox.write(*spool.read()[0])
         if outbox.behind:
             raise LedgerError(f"the queued events in {spool.path} have not been copied yet: run this command again")
+
+
+def copy_day_locks(context: Context, earlier: EarlierLedger) -> None:
+    """Create the lock file of each interrupted game day. Without that file, the game day might still be running."""
+    old_locks = day_locks_of(context.loaded.settings.fleet, earlier.url, earlier.file, actor(), context.clock)
+    for found in open_days(earlier.ledger, context.clock.now(), old_locks):
+        if found.is_running is False:
+            with context.day_locks.keep(found.day.lock or found.day.id):
+                pass  # the file outlasts the lock
 
 
 def _is_same_file(file: Path, other: Path) -> bool:

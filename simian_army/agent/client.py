@@ -62,8 +62,8 @@ class AgentWatch(Struct):
         self.missing_since = now if self.missing_since is None else self.missing_since
         if now - self.missing_since >= MISSED:
             raise AgentGone(
-                "the agent has stopped, and no other agent has taken over. "
-                f"The watchdog will revert any remaining faults; `{simian('status')}` shows them"
+                f"the agent stopped, and no other agent took over within {MISSED:g} s. "
+                f"The watchdog reverts any remaining faults; `{simian('status')}` shows them"
             )
 
 

@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from simian_army.actions.copy_ledger import keep_agents_out, open_earlier, write_waiting
+from simian_army.actions.copy_ledger import copy_day_locks, keep_agents_out, open_earlier, write_waiting
 from simian_army.app.context import open_context, read_config
 from simian_army.core.errors import UsageError
 from simian_army.ledger.head import Head
@@ -46,6 +46,7 @@ def copy(
                 output.note(f"copying {count} events from {old.database.label} to {new.database.label} ...")
             problems = copy_ledger(old, new, partial(_show_progress, count))
             write_waiting(context, earlier)
+            copy_day_locks(context, earlier)
         head = old.head()
         open_faults = len(new.open_faults())
         stopped = len(new.stopped_groups())

@@ -7,15 +7,20 @@ from datetime import timedelta
 
 import pytest
 
+from simian_army.actions.open_days import open_days
+from simian_army.app.context import open_context, read_config
 from simian_army.cli.audit_copy import copy
 from simian_army.cli.check import check
 from simian_army.cli.halt import halt
 from simian_army.cli.once import once
 from simian_army.cli.run import run
 from simian_army.cli.status import status
+from simian_army.config.gameday import load_gameday
 from simian_army.core.errors import ConfigError, NotLeader, UsageError
 from simian_army.core.events import Phase
 from simian_army.core.values import replace
+from simian_army.features.gameday.build import known_names
+from simian_army.features.gameday.log import GameDayLog
 from tests.stories.shop import CORDON_NODES, DONE, EVICT_PODS, Shop, events, phases, revert_all, run_monkey
 from tools.cluster.postgres import Postgres
 
@@ -126,6 +131,20 @@ def test_reverts_that_waited_for_the_old_ledger_are_copied_too(shop: Shop) -> No
     with shop.app() as app:
         assert len(events(app, Phase.REVERTED)) == 1
         assert app.context.ledger.open_faults() == []
+
+
+@pytest.mark.slow
+def test_interrupted_game_day_is_still_interrupted_after_a_copy(shop: Shop) -> None:
+    file = shop.folder / "day.yaml"
+    file.write_text("name: a day\nsteps: [{monkey: pods}]\n")
+    with open_context(read_config(shop.config)) as context, context.day_locks.keep("day") as lock:
+        plan = load_gameday(file, known_names(context.loaded))
+        GameDayLog(context.ledger, context.event_factory).start(plan, lock=lock)
+    change_ledger(shop)
+    assert copy(source=OLD, config=shop.config) == 0
+    with open_context(read_config(shop.config)) as context:
+        (found,) = open_days(context.ledger, context.clock.now(), context.day_locks)
+    assert found.is_running is False
 
 
 @pytest.mark.slow

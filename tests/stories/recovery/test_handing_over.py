@@ -165,13 +165,13 @@ def test_a_command_does_not_wait_for_an_agent_that_has_died(
 
     with shop.app() as app, running_agent(app), when_cordoned(shop, free_the_lease):
         if as_gameday:
-            with pytest.raises(AgentGone, match="no other agent has taken over") as ended:
+            with pytest.raises(AgentGone, match="no other agent took over") as ended:
                 gameday(file, config=shop.config)
             assert ended.value.exit_code == 4
         else:
             assert once("nodes", config=shop.config) == 4
             printed = " ".join("".join(capsys.readouterr()).split())
-            assert "the agent has stopped, and no other agent has taken over" in printed
+            assert "the agent stopped, and no other agent took over" in printed
             assert "INCONCLUSIVE" in printed
             assert "cause The end of the fault has not been recorded yet (scheduled for" in printed
 
