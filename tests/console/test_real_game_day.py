@@ -66,8 +66,12 @@ def test_start_and_stop_work_without_a_name(shop, tabs):
         button(page, "Stop this game day").click()
         expect(page.get_by_role("link", name="Read the report")).to_be_visible()
         assert shop.cordoned() == []
-    (day,) = days(shop)
-    assert (day.by, day.stopped.by) == (ANONYMOUS, ANONYMOUS)
+        (day,) = days(shop)
+        assert (day.by, day.stopped.by) == (ANONYMOUS, ANONYMOUS)
+
+        page.goto(console.link(f"{PAGE}?day={day.id}"))
+        button(page, "Start").click()
+        expect(button(page, "Stop this game day")).to_be_visible()
 
 
 def test_it_can_be_read_on_each_screen_and_by_ear_and_used_by_keyboard(shop: Shop, tabs: Tabs) -> None:

@@ -132,6 +132,13 @@ async function send(button) {
   return post(button);
 }
 
+function showCurrentGameDay() {
+  const address = new URL(location);
+  address.searchParams.delete("day");
+  history.replaceState(null, "", address);
+  listen();
+}
+
 document.addEventListener("submit", async event => {
   if (!event.target.matches("#act, .posts")) return;
   event.preventDefault();
@@ -147,6 +154,7 @@ document.addEventListener("submit", async event => {
     if (found) answer.replaceChildren(...found.childNodes);
     else tell(`Failed: ${page.body.textContent}`, "failed");
     if (response.ok) form.elements.reason.value = "";
+    if (response.ok && button.closest("#start")) showCurrentGameDay();
     // A waiver covers one start, and a preview starts nothing.
     if (response.ok && !button.closest(".inject")) for (const box of document.querySelectorAll(".waiver :checked")) box.checked = false;
   } catch {
