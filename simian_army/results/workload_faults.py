@@ -21,6 +21,7 @@ from simian_army.results.model import STUCK, Result, qualified
 from simian_army.results.namespace_summary import FaultResult, PastFault, Role
 from simian_army.results.outcome_explanations import explain_for_owner
 from simian_army.results.outcomes import workload_results
+from simian_army.results.pending_runs import describe_fault_params
 from simian_army.results.phrases import monkey_text
 from simian_army.results.record import FaultRecord
 from simian_army.results.view import RunStage, RunView
@@ -40,6 +41,7 @@ class WorkloadFault(PastFault):
 
     explanation: Explanation | None = None
     started_by: str = ""
+    parameters: str = ""
 
     @property
     def is_active(self) -> bool:
@@ -125,7 +127,8 @@ def _entries(
 
 def _with_texts(entry: WorkloadFault, view: RunView, fault: FaultRecord, workload: str) -> WorkloadFault:
     starter = monkey_text(entry.monkey) if view.record.fired.is_scheduled else view.started_by
-    entry = replace(entry, started_by=f"{starter} ({view.reason})" if view.reason else starter)
+    started_by = f"{starter} ({view.reason})" if view.reason else starter
+    entry = replace(entry, started_by=started_by, parameters=describe_fault_params(fault.kind, fault.params))
     if entry.result == "running":
         return entry
 
