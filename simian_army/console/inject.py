@@ -12,7 +12,7 @@ from simian_army.actions.runs.request import RunRequest
 from simian_army.agent.fault_request import FaultRequest
 from simian_army.agent.retest import check_operators_retest, open_failures
 from simian_army.app.cluster import KUBERNETES
-from simian_army.console.model import Answer, Confirmation, Console, Visit
+from simian_army.console.model import MAY_NOT_START, Answer, Confirmation, Console, Visit
 from simian_army.console.monkeys import RunButton, read_hold, read_target
 from simian_army.console.runs import NAMED_FAULTS, RunReader
 from simian_army.core.errors import Refused, UsageError
@@ -83,6 +83,9 @@ def offered_faults(console: Console, platform: str, workload: str) -> Mapping[st
             offered[name] = OfferedFault({}, None, f"This fault needs a {kinds}, so it cannot target this {kind}.")
         elif any(param.required for param in reserved.values()):
             refusal = "This fault runs code that you choose, so the console cannot start it. Use this command:"
+            offered[name] = OfferedFault({}, None, refusal, _inject_command(name, workload, ()))
+        elif not console.may_start:
+            refusal = f"{sentence(MAY_NOT_START)} Or use this command:"
             offered[name] = OfferedFault({}, None, refusal, _inject_command(name, workload, ()))
         else:
             offered[name] = OfferedFault(params, limits.default_hold(options) if options.has_hold else None)

@@ -215,8 +215,9 @@ def _resume(visit: Visit) -> Answer:
 
     if resumed.is_still_halted:
         return Answer("Still halted.", "", "failed", list(left()))
-    word = "The halt has been lifted." if resumed.was_halted else "There was no halt to lift."
-    return Answer(word, "Fault injection can resume.", lines=list(left()))
+    if not resumed.was_halted:
+        return Answer.already_done("the fleet is not halted.", list(left()))
+    return Answer("The halt has been lifted.", "Fault injection can resume.", lines=list(left()))
 
 
 ACTIONS = (

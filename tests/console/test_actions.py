@@ -51,11 +51,13 @@ def test_repeated_halt_changes_nothing(shop, visitor):
     assert len(events(shop, Phase.HALTED)) == 1
 
 
-def test_halt_after_a_resume_is_no_repeat(shop):
-    shop.configure(more=MAY_START)
+def test_resume_happens_once_and_the_next_halt_counts(shop):
+    shop.configure(CORDON_NODES, more=MAY_START)
     with visiting(shop) as visitor:
         visitor.post("/halt")
+        assert "/monkeys/run" not in visitor.get("/monkeys").html
         visitor.post("/resume", reason="over")
+        assert "Already done" in visitor.post("/resume", reason="over").text
         assert "Halted:" in visitor.post("/halt").text
     assert halt_of(shop)
 

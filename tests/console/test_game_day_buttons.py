@@ -31,7 +31,7 @@ from tests.console.game_days import (
     write_day,
 )
 from tests.console.visitor import Visitor, visiting
-from tests.stories.shop import ALWAYS_BLACKOUT, EVICT_PODS, Shop, agent_if
+from tests.stories.shop import ALWAYS_BLACKOUT, EVICT_PODS, Shop, agent_if, monkey
 from tools.cluster.waiting import BUSY, until
 from tools.command import run_simian
 
@@ -158,6 +158,7 @@ def test_a_console_that_may_not_start_pauses_and_stops_the_day_of_a_terminal(sho
         for missing in ("“Continue with step 2”, “Skip step 2”, “Repeat step 1” are", "“Start” is"):
             assert f"{missing} unavailable: this console only lets you view and stop faults" in page.text
         (day,) = days(shop)
+        assert f"simian day continue {day.id} --step 2" in page.text
         for path in (*(f"order?day={day.id}&order={order}" for order in ("go-on", "skip", "repeat")), "start"):
             refusal = visitor.post(f"{PAGE}/{path}", file=str(file), digest=day.digest)
             assert (refusal.status, "only lets you view and stop faults" in refusal.text) == (403, True)
@@ -229,3 +230,16 @@ def test_a_day_whose_leader_has_crashed_goes_on_or_starts_anew(shop: Shop, butto
         page_with(visitor, "Passed (unmeasured) Both steps went as expected")
         assert "has already ended" in visitor.post(page.buttons["Continue"]).text
     assert shop.evictions() == evictions
+
+
+@pytest.mark.slow
+def test_halt_rejects_a_pending_step_which_counts_as_halted(shop: Shop) -> None:
+    shop.configure(monkey("pods", "pod-evict", approval="{}"), more=MAY_START)
+    with visiting(shop, write_day(shop, EVICT)) as visitor:
+        press(visitor, "Start")
+        page_with(visitor, "is waiting for approval")
+        visitor.post("/halt")
+        page_with(visitor, "lift the halt, then continue with step 1")
+        (day,) = days(shop)
+    assert [attempt.state for attempt in day.step(1).tries if attempt.run] == ["halted"]
+    assert shop.evictions() == 0

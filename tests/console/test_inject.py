@@ -61,7 +61,10 @@ def test_preview_confirm_and_revert(shop: Shop, agent: bool) -> None:
         assert replicas(shop) == 3
         assert "Already running" in confirm(visitor, previewed).text
 
-        visitor.post(page_with(visitor, "Running: scale-down").buttons["Stop this"])
+        active = page_with(visitor, "Running: scale-down")
+        assert "Parameters: to=3" in active.text
+        assert "Parameters: to=3" in visitor.get().text
+        visitor.post(active.buttons["Stop this"])
         assert replicas(shop) == 4
         assert "Stop this" not in page_with(visitor, "cut short").buttons
     (intent,) = events(shop, Phase.INTENDED)
@@ -86,6 +89,22 @@ def test_fault_must_be_listed_and_starting_allowed(shop: Shop, console: str) -> 
         for path in ("/inject/preview", "/inject"):
             assert visitor.post(path, target=WEB, fault="pod-delete").status == HTTPStatus.FORBIDDEN
     assert shop.writes() == []
+
+
+def test_unavailable_buttons_give_the_reason_and_the_command(shop: Shop) -> None:
+    shop.configure(DELETE_WEB, more="console: {faults: [pod-delete]}")
+    with shop.app() as app, visiting(shop) as visitor:
+        run = run_that_fails(shop, app)
+        page = visitor.get("/workload", id=WEB).text
+        assert "“Record the analysis” is unavailable" in page
+        assert f"simian inject pod-delete {WEB}" in page
+        assert "simian once pods" in visitor.get("/monkeys").text
+    simian(shop, "analyse", run, "--cause", "no room")
+    shop.configure(DELETE_WEB, more="console: {start: true}")
+    with visiting(shop) as visitor:
+        page = visitor.get("/workload", id=WEB).text
+    assert "console.faults does not offer pod-delete" in page
+    assert f"simian inject --retest {run}" in page
 
 
 def test_misspelt_fault_is_a_configuration_error(shop: Shop) -> None:

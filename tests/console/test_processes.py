@@ -83,7 +83,7 @@ def test_the_command_opens_the_browser_and_follows_its_configuration(shop: Shop)
         shop.configure(CORDON_NODES, more="console: {start: true}")
         restarted = "(you can view, start and stop"
         until("it to begin anew", lambda: restarted in " ".join(log.read_text().split()), BUSY)
-        assert "There was no halt to lift" in visitor.post("/resume", reason="why not").text
+        assert "Already done" in visitor.post("/resume", reason="why not").text
         assert opened.read_text().count(visitor.printed) == 1
 
 

@@ -105,7 +105,7 @@ def _about(starter: Starter, shown: ShownDay) -> Mapping[str, object]:
         "plotted_every": SAVE_EVERY,
         "offers": allowed,
         "always_allowed": ALWAYS_ALLOWED,
-        "withheld": [offer.label for offer in possible if offer not in allowed],
+        "withheld": [offer for offer in possible if offer not in allowed],
         "deeds": list(_deeds(shown)),
         "is_led_here": starter.leads(day.id),
         "error": "" if day.result or shown.is_led else starter.error(day.id),
