@@ -42,8 +42,8 @@ SAFETY = {
     "max_tolerance": "30s",
     "waivable": ["cooldown"],
 }
-AGENT_VALUES = {"agent": {"resources": {"requests": {"cpu": "200m"}, "limits": {"memory": "2Gi"}}}}
-"""The agent's pod runs a command for each concurrent scenario, and shares the machine with the other node's hogs."""
+AGENT_VALUES = {"agent": {"resources": {"requests": {"cpu": "200m"}, "limits": {"memory": "6Gi"}}}}
+"""The memory limit admits a session for each concurrent scenario, and the other node's hogs compete for the CPU."""
 BY_HAND = {
     "rights": {"faults": ["pod-delete", "scale-down", "test-pod"]},
     "config": {"resilience": {"image": image_name(QUICK_SIDECAR)}},
