@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from simian_army.core.backends import Ledger
 from simian_army.core.events import AuditEvent, EventFactory, Phase
 from simian_army.core.fault_events import fault_of, run_of
-from simian_army.core.fault_evidence import FaultEvidence, ResultKind, WorkloadEvidence, WorkloadResult
+from simian_army.core.fault_evidence import FaultEvidence, Release, ResultKind, WorkloadEvidence, WorkloadResult
 from simian_army.core.kubernetes.pods import members_of
 from simian_army.core.model import Target
 from simian_army.core.pass_criteria import PassCriteria
@@ -89,19 +89,31 @@ def overrule(ledger: Ledger, factory: EventFactory, outcome: AuditEvent) -> list
 
 
 def later_harm_event(  # noqa: PLR0913 - the fault, and the harm
-    ledger: Ledger, factory: EventFactory, run: str, target: str, harm: str, *, began: float | None = None
+    ledger: Ledger,
+    factory: EventFactory,
+    run: str,
+    target: str,
+    harm: str,
+    *,
+    began: float | None = None,
+    releases: Mapping[str, Release] | None = None,
 ) -> AuditEvent:
     """Return a fault's outcome after a game day found harm, whether or not the engine has recorded one.
 
-    ``began`` is the Unix time at which the harm did.
+    ``began`` is the Unix time at which the harm did. ``releases`` has those that followed the engine's outcome, by
+    workload.
 
     Raises:
         LedgerError: the ledger cannot be read.
     """
+
+    def add_harm(evidence: FaultEvidence) -> FaultEvidence:
+        later = releases or {}
+        workloads = tuple(replace(each, release=each.release or later.get(each.name)) for each in evidence.workloads)
+        return replace(evidence, workloads=workloads, later_harm=harm, later_harm_began=began)
+
     if judged := read_outcome(ledger, run, target):
-        return revise(
-            factory, judged, "later", lambda evidence: replace(evidence, later_harm=harm, later_harm_began=began)
-        )
+        return revise(factory, judged, "later", add_harm)
 
     intent = next(event for event in ledger.query(run=run, phase=Phase.INTENDED) if event.target == target)
     fault, _ = fault_of(intent)

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING
 
 from simian_army.agent.game_day_steps import GameDayPlan
+from simian_army.app.cluster import KUBERNETES, kubernetes_of
 from simian_army.app.platforms import ConnectedPlatforms, connect
 from simian_army.app.probes import ProbeFactory
 from simian_army.config.changes import SecretReader
@@ -16,17 +17,23 @@ from simian_army.config.gameday import KnownNames, misplaced_probes, steady_stat
 from simian_army.config.monkeys import hold_mistakes
 from simian_army.config.plugin_checks import fault_names
 from simian_army.config.probes import NEEDS
+from simian_army.core.errors import SimianError
 from simian_army.core.events import Run
+from simian_army.core.fault_evidence import Release
 from simian_army.core.params import ParamProblem
 from simian_army.core.payloads.results import SteadyStateData
 from simian_army.core.plugins import installed
+from simian_army.engine.evidence.other_changes import SEARCH_SECONDS
 from simian_army.engine.outbox import Outbox
 from simian_army.features.gameday.alert_watch import AlertWatch
 from simian_army.features.gameday.monitor import SteadyStateMonitor
 from simian_army.features.gameday.running_steps import AlertWatches, SteadyStates
 from simian_army.measuring.sampling import SteadyStateRecord
+from simian_army.platforms.kubernetes.callers import CallerSearch
+from simian_army.platforms.kubernetes.pod_feeds import PodFeeds
 from simian_army.results.alerts import ExpectedAlert
 from simian_army.results.measurements import Measure
+from simian_army.results.record import FaultRecord
 from simian_army.safety.probes.runner import ProbeRunner
 
 if TYPE_CHECKING:
@@ -128,3 +135,31 @@ def open_monitors(context: Context, build: Callable[[ProbeRunner], Mapping[int, 
 
         yield monitor
         outbox.retry()
+
+
+def find_later_releases(
+    context: Context, connected: ConnectedPlatforms | None, fault: FaultRecord
+) -> dict[str, Release]:
+    """Return the releases of a fault's workloads that began after its outcome, when the engine stopped watching them.
+
+    A workload that cannot be read in time is left out, so that missing evidence excuses no harm. Without ``connected``,
+    this opens its own connection.
+    """
+    evidence = fault.judgement.evidence
+    if not (fault.judged and evidence and fault.platform == KUBERNETES):
+        return {}
+
+    releases = dict[str, Release]()
+    deadline = context.clock.monotonic() + SEARCH_SECONDS
+    with ExitStack() as connections, suppress(SimianError):
+        connected = connected or connect(context.loaded, context.clock, connections)
+        cluster = kubernetes_of(connected.platforms)
+        if cluster is None:
+            return {}
+        pods = PodFeeds(cluster.finder, CallerSearch(cluster.finder, cluster.settings), cluster.checked_pods)
+        for workload in evidence.workloads:
+            if context.clock.monotonic() > deadline:
+                break
+            if started_at := pods.release_start(workload.name, fault.judged.at):
+                releases[workload.name] = Release(started_at)
+    return releases

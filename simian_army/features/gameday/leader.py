@@ -31,6 +31,7 @@ from simian_army.features.gameday.runner import GameDayRunner
 from simian_army.features.gameday.running_steps import (
     POLL_INTERVAL,
     AlertWatches,
+    FindReleases,
     RunningSteps,
     SteadyStates,
     StepExecutor,
@@ -76,6 +77,7 @@ class RunnerDependencies(Value):
     steady_states: SteadyStates = lambda _day, _number: None
     not_reverted: Callable[[], int] = lambda: 0
     alert_watches: AlertWatches = lambda _number: ()
+    find_releases: FindReleases = lambda _fault: {}
 
 
 OpenDependencies: TypeAlias = Callable[[int | None], AbstractContextManager[RunnerDependencies]]
@@ -227,7 +229,16 @@ def _steps(
     executor = dependencies.executor(log)
     halts = HaltHistory(log.ledger)
     return RunningSteps(
-        plan, log, executor, dependencies.steady_states, clock, stop, day, halts, dependencies.alert_watches
+        plan,
+        log,
+        executor,
+        dependencies.steady_states,
+        clock,
+        stop,
+        day,
+        halts,
+        dependencies.alert_watches,
+        dependencies.find_releases,
     )
 
 

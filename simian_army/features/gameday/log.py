@@ -8,7 +8,7 @@ write is rejected.
 from __future__ import annotations
 
 from base64 import b32encode
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from hashlib import sha256
@@ -24,6 +24,7 @@ from simian_army.core.events import (
     Phase,
     Run,
 )
+from simian_army.core.fault_evidence import Release
 from simian_army.core.payloads.game_days import (
     DayEndData,
     DayStartData,
@@ -245,15 +246,20 @@ class GameDayLog(Value):
         for run in runs:
             deny_pending(self.ledger, self.event_factory, run, f"the game day: {why}")
 
-    def record_bad_outcome(self, run: str, target: str, why: str, began: float | None = None) -> None:
+    def record_bad_outcome(
+        self, run: str, target: str, why: str, began: float | None = None, releases: Mapping[str, Release] | None = None
+    ) -> None:
         """Record a failed outcome for a fault, which is identified by its run ID and target ID.
 
         This blocks further faults on the target's group, such as its Deployment, until the run has been analysed with
-        `simian analyse`.
+        `simian analyse`. If one of the ``releases`` preceded the harm, the outcome is inconclusive instead.
         """
         for _ in range(2):  # the engine may record its outcome between our read and our write
             with suppress(AlreadyThere):
-                self.ledger.append(later_harm_event(self.ledger, self.event_factory, run, target, why, began=began))
+                harm = later_harm_event(
+                    self.ledger, self.event_factory, run, target, why, began=began, releases=releases
+                )
+                self.ledger.append(harm)
                 return
 
     def _write(self, day: GameDayProgress, data: GameDayData, *, unless_new_order: bool = False) -> None:

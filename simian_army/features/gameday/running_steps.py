@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import wait
 from contextlib import suppress
 from functools import partial
@@ -17,6 +17,7 @@ from simian_army.core.alerts import AlertResult
 from simian_army.core.clock import Clock
 from simian_army.core.errors import LedgerError, SimianError
 from simian_army.core.events import Phase
+from simian_army.core.fault_evidence import Release
 from simian_army.core.printed_commands import simian
 from simian_army.core.reasons import NO_REASON, Code, Reason
 from simian_army.core.severity import BAD
@@ -69,6 +70,9 @@ step number.
 
 AlertWatches: TypeAlias = Callable[[int], Sequence[AlertWatch]]
 """A function that creates a watch for each alert that the step with this number expects."""
+
+FindReleases: TypeAlias = Callable[[FaultRecord], Mapping[str, Release]]
+"""A function that returns the releases of a fault's workloads that began after its outcome, by workload."""
 
 
 class StepExecutor(Protocol):
@@ -133,6 +137,7 @@ class RunningSteps(Struct):
     day: GameDayProgress
     halts: HaltHistory
     alert_watches: AlertWatches = lambda _number: ()
+    find_releases: FindReleases = lambda _fault: {}
     is_attended: bool = False
     stopped_by: str = ""
     running: list[int] = field(default_factory=list)
@@ -444,7 +449,7 @@ class RunningSteps(Struct):
         for run, fault in self._suspects():
             if fault.outcome != BAD:
                 why = f"the steady state was violated: {self.broken}"
-                self.log.record_bad_outcome(run, fault.target, why, self._broken_at)
+                self.log.record_bad_outcome(run, fault.target, why, self._broken_at, self.find_releases(fault))
 
     def _is_recovering(self) -> bool:
         """Return True if a step's outcome is still due, and the game day has been neither stopped nor halted."""

@@ -22,7 +22,7 @@ from simian_army.core.model import Selector, Target
 from simian_army.core.payloads.fleet import RequestData
 from simian_army.core.printed_commands import simian
 from simian_army.engine.find import find_and_warn, find_selected
-from simian_army.features.gameday.build import open_steady_states
+from simian_army.features.gameday.build import find_later_releases, open_steady_states
 from simian_army.features.gameday.executors import AgentExecutor, LocalExecutor
 from simian_army.features.gameday.leader import DayLeader, DayOptions, RunnerDependencies
 from simian_army.features.gameday.log import GameDayLog
@@ -62,6 +62,7 @@ def _open_dependencies(
                 lambda log: AgentExecutor(context, agent, log, watch, attendance, lock.close),
                 steady_states,
                 alert_watches=alert_watches,
+                find_releases=partial(find_later_releases, context, None),
             )
 
         def run_here() -> RunnerDependencies:
@@ -108,7 +109,10 @@ def _lead_here(
             def executor(log: GameDayLog) -> StepExecutor:
                 return LocalExecutor(app.engine, app.fault_holder, context.clock, log, monkey_of, approve)
 
-            yield RunnerDependencies(executor, steady_states, lambda: leadership.not_reverted, alert_watches)
+            find_releases = partial(find_later_releases, context, app.connected)
+            yield RunnerDependencies(
+                executor, steady_states, lambda: leadership.not_reverted, alert_watches, find_releases
+            )
 
 
 def check_targets(monkeys: Monkeys, plan: GameDayPlan, first: int = 1) -> None:

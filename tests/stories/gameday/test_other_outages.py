@@ -65,6 +65,39 @@ def test_release_that_outlasts_the_probes_is_inconclusive(shop, monkeypatch):
     assert "<failure" not in (shop.folder / "day.xml").read_text()
 
 
+def release_api(shop):
+    """Roll out a new revision of ``api``, and wait until it has replaced all pods."""
+    second = shop.clock.now().replace(microsecond=0)
+    until("a later timestamp", lambda: shop.clock.now() >= second + timedelta(seconds=1), BUSY)
+    old_pods = set(shop.pods("api"))
+    shop.change("Deployment", "api", {"spec": {"template": {"metadata": {"annotations": {"checksum": "2"}}}}})
+    until("the rollout", lambda: old_pods.isdisjoint(shop.pods("api")), BUSY)
+
+
+@pytest.mark.parametrize(("has_release", "result"), [(True, "inconclusive"), (False, "failed")])
+def test_outage_between_steps_is_excused_only_by_a_release(shop, monkeypatch, has_release, result):
+    start = RunningSteps.start
+
+    def break_and_start(steps, number):
+        if number == 2:
+            if has_release:
+                release_api(shop)
+            shop.change("Deployment", "web", {"spec": {"replicas": 1}})
+            until("the outage", lambda: steps.monitors[DAY].problem, BUSY)
+        return start(steps, number)
+
+    monkeypatch.setattr(RunningSteps, "start", break_and_start)
+    probes = "[{workload: shop/web, ready: 4}]"
+    steps = "[{monkey: evict}, {monkey: evict}]"
+    (shop.folder / "day.yaml").write_text(f"name: day\nsteady_state: {probes}\nsteps: {steps}")
+
+    day = json.loads(run_simian("gameday", "day.yaml", "--json", cwd=shop.folder).stdout)
+
+    assert day["verdict"]["result"] == result
+    with shop.app() as app:
+        assert outcome_kind(events(app, Phase.JUDGED)[-1]) == result
+
+
 def test_continuing_outage_is_the_headline(shop, monkeypatch):
     verdict, outcome = play(shop, monkeypatch, "{workload: shop/web, ready: 4}", ("web", {"spec": {"replicas": 1}}))
 

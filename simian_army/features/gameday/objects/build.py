@@ -20,7 +20,7 @@ from simian_army.config.model import LocatedError
 from simian_army.core.model import Target
 from simian_army.core.text import join_first, one_line
 from simian_army.core.values import Value, replace
-from simian_army.features.gameday.build import known_names, open_monitors
+from simian_army.features.gameday.build import find_later_releases, known_names, open_monitors
 from simian_army.features.gameday.executors import LocalExecutor
 from simian_army.features.gameday.leader import DayLeader, DayOptions, RunnerDependencies
 from simian_army.features.gameday.log import AlreadyLed, GameDayLog
@@ -104,7 +104,9 @@ class _Leader(Value):
 
         try:
             with open_monitors(context, measures) as steady_states:
-                dependencies = RunnerDependencies(partial(self._executor, namespace), steady_states)
+                executor = partial(self._executor, namespace)
+                find_releases = partial(find_later_releases, context, self.app.connected)
+                dependencies = RunnerDependencies(executor, steady_states, find_releases=find_releases)
                 self.leader.lead(plan, options, day.stop, lambda _first: nullcontext(dependencies))
         finally:  # after an error such as a ledger outage, nothing else would notice that its object was deleted
             holder = self.app.fault_holder
