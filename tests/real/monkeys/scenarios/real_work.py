@@ -152,7 +152,7 @@ _WITHIN_TIMEOUT = Case(
     "timeout",
     "sound",
     _EVICT_PRIMARY,
-    ["passed"],
+    ["passed", "passed (partly measured)"],  # the proxy counts nothing while the requests wait, which can be a gap
     "slower",
     passed=["redis"],
     only_measured=["web"],
