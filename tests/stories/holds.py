@@ -14,18 +14,23 @@ from simian_army.measuring import sampling
 from simian_army.results.measurements import measurement_of
 
 
-def end_holds(monkeypatch: pytest.MonkeyPatch, *, until_measured: bool = False, only_first: bool = False) -> None:
+def end_holds(
+    monkeypatch: pytest.MonkeyPatch, *, until_measured: bool = False, only_first: bool = False, denied_runs: int = 0
+) -> None:
     """Let each fault reach its deadline once the ledger records whether it had an effect.
 
     With ``until_measured``, a probe must also have been sampled after that. With ``only_first``, later faults stay.
+    With ``denied_runs``, that many runs must have had a denial, such as the steps that overlap the fault.
     Unlike ``skip_time``, this also works for a command or an agent, which would take a skip for a freeze.
     """
     is_past_deadline = ActiveFaults.is_past_deadline
     due = set[tuple[str, str]]()
 
     def at_deadline_once_recorded(faults: ActiveFaults, held: HeldFault, now: float) -> bool:
-        may_end = not (only_first and due)
-        if may_end and _is_recorded(faults.context.ledger, held, until_measured=until_measured):
+        ledger = faults.context.ledger
+        denied = {event.run for event in ledger.query(phase=Phase.DENIED)} if denied_runs else ()
+        may_end = not (only_first and due) and len(denied) >= denied_runs
+        if may_end and _is_recorded(ledger, held, until_measured=until_measured):
             due.add(held.key)
         return is_past_deadline(faults, held, math.inf if held.key in due else now)
 

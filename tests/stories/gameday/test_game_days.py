@@ -37,6 +37,7 @@ from tests.stories.game_days import (
     states,
     write_steps,
 )
+from tests.stories.holds import end_holds
 from tests.stories.shop import (
     ALWAYS_BLACKOUT,
     EVICT_PODS,
@@ -60,8 +61,9 @@ def game_days(shop: Shop) -> GameDays:
 
 
 @pytest.mark.slow
-def test_steps_run_in_order_each_to_its_end(shop: Shop, game_days: GameDays) -> None:
-    overlapping = CORDON.replace("}", ", overlap: true}")
+def test_steps_run_in_order_each_to_its_end(shop: Shop, game_days: GameDays, monkeypatch: pytest.MonkeyPatch) -> None:
+    end_holds(monkeypatch, denied_runs=2)
+    overlapping = CORDON_FOR_LONG.replace("}", ", overlap: true}")
     code, report = game_days.run(EVICT, REFUSED.replace("}", ", pause: 1s}"), overlapping, REFUSED)
     assert (code, report["result"], states(report)) == (0, "done", ["done"] * 4), report["why"]
     first, second, third, fourth = report["steps"]
