@@ -4,6 +4,8 @@ A finding's key is a hash of its content, so the index on ``key`` shows whether 
 all such findings, a run stores one *reference* with their row numbers. If an earlier reference has the same list, the
 new one points to that row instead. A run therefore never depends on the run before it, which may have been incomplete,
 and reading it takes at most two hops.
+
+The response to a requested run repeats neither the run's findings nor its denials, which are restored in the same way.
 """
 
 from __future__ import annotations
@@ -43,10 +45,13 @@ def without_repeats(connection: Connection, findings: Sequence[AuditEvent]) -> l
 
 
 def omits_findings(event: AuditEvent) -> bool:
-    """Return whether the event is a reference, or a run's summary that was stored without its list of findings."""
+    """Return whether the event is a reference, or a run's summary that was stored without findings or denials."""
     if event.phase is Phase.FOUND:
         return ReferenceData.of(event).is_reference
-    return event.phase is Phase.CLOSED and SummaryData.of(event).omits_findings
+    if event.phase is not Phase.CLOSED:
+        return False
+    summary = SummaryData.of(event)
+    return summary.omits_findings or summary.omits_denials
 
 
 def restore_findings(connection: Connection, event: AuditEvent) -> list[AuditEvent]:
@@ -68,14 +73,24 @@ def restore_findings(connection: Connection, event: AuditEvent) -> list[AuditEve
     return [replace(event, target=each.target, key=f"{each.key}/{event.seq}", data=each.data) for each in findings]
 
 
-def _complete_summary(connection: Connection, summary: AuditEvent) -> AuditEvent:
-    query = "SELECT * FROM events WHERE run = :run AND phase || '' = 'found' ORDER BY +seq"
-    listed = []
-    for row in connection.rows(query, run=summary.run):
-        for event in restore_findings(connection, from_row(row)):
-            finding = FindingData.of(event)
-            listed.append(SelectedRow(name=finding.target.name, id=event.target) | finding.without_target())
-    return replace(summary, data=(SummaryData.of(summary) | SummaryData(findings=listed)).data)
+def _complete_summary(connection: Connection, response: AuditEvent) -> AuditEvent:
+    summary = SummaryData.of(response)
+    if summary.omits_findings:
+        listed = []
+        for found in _events_of_run(connection, response.run, Phase.FOUND):
+            for event in restore_findings(connection, found):
+                finding = FindingData.of(event)
+                listed.append(SelectedRow(name=finding.target.name, id=event.target) | finding.without_target())
+        summary |= SummaryData(findings=listed)
+    if summary.omits_denials:
+        events = _events_of_run(connection, response.run, Phase.DENIED)
+        summary |= SummaryData(denied=[row for event in events for row in SummaryData.of(event).denied])
+    return replace(response, data=summary.data)
+
+
+def _events_of_run(connection: Connection, run: str, phase: Phase) -> list[AuditEvent]:
+    query = "SELECT * FROM events WHERE run = :run AND phase || '' = :phase ORDER BY +seq"
+    return [from_row(row) for row in connection.rows(query, run=run, phase=phase.value)]
 
 
 def _with_keys(findings: Iterable[AuditEvent]) -> Iterator[AuditEvent]:

@@ -163,9 +163,15 @@ class SummaryData(SelectionData):
         """True if a read-only monkey's summary was stored without its findings, which the run's FOUND events hold."""
         return self.reports_only and "findings" not in self.data
 
+    @property
+    def omits_denials(self) -> bool:
+        """True if a response was stored without its denied faults, which the run's DENIED event holds."""
+        return bool(self.denied_by) and "drawn" not in self.data
+
     def for_storage(self) -> SummaryData:
-        """Return the summary without a read-only monkey's findings. The ledger restores them when the run is read."""
-        return self.without("findings") if self.reports_only else self
+        """Return the summary without what the run's other events hold. The ledger restores it when the run is read."""
+        summary = self.without("drawn") if self.denied_by else self
+        return summary.without("findings") if self.reports_only else summary
 
     def denials(self) -> Iterator[tuple[DeniedRow, DecisionRow]]:
         """Yield a ``(fault, decision)`` pair for each guard decision that denied a fault."""

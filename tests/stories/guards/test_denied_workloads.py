@@ -6,7 +6,8 @@ import pytest
 
 from simian_army.core.events import Phase
 from simian_army.core.payloads.runs import SummaryData
-from tests.stories.shop import events, monkey, run_monkey
+from tests.stories.shop import agent_if, events, monkey, run_monkey
+from tools.command import run_simian
 
 EVICT_WEB = monkey("pods", "pod-evict", select="{labels: app=web}")
 
@@ -45,3 +46,16 @@ def test_denial_of_one_pod_does_not_skip_the_others(shop):
     with shop.app() as app:
         run_monkey(app, "pods")
         assert len(stored_denials(app)) == 4
+
+
+@pytest.mark.slow
+def test_requested_run_stores_its_denials_once(shop):
+    shop.configure(EVICT_WEB, budget="max_percent: 10")
+    with agent_if(shop, True):
+        output = run_simian("once", "pods", "--json", cwd=shop.folder).stdout
+    printed = {event.get("event"): event.get("data") for event in map(json.loads, output.splitlines())}
+    assert len(printed["denied"]["denied"]) == 1
+    assert printed["closed"]["denied"] == printed["denied"]["denied"]
+    with shop.app() as app:
+        stored = [event.phase for event in app.context.ledger.query() if SummaryData.of(event).denied]
+    assert stored == [Phase.DENIED]
