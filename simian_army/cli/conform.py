@@ -204,7 +204,7 @@ def _check_platforms(config: Path, name: str, *, with_coverage: bool) -> Finding
     with (
         open_context(read_config_for_reading(config)) as context,
         output.working("reading the targets ..."),
-        build_fleet(context) as fleet,
+        build_fleet(context, snapshot=True) as fleet,
     ):
         # The API server takes a while to filter all pods, so let the two searches overlap.
         coverage = in_background(lambda: read_coverage(fleet) if with_coverage else None)

@@ -180,7 +180,7 @@ def read_fleet(config: Path) -> Coverage:
 @contextmanager
 def _open_fleet(config: Path) -> Iterator[Fleet]:
     try:
-        with open_context(read_config_for_reading(config)) as context, build_fleet(context) as fleet:
+        with open_context(read_config_for_reading(config)) as context, build_fleet(context, snapshot=True) as fleet:
             _expect_agents_ledger(context)
             yield fleet
     except NoLedger:

@@ -103,7 +103,7 @@ def _read_period(context: Context, since: str) -> PeriodReport:
         find_leader=context.is_led,
     )
     try:
-        with build_fleet(context) as fleet:
+        with build_fleet(context, snapshot=True) as fleet:
             coverage = read_coverage(fleet)
     except SimianError as error:  # the rest needs only the ledger, and is useful without access to the cluster
         return without_coverage(read(), str(error))

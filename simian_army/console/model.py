@@ -66,14 +66,14 @@ class Console(Value):
 
     @contextmanager
     def fleet(self) -> Iterator[Fleet]:
-        """Yield a ``Fleet``, which gives access to the platforms, monkeys and guards.
+        """Yield a ``Fleet``, with which a page reads the platforms, monkeys and guards.
 
-        If the console runs inside an agent, reuse the agent's ``Fleet``. Otherwise, build one for the ``with`` block.
+        If the console runs inside an agent, reuse the agent's ``Fleet``. Otherwise, the block gets a snapshot.
         """
         if self.agents_fleet:
             yield self.agents_fleet
             return
-        with build_fleet(self.context) as fleet:
+        with build_fleet(self.context, snapshot=True) as fleet:
             yield fleet
 
 
