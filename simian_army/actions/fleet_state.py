@@ -151,13 +151,15 @@ def read_summary(
 def read_gaps(context: Context, monkeys: Iterable[str]) -> dict[str, list[str]]:
     """Return the namespaces, regions or servers that each monkey could not read in its latest run.
 
-    Only runs from the past 24 hours are considered.
+    Only runs from the past 24 hours are considered. A run on one target may have read only its namespace, so it
+    clears no gap.
     """
     since = context.clock.now() - timedelta(days=1)
     gaps = {}
     for monkey in monkeys:
         runs = context.ledger.read({"entry": monkey, "phase": Phase.FIRED}, since=since, newest_first=True)
-        latest = next((run for run in map(RunData.of, runs) if not run.is_rehearsal), None)
+        real = (run for run in map(RunData.of, runs) if not run.is_rehearsal)
+        latest = next((run for run in real if run.gaps or not run.is_single), None)
         if latest and latest.gaps:
             gaps[monkey] = list(latest.gaps)
     return gaps

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, cast
 
 from simian_army.agent.fault_request import FaultRequest
@@ -14,6 +15,7 @@ from simian_army.core.reasons import Reason
 from simian_army.core.targets import is_called
 from simian_army.core.threads import in_background
 from simian_army.core.values import replace
+from simian_army.engine.confinement import search_around
 from simian_army.engine.context import EngineContext
 from simian_army.scheduler.monkeys import Monkeys
 
@@ -44,7 +46,7 @@ def _aim(monkey: ConfiguredMonkey, request: FaultRequest) -> tuple[ConfiguredMon
     Raises:
         PlatformError: no targets could be read.
     """
-    search = in_background(monkey.search)
+    search = in_background(partial(search_around, monkey, request.target))
     try:
         targets, _ = search.result()
     except Forbidden as error:
@@ -54,16 +56,17 @@ def _aim(monkey: ConfiguredMonkey, request: FaultRequest) -> tuple[ConfiguredMon
     name = request.target
     needs_service = monkey.platform.name == "kubernetes" and monkey.selectors[0].kind == "service"
     if needs_service and not any(is_called(name, target) for target in targets):
-        name = _service_of(cast("Kubernetes", monkey.platform), name) or name
+        name = _service_of(monkey, name) or name
     return replace(monkey, begun=search), name
 
 
-def _service_of(cluster: Kubernetes, workload: str) -> str:
+def _service_of(monkey: ConfiguredMonkey, workload: str) -> str:
     """Return the name of the Service in front of a workload; empty unless the name matches one that has a Service."""
     from simian_army.platforms.kubernetes.service_address import find_address
 
-    pods = {pod.group: pod for pod in cluster.find(Selector("pod")) if is_called(workload, pod)}
+    found, _ = search_around(replace(monkey, selectors=(Selector("pod"),)), workload)
+    pods = {pod.group: pod for pod in found if is_called(workload, pod)}
     if len(pods) != 1:
         return ""
-    address = find_address(cluster, *pods.values())
+    address = find_address(cast("Kubernetes", monkey.platform), *pods.values())
     return "" if isinstance(address, Reason) else f"service {address.name}"

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
+from simian_army.core.errors import PlatformError
+from simian_army.core.model import Target
 from simian_army.core.namespaced_names import NAMESPACE, confining_namespace
 from simian_army.core.patterns import Scopes
 from simian_army.core.protocols import ConfiguredMonkey
-from simian_army.core.targets import SHORT_KINDS
+from simian_army.core.targets import SHORT_KINDS, is_called
 from simian_army.core.values import replace
-from simian_army.engine.context import CheckContext
 from simian_army.platforms.kubernetes.kinds import KINDS, PLATFORM
 
 
@@ -21,13 +24,24 @@ def likely_namespace(name: str) -> str:
     return namespace if NAMESPACE.fullmatch(namespace) else ""
 
 
-def confine_search(context: CheckContext, monkey: ConfiguredMonkey, namespace: str) -> ConfiguredMonkey:
-    """Return a monkey that searches only this Kubernetes namespace, if one is given.
-
-    A fault that affects callers can reach the namespace from any other, so its targets are searched everywhere.
-    """
-    is_local = not any(context.kinds.options[kind].affects_callers for kind in monkey.plugin.needs.faults)
-    if not (namespace and is_local and monkey.platform.name == PLATFORM):
+def confine_search(monkey: ConfiguredMonkey, namespace: str) -> ConfiguredMonkey:
+    """Return a monkey that searches only this Kubernetes namespace, if one is given."""
+    if not namespace or monkey.platform.name != PLATFORM:
         return monkey
     covering = (each for each in monkey.selectors if namespace in Scopes((each.scopes,)))
     return replace(monkey, selectors=tuple(replace(each, scopes=(namespace,)) for each in covering))
+
+
+def search_around(monkey: ConfiguredMonkey, name: str) -> tuple[list[Target], list[str]]:
+    """Return the result of a monkey's search of the named target's namespace, or of all if the name is not found there.
+
+    Raises:
+        PlatformError: no namespace, region or server could be read.
+    """
+    confined = confine_search(monkey, likely_namespace(name))
+    if confined is not monkey:
+        with suppress(PlatformError):
+            targets, gaps = confined.search()
+            if any(is_called(name, target) for target in targets):
+                return targets, gaps
+    return monkey.search()

@@ -19,7 +19,7 @@ from simian_army.core.targets import find_by_name, is_called
 from simian_army.core.text import maybe_quoted, plural
 from simian_army.core.threads import in_background
 from simian_army.core.values import Value, replace
-from simian_army.engine.confinement import confine_search
+from simian_army.engine.confinement import confine_search, search_around
 from simian_army.engine.conformity.history import add_history
 from simian_army.engine.context import CheckContext
 from simian_army.engine.model import Candidates, Neighbours
@@ -38,19 +38,26 @@ def find_and_warn(monkey: ConfiguredMonkey) -> list[Target]:
     return targets
 
 
-def find_targets(monkey: ConfiguredMonkey) -> tuple[list[Target], list[str]]:
+def find_targets(monkey: ConfiguredMonkey, named: str = "") -> tuple[list[Target], list[str]]:
     """Return the monkey's targets, sorted by ID, and the namespaces, regions or servers that could not be read.
+
+    If a target is ``named``, the result may cover only its namespace.
 
     Raises:
         PlatformError: no namespace, region or server could be read.
     """
-    targets, gaps = monkey.search()
+    targets, gaps = search_around(monkey, named)
     return sorted_by_id(targets), gaps
 
 
 def begin_search(context: CheckContext, monkey: ConfiguredMonkey, namespace: str) -> ConfiguredMonkey:
-    """Start a monkey's search, of only this namespace if one is given, and return a monkey that reuses its result."""
-    return replace(monkey, begun=in_background(confine_search(context, monkey, namespace).search))
+    """Start a monkey's search, of only this namespace if one is given, and return a monkey that reuses its result.
+
+    A fault that affects callers can reach the namespace from any other, so its targets are searched everywhere.
+    """
+    affects_callers = any(context.kinds.options[kind].affects_callers for kind in monkey.plugin.needs.faults)
+    searching = monkey if affects_callers else confine_search(monkey, namespace)
+    return replace(monkey, begun=in_background(searching.search))
 
 
 def find_selected(monkey: ConfiguredMonkey, name: str, targets: Sequence[Target]) -> Target:
@@ -106,7 +113,7 @@ def find_candidates(
         LedgerError: the ledger could not be read.
         UsageError: the name is unknown or ambiguous.
     """
-    targets, gaps = find_targets(monkey)  # gaps: the namespaces, regions or servers that could not be read
+    targets, gaps = find_targets(monkey, named)  # gaps: the namespaces, regions or servers that could not be read
     if targets and monkey.plugin.needs.faults:
         context.guards.read_ahead()  # the guards will probably check one of these targets next
     if named:

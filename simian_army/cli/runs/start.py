@@ -16,6 +16,7 @@ from simian_army.cli.runs.run_options import RunOptions
 from simian_army.core.payloads.fleet import RequestData
 from simian_army.core.threads import in_background, stop_on_signals
 from simian_army.core.values import replace
+from simian_army.engine.confinement import search_around
 from simian_army.terminal import output
 
 if TYPE_CHECKING:
@@ -53,7 +54,7 @@ def _run_here(context: Context, request: RunRequest, options: RunOptions, *, dry
     with output.working("reading the targets ..."), build_fleet(context, dry_run=dry_run) as fleet:
         monkey, target = request.find_monkey(fleet)
         if not request.is_injection:
-            search = in_background(monkey.search)  # list the targets in parallel with the remaining setup
+            search = in_background(partial(search_around, monkey, target))  # in parallel with the remaining setup
             wait([search], 0.02)  # let the search send its request first, so that the server works meanwhile
             monkey = replace(monkey, begun=search)
         check_identities(fleet)

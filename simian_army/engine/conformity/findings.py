@@ -59,7 +59,7 @@ def check_platforms(context: EngineContext, platforms: Mapping[str, Platform], n
     gaps: list[str] = []
     examined = set[str]()
     for monkey in monkeys:
-        listed, unreadable = confine_search(context, monkey, namespace).search(in_parallel=True)
+        listed, unreadable = confine_search(monkey, namespace).search(in_parallel=True)
         # The guards filter a configured monkey's targets, whereas a default monkey checks everything.
         selected = screen_targets(context, monkey, listed).eligible if read_only else listed
         targets = add_history(context, monkey, selected)

@@ -22,6 +22,7 @@ from simian_army.core.protocols import ConfiguredMonkey, Platform
 from simian_army.core.targets import NamedScope, find_by_name, resolve
 from simian_army.core.text import age
 from simian_army.core.values import Value, replace
+from simian_army.engine.confinement import search_around
 from simian_army.engine.conformity.history import add_history, read_faults
 from simian_army.engine.context import EngineContext
 from simian_army.engine.decisions.guards import denials
@@ -174,14 +175,15 @@ def _read_workload(context: EngineContext, platform: Platform, name: str) -> tup
 
     Return the workload, with ``Target.facts`` filled in, and the problems that the rules found.
     """
-    named = resolve(name, [target for kind in KINDS for target in platform.find(Selector(kind))], "this command")
+    plugin = pick("monkey", CONFORMITY).create_monkey({}, KUBERNETES)
+    monkey = ConfiguredMonkey(CONFORMITY, CONFORMITY, plugin, platform, tuple(map(Selector, KINDS)), timedelta(0))
+    workloads, _ = search_around(monkey, name)
+    named = resolve(name, workloads, "this command")
     if isinstance(named, NamedScope):
         raise UsageError(f"{named.scope} is a namespace, not a workload: specify a workload in that namespace")
-    plugin = pick("monkey", CONFORMITY).create_monkey({}, KUBERNETES)
     facts = (*needs_of(plugin, KUBERNETES).facts, PLACEMENT, POD_SPEC)
     selector = Selector(named.kind, (named.scope,), names=(named.name,), facts=tuple(dict.fromkeys(facts)))
-    monkey = ConfiguredMonkey(CONFORMITY, CONFORMITY, plugin, platform, (selector,), timedelta(0))
-    found = add_history(context, monkey, platform.find(selector))
+    found = add_history(context, replace(monkey, selectors=(selector,)), platform.find(selector))
     placement = placement_of(found[0].facts) if found else None
     if not found or (placement and not placement.nodes):
         raise Refused(f"{named} has no ready pods, so nothing can be tested")
@@ -239,7 +241,8 @@ class _Answers(Value):
         """Check every candidate step against the guards. Each kind of target is fetched from the platform only once."""
         configured = {each.step.fault: _monkey(monkeys, each.step, workload.scope) for each in possible}
         measured = {name: monkey for name, monkey in monkeys.by_name.items() if name in context.steady_states}
-        report = WhyReport(context, {**measured, **configured})
+        namespace = workload.scope if workload.platform == KUBERNETES else ""
+        report = WhyReport(context, {**measured, **configured}, namespace=namespace)
         targets = {each.step.fault: find_by_name(each.step.target, report.found[each.step.fault]) for each in possible}
         answers = {id_: report.about(target) for id_, target in {t.id: t for t in targets.values()}.items()}
         by_kind = {kind: {answer.entry: answer for answer in answers[target.id]} for kind, target in targets.items()}

@@ -39,17 +39,19 @@ def test_requests_do_not_grow_with_the_workloads(shop, monkeypatch, command):
     assert counts[1] < counts[0] + 10
 
 
-@pytest.mark.parametrize("command", ["why", "conform"])
+@pytest.mark.parametrize("command", ["why", "conform", "inject pod-evict --dry-run", "once pods --dry-run --target"])
 def test_a_named_target_is_searched_in_its_namespace(shop, monkeypatch, command):
     shop.configure(EVICT_PODS)
     paths = record_reads(shop, monkeypatch)
-    assert "shop/web" in run_simian(command, "shop/web", cwd=shop.folder).stdout
-    assert "/api/v1/pods" not in paths
+    assert "shop/web" in run_simian(*command.split(), "shop/web", cwd=shop.folder).stdout
+    assert "/apis/apps/v1/replicasets" not in paths
+    assert paths.count("/api/v1/pods") <= 1, "only the search for callers lists the pods without a workload"
 
 
-def test_a_prefix_that_is_a_kind_is_searched_everywhere(shop):
+@pytest.mark.parametrize("command", ["conform", "inject pod-evict --dry-run"])
+def test_a_prefix_that_is_a_kind_is_searched_everywhere(shop, command):
     shop.configure(EVICT_PODS)
-    assert "shop/web" in run_simian("conform", "deployments/web", cwd=shop.folder).stdout
+    assert "shop/web" in run_simian(*command.split(), "deployments/web", cwd=shop.folder).stdout
 
 
 def test_was_it_us_finds_a_fault_in_another_namespace_without_listing_all_pods(shop, monkeypatch):
