@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from io import BytesIO
-from typing import Any, TypeAlias
+from typing import Any, TypeAlias, TypeVar
 
 from simian_army.core.clock import Clock, ServerDate, server_date
 from simian_army.core.errors import Forbidden, Gone, PlatformError, SimianError, Unknown
@@ -18,6 +18,8 @@ from simian_army.platforms.kubernetes.connections import Session
 from simian_army.platforms.kubernetes.errors import NotSentError, decode_object, error_for_status
 from simian_army.platforms.kubernetes.request import Call, Header, Message
 from simian_army.platforms.kubernetes.settings import ObjectDefaults
+
+T = TypeVar("T")
 
 TRIES = 3
 """The maximum number of attempts for a read request."""
@@ -143,6 +145,11 @@ class KubernetesClient:
             return decode_object(self.host, call, self.read(call) if retry else self.act(call))
         except Gone:
             return None
+
+    def shared(self, key: Hashable, read: Callable[[], T]) -> T:
+        """Return the result of ``read``, which must not be modified. A snapshot reuses it for the same ``key``."""
+        del key
+        return read()
 
     def _successful_body(self, call: Call, answer: ApiResponse) -> bytes:
         if HTTPStatus.OK <= answer.status < HTTPStatus.MULTIPLE_CHOICES:

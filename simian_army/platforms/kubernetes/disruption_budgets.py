@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Mapping, Sequence
+from functools import cached_property
 from typing import TypeAlias
 
 from simian_army.core.amounts import Amount
@@ -173,17 +174,26 @@ class LimitedWorkload(Value):
     wanted: int = 0
 
 
-class Limit(Value):
+class Limit(Value, dict=True):
     """The PodDisruptionBudgets or autoscalers in a namespace, or the reason why they could not be listed."""
 
     kind: str
     found: Sequence[Json] = ()
     problem: str = ""
 
+    @cached_property
+    def matchers(self) -> list[LabelMatcher]:
+        """Each budget's selector. A namespace's workloads are all checked against them, so they are compiled once."""
+        return [_compile_or_match_all(budget) for budget in self.found]
+
 
 def list_limits(lists: ObjectLists, scope: str, kinds: Sequence[str]) -> list[Limit]:
     """List a namespace's PodDisruptionBudgets and autoscalers. Errors are returned in the result, not raised."""
-    return run_in_parallel(lambda kind: _list_limit(lists, scope, kind), list(kinds))
+
+    def read() -> list[Limit]:
+        return run_in_parallel(lambda kind: _list_limit(lists, scope, kind), list(kinds))
+
+    return lists.client.shared(("limits", scope, *kinds), read)
 
 
 def floors(limits: Sequence[Limit], workload: LimitedWorkload, ready: int | None) -> tuple[Floor, ...]:
@@ -198,9 +208,7 @@ def floors(limits: Sequence[Limit], workload: LimitedWorkload, ready: int | None
             fix = Fix("other", f"make sure that the agent can list {kind}s")
             result.append(Floor(kind, None, f"{kind}s cannot be read: {limit.problem}", fix))
             continue
-        result += (
-            _budgets(limit.found, workload, ready) if limit.kind == PDB else _autoscalers(limit.found, workload, ready)
-        )
+        result += _budgets(limit, workload, ready) if limit.kind == PDB else _autoscalers(limit.found, workload, ready)
     return tuple(result)
 
 
@@ -221,9 +229,9 @@ def _keep_needed(entry: Entry) -> Json:
     return {"metadata": metadata, "spec": obj.get("spec"), "status": obj.get("status")}
 
 
-def _budgets(found: Sequence[Json], workload: LimitedWorkload, ready: int | None) -> list[Floor]:
-    named = [(f"PDB {workload.scope}/{at(budget, 'metadata.name')}", budget) for budget in found]
-    selecting = [(name, budget) for name, budget in named if _selects(budget, workload)]
+def _budgets(limit: Limit, workload: LimitedWorkload, ready: int | None) -> list[Floor]:
+    found = [budget for budget, selects in zip(limit.found, limit.matchers, strict=True) if selects(workload.labels)]
+    selecting = [(f"PDB {workload.scope}/{at(budget, 'metadata.name')}", budget) for budget in found]
     if len(selecting) < 2:
         return [_budget(name, budget, workload, ready) for name, budget in selecting]
     names = " and ".join(name for name, _ in selecting)
@@ -232,11 +240,11 @@ def _budgets(found: Sequence[Json], workload: LimitedWorkload, ready: int | None
     return [Floor(names, 0, f"{names} select the same pod, and {reason}", fix)]
 
 
-def _selects(budget: Json, workload: LimitedWorkload) -> bool:
+def _compile_or_match_all(budget: Json) -> LabelMatcher:
     try:
-        return compile_selector(at(budget, "spec.selector"))(workload.labels)
+        return compile_selector(at(budget, "spec.selector"))
     except ValueError:
-        return True  # assume that it matches; _budget reports the invalid selector
+        return lambda _: True  # _budget reports the invalid selector
 
 
 def _budget(name: str, budget: Json, workload: LimitedWorkload, ready: int | None) -> Floor:

@@ -95,10 +95,24 @@ class Snapshot(KubernetesClient):
             raise Refused(f"{self.host}: {call}: this command only reads, so it cannot change the cluster")
         return super().act(call)
 
+    def shared(self, key: Hashable, read: Callable[[], T]) -> T:
+        """Return the result of the first ``read`` for this key, or raise its error."""
+        results = self._results
+        with self._locks.setdefault(key, threading.Lock()):
+            if key not in results:
+                try:
+                    results[key] = read()
+                except PlatformError as error:
+                    results[key] = copy(error)
+        result = results[key]
+        if isinstance(result, PlatformError):
+            raise copy(result)  # the stored error would accumulate tracebacks
+        return cast("T", result)
+
     def _response(self, call: Call, started: Started | None = None) -> bytes:
         send = super().read
         try:
-            return zlib.decompress(self._once(call, lambda: _compress(send(call, started))))
+            return zlib.decompress(self.shared(call, lambda: _compress(send(call, started))))
         except Expired:
             self._results = {}  # the list restarts, and must not get the same continue token again
             raise
@@ -121,7 +135,7 @@ class Snapshot(KubernetesClient):
                 lists.append(replace(everywhere, scope=call.scope))
 
         for each in lists:
-            by_namespace = self._once(("objects", each), partial(self._list, each, call.kind))
+            by_namespace = self.shared(("objects", each), partial(self._list, each, call.kind))
             if by_namespace is not None:
                 return by_namespace.get(call.scope, {})
         return None
@@ -150,20 +164,6 @@ class Snapshot(KubernetesClient):
             page_call = replace(call, query=(*first_page.query, ("continue", page.metadata.next)))
             if page_call == previous:
                 return None
-
-    def _once(self, key: Hashable, read: Callable[[], T]) -> T:
-        """Return the result of the first ``read`` for this key, or raise its error."""
-        results = self._results
-        with self._locks.setdefault(key, threading.Lock()):
-            if key not in results:
-                try:
-                    results[key] = read()
-                except PlatformError as error:
-                    results[key] = copy(error)
-        result = results[key]
-        if isinstance(result, PlatformError):
-            raise copy(result)  # the stored error would accumulate tracebacks
-        return cast("T", result)
 
 
 def _list_response(call: Call, objects: Mapping[str, _Object]) -> bytes:
