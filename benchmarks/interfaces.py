@@ -9,9 +9,11 @@ from __future__ import annotations
 import argparse
 import json
 import re
+import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from concurrent.futures import ProcessPoolExecutor
+from contextlib import contextmanager
 from dataclasses import astuple, dataclass
 from datetime import timedelta
 from functools import partial
@@ -22,12 +24,16 @@ from benchmarks.parts.process import Cost, cpu_seconds, megabytes, run_process
 from benchmarks.parts.slow_link import SlowLink, slow_link
 from simian_army.app.context import read_config
 from simian_army.console.secret import issue_secret
+from simian_army.core.events import Phase
+from simian_army.core.payloads.runs import SummaryData
 from simian_army.ledger.ledger import SqlLedger
+from simian_army.ledger.rows import canonical_json
+from simian_army.results.model import EXIT_CODES
 from tools.cluster import world
 from tools.cluster.build import CannotBuildError, say
 from tools.cluster.fleet import KEY, Fleet, FleetOptions, fleet
 from tools.cluster.plane import Cluster
-from tools.cluster.waiting import CLOCK, until
+from tools.cluster.waiting import CLOCK, pause, until
 from tools.figures import Figure, report_figures
 from tools.simulations.ledger_history import NAMESPACES, append_all, fault_events
 
@@ -35,7 +41,9 @@ SIZES = (200, 2000)
 DELAY = 0.03
 YEAR = timedelta(days=365)
 WORKLOADS_PER_DAILY_FAULT = 40
-OPEN_SECONDS = 20
+OPEN_SECONDS = 65
+"""Long enough for the console to read the cluster again, which it does once a minute."""
+QUIET_SECONDS = 1.5
 TARGET = "shop-0/web-0"
 
 COMMANDS = (
@@ -54,6 +62,7 @@ COMMANDS = (
 )
 WAS_IT_US = f"/was-it-us?workload={TARGET}"
 PAGES = (
+    WAS_IT_US,  # first, so that its target is not met with what another page has cached
     "/",
     "/coverage",
     "/monkeys",
@@ -62,9 +71,11 @@ PAGES = (
     "/dependency",
     "/workload?id=shop-0/Deployment/web-0",
     "/report?run=run-0",
-    WAS_IT_US,
 )
 OPEN_CONSOLE = f"an open console, for {OPEN_SECONDS} s"
+DENIALS = "denials"
+MEGABYTES_READ = {f"why {TARGET}": 3.7, f"conform {TARGET}": 2.2, WAS_IT_US: 3.7}
+"""The targets for the questions about one workload, in the large fleet."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,11 +109,16 @@ def create_workloads(cluster: Cluster, numbers: range) -> None:
         cluster.settle(namespace, 900)
 
 
-def fill_ledger(file: Path, workloads: int) -> None:
+def open_ledger(folder: Path) -> SqlLedger:
+    """Open the ledger in a fleet's folder."""
+    return SqlLedger.open(f"sqlite:///{folder / 'simian.db'}", KEY.encode())
+
+
+def fill_ledger(folder: Path, workloads: int) -> None:
     """Write a year of evictions."""
     runs = YEAR.days * workloads // WORKLOADS_PER_DAILY_FAULT
     start = CLOCK.now() - YEAR
-    with SqlLedger.open(f"sqlite:///{file}", KEY.encode()) as ledger:
+    with open_ledger(folder) as ledger:
         append_all(ledger, (fault_events(number, start + YEAR * number / runs, workloads) for number in range(runs)))
 
 
@@ -118,7 +134,7 @@ def create_fleet(cluster: Cluster, link: SlowLink, workloads: int) -> Fleet:
     remote.config.write_text(config + 'observe: {listen: "127.0.0.1:0"}\nconsole: {listen: "127.0.0.1:0"}\n')
     remote.config.chmod(0o600)
     with ProcessPoolExecutor(1) as pool:  # a command's peak memory would include that of this process
-        pool.submit(fill_ledger, folder / "simian.db", workloads).result()
+        pool.submit(fill_ledger, folder, workloads).result()
     return remote
 
 
@@ -134,32 +150,76 @@ def run_command(remote: Fleet, command: str) -> Cost:
     return run_process(remote.command(*command.split()), remote.environment).cost
 
 
-def visit(pid: int, url: str, seconds: float = 0) -> Cost:
+def visit(link: SlowLink, pid: int, url: str, seconds: float = 0) -> Cost:
     """Load a page, or leave a live one open for ``seconds``, and return what that costs the agent."""
     cpu_before = cpu_seconds(pid)
     start = CLOCK.monotonic()
     with urlopen(url, timeout=300) as response:
         while response.readline() and (not seconds or CLOCK.monotonic() - start < seconds):
             pass
-    return Cost(CLOCK.monotonic() - start, megabytes(pid, "VmHWM"), cpu_seconds(pid) - cpu_before)
+    waited = CLOCK.monotonic() - start
+    wait_until_quiet(link, pid)
+    return Cost(waited, megabytes(pid, "VmHWM"), cpu_seconds(pid) - cpu_before)
 
 
-def measure_all(remote: Fleet, link: SlowLink) -> Iterator[tuple[str, Usage]]:
-    """Yield the usage of each command and page."""
-    for command in COMMANDS:
-        yield command, measure(link, partial(run_command, remote, command))
+def wait_until_quiet(link: SlowLink, pid: int) -> None:
+    """Wait until the agent has finished its work. A page does not wait for a slow read, but is still its cause."""
+
+    def is_quiet() -> bool:
+        requests = len(link.sizes)
+        cpu_before = cpu_seconds(pid)
+        pause(QUIET_SECONDS)
+        return len(link.sizes) == requests and cpu_seconds(pid) - cpu_before < 0.05 * QUIET_SECONDS
+
+    until("the agent to be idle", is_quiet, 120)
+
+
+@contextmanager
+def running_agent(remote: Fleet, link: SlowLink) -> Iterator[tuple[int, str]]:
+    """Start the agent, and yield its process ID and its console's URL."""
+    (remote.folder / "run.log").unlink(missing_ok=True)
     agent = remote.start()
     try:
         find_address = partial(re.findall, r"the console is at (http://[0-9.:]+)")
         until("the console to start", lambda: bool(find_address(agent.log.read_text())), 120)
-        (console,) = find_address(agent.log.read_text())
-        secret = issue_secret(read_config(remote.config), CLOCK.now())
-        for page in PAGES:
-            url = f"{console}{page}{'&' if '?' in page else '?'}secret={secret}"
-            yield page, measure(link, partial(visit, agent.pid, url))
-        yield OPEN_CONSOLE, measure(link, partial(visit, agent.pid, f"{console}/live/?secret={secret}", OPEN_SECONDS))
+        wait_until_quiet(link, agent.pid)
+        yield agent.pid, find_address(agent.log.read_text())[0]
     finally:
         agent.stop()
+
+
+def measure_all(remote: Fleet, link: SlowLink, only: re.Pattern[str]) -> Iterator[tuple[str, Usage]]:
+    """Yield the usage of each command and page that matches ``only``."""
+    for command in filter(only.search, COMMANDS):
+        yield command, measure(link, partial(run_command, remote, command))
+    with running_agent(remote, link) as (pid, console):
+        secret = issue_secret(read_config(remote.config), CLOCK.now())
+        for page in filter(only.search, PAGES):
+            url = f"{console}{page}{'&' if '?' in page else '?'}secret={secret}"
+            yield page, measure(link, partial(visit, link, pid, url))
+        if only.search(OPEN_CONSOLE):
+            url = f"{console}/live/?secret={secret}"
+            yield OPEN_CONSOLE, measure(link, partial(visit, link, pid, url, OPEN_SECONDS))
+
+
+def measure_denials(remote: Fleet, link: SlowLink) -> float:
+    """Request a real run while every workload is in its cooldown, and return the kB stored for each denied one.
+
+    A requested run stores more than a scheduled one, because the agent also responds to the request.
+    """
+    config = remote.config.read_text().replace("dry_run: true", "dry_run: false")
+    config = config.replace("cooldown: 0s", "cooldown: 60d")
+    config = config.replace("{every: 1h}", "{manual: true}, traffic: false")  # kwok's Services must get no requests
+    remote.config.write_text(config)
+    with running_agent(remote, link), open_ledger(remote.folder) as ledger:
+        before = ledger.last_seq()
+        done = subprocess.run(remote.command("once", "pods"), env=remote.environment, capture_output=True, check=False)
+        if done.returncode != EXIT_CODES["not tested"]:
+            raise SystemExit(f"the run was not denied:\n{done.stdout.decode()}{done.stderr.decode()}")
+        # Only a fleet's first run records when each workload opted in.
+        events = [event for event in ledger.query(after=before) if event.phase is not Phase.FOUND]
+    denied = {row.group for event in events for row in SummaryData.of(event).denied}
+    return sum(len(canonical_json(event.data)) for event in events) / len(denied) / 1000
 
 
 def print_row(name: str, values: tuple[object, ...]) -> None:
@@ -168,24 +228,28 @@ def print_row(name: str, values: tuple[object, ...]) -> None:
     print(f"{name:42}", *cells, flush=True)
 
 
-def figures(small: dict[str, Usage], large: dict[str, Usage]) -> Iterator[Figure]:
-    """Yield the figures that have a target."""
-    for command in ("plan", "check", f"suggest {TARGET}"):
-        yield Figure(command, max(small[command].requests, large[command].requests), "requests", limit=500, target=250)
-    yield Figure("plan, small fleet", small["plan"].seconds, "s", target=7)
-    for name, target in ((f"why {TARGET}", 3.7), (f"conform {TARGET}", 2.2), (WAS_IT_US, 3.7)):
-        yield Figure(f"{name}, large fleet", large[name].megabytes_read, "MB read", target=target)
-    console = large[OPEN_CONSOLE]
-    yield Figure("an open console, large fleet", 100 * console.cpu_seconds / console.seconds, "% of a core", target=3)
+def figures(name: str, small: Usage, large: Usage) -> Iterator[Figure]:
+    """Yield the figures of a command or page that have a target."""
+    if name in ("plan", "check", f"suggest {TARGET}"):
+        yield Figure(name, max(small.requests, large.requests), "requests", limit=500, target=250)
+    if name == "plan":
+        yield Figure("plan, small fleet", small.seconds, "s", target=7)
+    if name in MEGABYTES_READ:
+        yield Figure(f"{name}, large fleet", large.megabytes_read, "MB read", target=MEGABYTES_READ[name])
+    if name == OPEN_CONSOLE:
+        yield Figure("an open console, large fleet", 100 * large.cpu_seconds / large.seconds, "% of a core", target=3)
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--sizes", nargs=2, type=int, default=SIZES, metavar=("SMALL", "LARGE"), help="in workloads")
-    sizes = sorted(parser.parse_args().sizes)
+    parser.add_argument("--only", type=re.compile, default="", metavar="REGEX", help=f"such as 'plan|{DENIALS}'")
+    options = parser.parse_args()
+    sizes = sorted(options.sizes)
     columns = ("requests", "MB read", "CPU s", "peak MB", "waiting s")
     small = dict[str, Usage]()
     large = dict[str, Usage]()
+    measured = list[Figure]()
     try:
         with Cluster() as cluster, slow_link(cluster, DELAY) as link:
             for existing, size, results in ((0, sizes[0], small), (sizes[0], sizes[1], large)):
@@ -193,9 +257,12 @@ def main() -> int:
                 create_workloads(cluster, range(existing, size))
                 remote = create_fleet(cluster, link, size)
                 print_row(f"{size} workloads", columns)
-                for name, usage in measure_all(remote, link):
+                for name, usage in measure_all(remote, link, options.only):
                     results[name] = usage
                     print_row(name, astuple(usage))
+                if options.only.search(DENIALS):
+                    kilobytes = measure_denials(remote, link)
+                    measured.append(Figure(f"a denied workload among {size}", kilobytes, "kB", target=0.5))
     except CannotBuildError as error:
         print(f"not measured: {error}")
         return 0
@@ -204,7 +271,8 @@ def main() -> int:
     for name, usage in large.items():
         pairs = zip(astuple(usage), astuple(small[name]), strict=True)
         print_row(name, tuple(after / before if before else "-" for after, before in pairs))
-    return report_figures(figures(small, large))
+        measured += figures(name, small[name], usage)
+    return report_figures(measured)
 
 
 if __name__ == "__main__":

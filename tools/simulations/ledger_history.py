@@ -42,7 +42,7 @@ def append_all(ledger: SqlLedger, runs: Iterable[Iterable[AuditEvent]]) -> None:
 def fault_events(number: int, at: datetime, workloads: int = WORKLOADS) -> Iterator[AuditEvent]:
     """Yield the events of a run that evicts one pod."""
     create = EventFactory(SystemClock(), "agent@here", "0" * 64).create
-    scope = f"shop-{number % NAMESPACES}"
+    scope = f"shop-{number % workloads % NAMESPACES}"
     group = f"{scope}/Deployment/web-{number % workloads}"
     target = Target("kubernetes", "pod", f"uid-{number}", f"web-{number}", scope, group, at, {})
     run = Run(f"run-{number}", "pods", at, "0123456789abcdef")
