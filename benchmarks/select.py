@@ -1,5 +1,7 @@
 """Measure how long it takes to choose and evict one of thousands of opted-in pods, compared with chaoskube.
 
+chaoskube measures nothing, so the monkey sends no test requests either, and does not search for callers.
+
 CHAOSKUBE is the path of the chaoskube binary. Without it, the baseline is the official Python client listing all pods.
 PODS=1000,10000,50000 measures each of these cluster sizes in turn.
 """
@@ -126,16 +128,15 @@ def measure(cluster: Cluster, pods: int) -> list[Figure]:
     """Print the results for this number of pods, and return the figures that have a limit or a target."""
     print(f"{pods} opted-in pods, real API server, median of {ROUNDS}")
     print(f"  {'':29} {'time':>8} {'ratio':>6}   {'memory':>8} {'ratio':>6}")
-    once, start = measure_starts(
-        cluster, fleet(cluster, cluster.folder / "by-hand", FleetOptions(schedule="every: 24h"))
-    )
+    by_hand = fleet(cluster, cluster.folder / "by-hand", FleetOptions(schedule="every: 24h", measures=False))
+    once, start = measure_starts(cluster, by_hand)
     _print("chaoskube, from startup" if CHAOSKUBE else "official client, one list", start, start)
     _print("simian once, from startup", once, start)
     peer = start
     if CHAOSKUBE:
         peer = Cost(statistics.median(chaoskube_rounds(cluster)), peer.megabytes)
         _print("chaoskube, later rounds", peer, peer)
-    scheduled = fleet(cluster, cluster.folder / f"scheduled-{pods}", FleetOptions(schedule="every: 3s"))
+    scheduled = fleet(cluster, cluster.folder / f"scheduled-{pods}", FleetOptions(schedule="every: 3s", measures=False))
     agent = agent_round(cluster, scheduled)
     _print("agent, from scheduled time", agent, peer)
     if pods != STANDARD_SIZE:
@@ -148,7 +149,7 @@ def measure(cluster: Cluster, pods: int) -> list[Figure]:
             Figure("agent, memory", agent.megabytes, "MB", limit=120),
         ]
     return [
-        Figure("once, time", once.seconds / start.seconds, "x chaoskube", limit=2),
+        Figure("once, time", once.seconds / start.seconds, "x chaoskube", limit=2, target=0.9),
         Figure("once, memory", once.megabytes / start.megabytes, "x chaoskube", limit=0.45, target=0.4),
         Figure("agent, time", agent.seconds / peer.seconds, "x chaoskube", limit=0.5, target=0.5),
         Figure("agent, memory", agent.megabytes / peer.megabytes, "x chaoskube", limit=0.5, target=1 / 3),

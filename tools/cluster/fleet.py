@@ -20,11 +20,12 @@ SIMIAN = Path(sys.executable).with_name("simian")
 
 @dataclass(frozen=True, slots=True)
 class FleetOptions:
-    """The settings of a test fleet. ``schedule`` is written as in simian.yaml."""
+    """The settings of a test fleet. ``schedule`` is written as in simian.yaml. ``measures`` allows test requests."""
 
     namespaces: str = "*"
     schedule: str = "every: 2s"
     dry_run: bool = False
+    measures: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +82,7 @@ def fleet(cluster: Cluster, folder: Path, options: FleetOptions) -> Fleet:
     """Write the configuration and the key of a fleet that evicts pods of ``cluster``."""
     folder.mkdir(parents=True, exist_ok=True)
     made = Fleet(folder, cluster.kubeconfig)
+    unmeasured = "" if options.measures else " traffic: false, callers: false,"
     made.config.write_text(f"""\
 fleet: real-ground
 dry_run: {str(options.dry_run).lower()}
@@ -92,7 +94,7 @@ platforms:
 safety:
   budget: {{concurrent: 3, per_day: 100, per_group: 1, max_percent: 34, cooldown: 0s}}
 monkeys:
-  - {{name: pods, use: chaos, on: kubernetes, schedule: {{{options.schedule}}},
+  - {{name: pods, use: chaos, on: kubernetes, schedule: {{{options.schedule}}},{unmeasured}
      with: {{fault: pod-evict, mode: {{fixed: 1}}}}}}
 """)
     return made
