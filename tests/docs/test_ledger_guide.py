@@ -1,8 +1,10 @@
-"""The ledger guide's steps work as written, with a real PostgreSQL and a real shell."""
+"""The ledger guide's steps work as written, with real databases and a real shell."""
 
 from __future__ import annotations
 
 import os
+import re
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -12,6 +14,7 @@ import pytest
 
 from simian_army.core.events import Phase
 from tests.docs.guides import blocks
+from tests.real.cluster import debian
 from tests.stories.shop import DONE, EVICT_PODS, KEY, Shop, events, open_shop, running_agent
 from tools.cluster.postgres import PASSWORD, Postgres, find_binaries
 from tools.cluster.waiting import BUSY, until
@@ -45,9 +48,17 @@ def use_postgres(shop: Shop, postgres: Postgres, monkeypatch: pytest.MonkeyPatch
     monkeypatch.setenv("PATH", f"{Path(sys.executable).parent}:{find_binaries()}:{os.environ['PATH']}")
 
 
+def block_with(words: str) -> str:
+    (block,) = [block for block in blocks("guides/ledger.md", "sh") if words in block]
+    return block
+
+
 def follow(shop: Shop, words: str) -> str:
     """Run the guide's block of commands that contains these words, and return its output."""
-    (block,) = [block for block in blocks("guides/ledger.md", "sh") if words in block]
+    return run_block(shop, block_with(words))
+
+
+def run_block(shop: Shop, block: str) -> str:
     done = subprocess.run(
         ["bash", "-ec", block], cwd=shop.folder, capture_output=True, text=True, timeout=BUSY, check=False
     )
@@ -69,6 +80,19 @@ def test_restore_a_backup_under_a_running_agent(shop: Shop) -> None:
         assert len(events(app, Phase.INJECTED)) == 1
         until("the agent's next term", lambda: not events(app, Phase.CONFIGURED)[-1].data["by_command"], BUSY)
         assert run_simian("once", "pods", cwd=shop.folder).returncode == DONE
+
+
+def test_back_up_and_restore_sqlite_under_a_running_agent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    debian.install(("sqlite3",), lambda: shutil.which("sqlite3") is not None)
+    monkeypatch.setenv("PATH", f"{Path(sys.executable).parent}:{os.environ['PATH']}")
+    restore = re.sub(r"pg_restore .*\n", block_with(".restore"), block_with("pg_restore"))
+    with open_shop(tmp_path) as shop:
+        shop.configure(EVICT_PODS)
+        with shop.app() as app, running_agent(app):
+            assert run_simian("once", "pods", cwd=shop.folder).returncode == DONE
+            follow(shop, "'.backup")
+            assert "recorded loss" in run_block(shop, restore)
+            assert len(events(app, Phase.INJECTED)) == 1
 
 
 def test_rotate_the_key(shop: Shop) -> None:
