@@ -19,7 +19,6 @@ from simian_army.app.watchdog import WatchdogStarter
 from simian_army.app.watchdog_process import run_watchdog
 from simian_army.core.log import JSON_LINES
 from simian_army.core.printed_commands import Destination, set_destination
-from simian_army.platforms.kubernetes import pod_feeds
 from simian_army.recovery.watchdog import client
 from tests.cheap import take_shortcuts
 from tests.dates import fixed_date
@@ -114,13 +113,6 @@ def watchdogs_are_threads(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     over.set()
     for thread in threads:
         thread.join()
-
-
-@pytest.fixture(autouse=True)
-def watches_of_shared_servers_are_short(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A test waits for its threads, and one that watches pods ends only with its request or its server."""
-    if request.node.get_closest_marker("real"):
-        monkeypatch.setattr(pod_feeds, "WATCH_SECONDS", int(pod_feeds.RETRY_EVERY))
 
 
 def _undertake(config: Path, over: threading.Event) -> None:

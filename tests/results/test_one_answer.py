@@ -25,7 +25,6 @@ from simian_army.ledger.ledger import SqlLedger
 from simian_army.monitoring.metrics import Metrics
 from simian_army.monitoring.notifications.channel import is_clean_outcome
 from simian_army.monitoring.notifications.message import notice_of
-from simian_army.platforms.kubernetes import pod_feeds
 from simian_army.report.formats import Format
 from simian_army.report.periods import read_period
 from simian_army.report.runs import read_run
@@ -147,8 +146,7 @@ def test_the_immune_system_watches_on_unless_the_run_failed(ledger: SqlLedger, r
 
 @pytest.fixture(scope="module")
 def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
-    with open_shop(tmp_path_factory.mktemp("shop")) as shop, pytest.MonkeyPatch.context() as patch:
-        patch.setattr(pod_feeds, "WATCH_SECONDS", 2)  # the server outlives each test, which waits for its watches
+    with open_shop(tmp_path_factory.mktemp("shop")) as shop:
         shop.configure(EVICT_PODS)
         (shop.folder / "day.yaml").write_text("name: a day\nsteps: [{monkey: pods}]\n")
         yield shop

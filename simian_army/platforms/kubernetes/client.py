@@ -36,6 +36,9 @@ _HEADERS_VALID = 1.0
 Started: TypeAlias = Callable[[bytes], None]
 """A callback that receives the first bytes of a successful response, before the rest has arrived."""
 
+OnOpen: TypeAlias = Callable[[Callable[[], None]], None]
+"""A callback that receives a function with which another thread can abort a streamed response."""
+
 _INVALID_CREDENTIALS = "cannot send the request: this context's credentials contain invalid HTTP header characters"
 _RETRIED_STATUS = frozenset({429, 500, 502, 503, 504})
 
@@ -116,7 +119,7 @@ class KubernetesClient:
             call = replace(call, body=self.defaults.add_to(call.body))
         return self._successful_body(call, self._exchange(call))
 
-    def stream(self, call: Call, seconds: float) -> Iterator[bytes]:
+    def stream(self, call: Call, seconds: float, on_open: OnOpen | None = None) -> Iterator[bytes]:
         """Yield the lines of a response as they arrive. The server must end the response within ``seconds``.
 
         Raises:
@@ -129,6 +132,8 @@ class KubernetesClient:
             with self.session.transport.send(message, stream=True) as response:
                 if response.status != HTTPStatus.OK:
                     raise self._error_for(call, response.status, _read_body(response.chunks))
+                if on_open:
+                    on_open(response.abort)
                 yield from _lines(response.chunks)
         except OSError as error:
             raise self._no_answer(call, error) from error

@@ -41,7 +41,7 @@ from simian_army.platforms.kubernetes.warning_events import with_events
 from simian_army.platforms.kubernetes.watch import current_version, stream_changes
 
 WATCH_SECONDS = 20
-"""The duration of one pod watch request, in seconds. The watch is renewed only if it still has listeners."""
+"""The duration of one pod watch request, in seconds. The watch is aborted when its last listener leaves."""
 
 RETRY_EVERY = 2.0
 """The polling interval in seconds for listing pods when a watch is unavailable."""
@@ -75,7 +75,8 @@ class PodFeeds(Struct):
                     self.finder, call, self.checked.version(self.finder.lists.client.clock.monotonic())
                 )
                 start_thread(partial(self._run, self._feeds[call]))
-            return self._feeds[call].add(group, listener)
+            self._feeds[call].add(group, listener)
+            return partial(self._unfollow, self._feeds[call], group, listener)
 
     def start_lists(self, groups: Collection[str]) -> Mapping[str, Future[None]]:
         """Start one list request for each feed that has any of these workloads."""
@@ -147,18 +148,23 @@ class PodFeeds(Struct):
 
     def _run(self, feed: Feed) -> None:
         try:
-            while self._is_needed(feed):
+            while not feed.closed.is_set():
                 feed.read()
         except Exception as error:  # noqa: BLE001 - an unexpected pod must not leave its listeners waiting
             with self._lock:
-                del self._feeds[feed.call]
+                self._close(feed)
             feed.miss(f"pods: {feed.call}: {error!r}")
 
-    def _is_needed(self, feed: Feed) -> bool:
+    def _unfollow(self, feed: Feed, group: str, listener: PodListener) -> None:
         with self._lock:
+            feed.remove(group, listener)
             if not feed.listeners:
-                del self._feeds[feed.call]
-            return feed.call in self._feeds
+                self._close(feed)
+
+    def _close(self, feed: Feed) -> None:
+        if not feed.closed.is_set():
+            del self._feeds[feed.call]
+            feed.close()
 
 
 class Feed(Struct):
@@ -172,24 +178,35 @@ class Feed(Struct):
     call: Call
     since: int | None = None
     listeners: dict[str, list[PodListener]] = field(default_factory=dict)
+    closed: threading.Event = field(default_factory=threading.Event)
     _pods: defaultdict[str, dict[str, PodState]] | None = None  # by workload and uid; None until they are listed
     _reported: dict[str, int] = field(default_factory=dict)  # each pod's latest version, which may be its deletion
     _version: int | None = None  # where the next watch starts; None if the pods must be listed
     _listed_after: int = 0  # a version from just before the latest list
     _owners: Owners | None = None
-    _unused: threading.Event = field(default_factory=threading.Event)  # set while there is no listener
+    _abort_watch: Callable[[], None] = lambda: None
     _learning: threading.Lock = field(default_factory=threading.Lock)  # guards `_owners`
     _listing: threading.Lock = field(default_factory=threading.Lock)  # so that no list overtakes a later one
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
-    def add(self, group: str, listener: PodListener) -> Callable[[], None]:
-        """Add a listener, and return a function that removes it."""
+    def add(self, group: str, listener: PodListener) -> None:
+        """Add a listener, and report the pods to it if they have been listed."""
         with self._lock:
             self.listeners.setdefault(group, []).append(listener)
-            self._unused.clear()
             if self._pods is not None:
                 listener.replace(list(self._pods[group].values()))
-        return partial(self._remove, group, listener)
+
+    def remove(self, group: str, listener: PodListener) -> None:
+        """Remove a listener."""
+        with self._lock:
+            self.listeners[group] = [other for other in self.listeners[group] if other is not listener]
+            if not self.listeners[group]:
+                del self.listeners[group]
+
+    def close(self) -> None:
+        """End the feed, without waiting for its watch request to time out."""
+        self.closed.set()
+        self._abort_watch()
 
     def read(self) -> None:
         """List the pods if necessary, and then process changes until the watch request ends."""
@@ -209,7 +226,7 @@ class Feed(Struct):
             if not isinstance(error, Forbidden):  # a missing permission is only reported, since no wait can help
                 self.interrupt()
             self._version = None
-        clock.wait(self._unused, max(0.0, started + RETRY_EVERY - clock.monotonic()))
+        clock.wait(self.closed, max(0.0, started + RETRY_EVERY - clock.monotonic()))
 
     def list_pods(self) -> None:
         """List the pods, and report them. The watch may run meanwhile: each pod's later version wins.
@@ -238,14 +255,6 @@ class Feed(Struct):
             for listener in (listener for listeners in self.listeners.values() for listener in listeners):
                 listener.interrupt()
 
-    def _remove(self, group: str, listener: PodListener) -> None:
-        with self._lock:
-            self.listeners[group] = [other for other in self.listeners[group] if other is not listener]
-            if not self.listeners[group]:
-                del self.listeners[group]
-            if not self.listeners:
-                self._unused.set()
-
     def _replace(self, listed: Sequence[PodState], versions: dict[str, int], listed_after: int) -> None:
         with self._lock:
             newer = {uid: known for uid, known in self._reported.items() if known > versions.get(uid, listed_after)}
@@ -261,12 +270,18 @@ class Feed(Struct):
                     listener.replace(list(self._pods[group].values()))
 
     def _watch(self) -> None:
-        changes = stream_changes(self.finder.lists, self.call, self._version or 0, WATCH_SECONDS, STATE_FIELDS)
+        version = self._version or 0
+        changes = stream_changes(self.finder.lists, self.call, version, WATCH_SECONDS, STATE_FIELDS, self._on_open)
         with closing(changes):
             for change in changes:
                 self._version = change.version
                 if change.entry:
                     self._update(change.entry, change.version, is_gone=change.is_deleted)
+
+    def _on_open(self, abort: Callable[[], None]) -> None:
+        self._abort_watch = abort
+        if self.closed.is_set():  # while the pods were listed, or the request was sent
+            abort()
 
     def _update(self, entry: Entry, version: int, *, is_gone: bool) -> None:
         assert self._pods is not None  # noqa: S101 - the list has set it

@@ -10,8 +10,9 @@ import logging
 import re
 import socket
 import ssl
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from http.client import HTTPConnection, HTTPException
 from typing import Any
 from urllib.parse import SplitResult, unquote, urlsplit
@@ -52,11 +53,15 @@ logging.getLogger("urllib3.connectionpool").setLevel(logging.ERROR)  # it warns 
 
 
 class RawResponse(Value):
-    """A response whose body has not been read yet. ``chunks`` yields its bytes as they arrive."""
+    """A response whose body has not been read yet. ``chunks`` yields its bytes as they arrive.
+
+    Another thread may call ``abort`` to end a read that is waiting for the server.
+    """
 
     status: int
     headers: urllib3.HTTPHeaderDict
     chunks: Iterator[bytes]
+    abort: Callable[[], None]
 
 
 class Transport:
@@ -103,7 +108,8 @@ class Transport:
             with exchange.sending():
                 response = self._call_api(message)
             with response:  # closes the connection, unless the whole body was read
-                yield RawResponse(response.status, response.headers, _chunks(response, stream=stream))
+                chunks = _chunks(response, stream=stream)
+                yield RawResponse(response.status, response.headers, chunks, partial(_abort, response))
         except (*_FAILURES, ValueError) as error:
             if exchange.is_sent:
                 raise ConnectionError(_describe(error)) from error
@@ -232,6 +238,11 @@ def _chunks(response: urllib3.HTTPResponse, *, stream: bool) -> Iterator[bytes]:
     read = response.read1 if stream else response.read  # the API server sends a list in many small HTTP chunks
     while chunk := read(_CHUNK, decode_content=True):
         yield chunk
+
+
+def _abort(response: urllib3.HTTPResponse) -> None:
+    with suppress(OSError, RuntimeError, ValueError):  # the response has already ended
+        response.shutdown()
 
 
 def _describe(error: BaseException) -> str:

@@ -22,6 +22,7 @@ from simian_army.core.errors import PlatformError
 from simian_army.core.log import info
 from simian_army.core.threads import in_background
 from simian_army.core.values import Value, replace
+from simian_army.platforms.kubernetes.client import OnOpen
 from simian_army.platforms.kubernetes.errors import decode_response
 from simian_army.platforms.kubernetes.kinds import KINDS, MAKERS, NAMESPACE, POD
 from simian_army.platforms.kubernetes.listing import ObjectLists
@@ -104,8 +105,13 @@ def current_version(lists: ObjectLists, call: Call) -> int:
     return int(decode_response(lists.client.host, request, body, _versioned).metadata.resource_version)
 
 
-def stream_changes(
-    lists: ObjectLists, call: Call, version: int, seconds: int, whole: Decoder[Any] = WHOLE
+def stream_changes(  # noqa: PLR0913, PLR0917 - most callers need only four
+    lists: ObjectLists,
+    call: Call,
+    version: int,
+    seconds: int,
+    whole: Decoder[Any] = WHOLE,
+    on_open: OnOpen | None = None,
 ) -> Generator[WatchEvent, None, None]:
     """Watch the objects selected by ``call`` for up to ``seconds``. Yield each change newer than ``version``.
 
@@ -115,7 +121,7 @@ def stream_changes(
         Forbidden, PlatformError: the watch failed, so some changes may have been missed.
     """
     request = _watch_call(call, version, seconds)
-    for line in lists.client.stream(request, seconds):
+    for line in lists.client.stream(request, seconds, on_open):
         yield _parse_change(lists, request, line, whole)
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 from kubernetes.client import ApiClient
 
+from simian_army.core.threads import in_background
 from simian_army.core.values import replace
 from simian_army.platforms.kubernetes.connections import Access, Tls, open_session
 from simian_army.platforms.kubernetes.errors import NotSentError
@@ -22,7 +23,7 @@ from tests.platforms.kubernetes.stub import connected
 from tests.refusing import refusing_port
 from tests.stub_server import Reply, close, hang, serving, trickle
 from tools.cluster.trust import Authority
-from tools.cluster.waiting import pause
+from tools.cluster.waiting import BUSY, pause
 
 GET = Message("GET", "/version", [("Accept", "application/json")], None, 30)
 DELETE = Message("DELETE", "/api/v1/nodes/n1", [], {}, 30)
@@ -150,6 +151,21 @@ def test_watch_yields_each_line_as_it_arrives() -> None:
         with closing(cluster.client.stream(Call("watch", POD), 30)) as lines:
             assert next(lines) == b"first"
             assert next(lines) == b"x" * 100_000
+
+
+def test_another_thread_can_abort_a_watch(tmp_path: Path) -> None:
+    def reply(connection: socket.socket) -> None:
+        connection.sendall(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n6\r\nfirst\n\r\n")
+        hang(connection)
+
+    with serving(lambda _: reply, tls_of(Authority(tmp_path), "other")) as server:
+        with closing(open_session(Access(server.url, tls=Tls(verify=False)))) as session:
+            with session.transport.send(replace(GET, timeout=10 * BUSY), stream=True) as response:
+                assert next(response.chunks) == b"first\n"
+                next_chunk = in_background(response.chunks.__next__)
+                response.abort()
+                assert next_chunk.exception(BUSY)
+            response.abort()
 
 
 def test_proxy_forwards_requests_to_a_server_without_tls() -> None:

@@ -5,7 +5,6 @@ from collections.abc import Iterator
 import pytest
 
 from simian_army.app import outlook
-from simian_army.platforms.kubernetes import pod_feeds
 from tests.stories.large_fleet import LargeFleet, open_large_fleet
 from tools.cluster.waiting import BUSY
 
@@ -41,7 +40,6 @@ def fleet(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
         open_large_fleet(tmp_path_factory.mktemp("fleet"), request.param) as fleet,
         pytest.MonkeyPatch.context() as patch,
     ):
-        patch.setattr(pod_feeds, "WATCH_SECONDS", 2)  # the server outlives each test, which waits for its watches
         patch.setattr(outlook, "LONGEST_CHECK", 10 * BUSY)  # on a busy machine, `plan` would stop checking early
         yield fleet
 

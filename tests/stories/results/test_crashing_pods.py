@@ -18,6 +18,7 @@ from simian_army.core.payloads.faults import EndData
 from simian_army.core.payloads.results import OutcomeData
 from simian_army.core.reasons import Code
 from simian_army.core.targets import OWNER
+from simian_army.core.threads import in_background
 from simian_army.core.values import replace
 from simian_army.embedded.kube.controllers import pods as kubelet
 from simian_army.embedded.kube.request import Request
@@ -688,6 +689,28 @@ def test_workloads_that_are_followed_together_share_a_watch_from_the_start(shop,
         assert len(histories[API].pods) == len(shop.pods("api"))
         for stop in stops:
             stop()
+
+
+@pytest.mark.slow
+def test_watch_ends_with_its_last_listener(shop, monkeypatch):
+    monkeypatch.setattr(pod_feeds, "WATCH_SECONDS", 3600)
+    started = []
+    monkeypatch.setattr(pod_feeds, "start_thread", lambda work: started.append(in_background(work)))
+    with shop.app() as app:
+        feeds = app.fault_holder.sources.pods["kubernetes"]()
+        first = WorkloadHistory(shop.clock, threading.RLock())
+        last = WorkloadHistory(shop.clock, threading.RLock())
+        stop_first = feeds.follow(API, first)
+        stop_last = feeds.follow(API, last)
+        until("the pods to be listed", lambda: last.ready)
+        listed = set(last.pods)
+
+        stop_first()
+        shop.change("Deployment", "api", {"spec": {"replicas": len(listed) + 1}})
+        until("the new pod", lambda: set(last.pods) - listed)
+        stop_last()
+        (watch,) = started
+        until("the watch to end", watch.done)
 
 
 @pytest.mark.slow
