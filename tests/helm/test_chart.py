@@ -22,7 +22,7 @@ from simian_army.core.resilience.settings import PYTHON_IMAGE
 from simian_army.platforms.kubernetes.rbac_objects import Account
 from simian_army.scheduler.working_days import Rate
 from tests.docs import guides
-from tests.helm.chart import CHART, FULL, HOME, KEY, RELEASE, Helm, config_of, halting, of_kind
+from tests.helm.chart import CHART, FULL, HOME, KEY, RELEASE, Helm, config_of, granted, halting, of_kind
 from tools.docs.tables import DOCS
 from tools.packaging import project
 
@@ -334,6 +334,15 @@ def test_the_ledger_lies_on_a_claim_that_may_be_chosen_or_in_postgresql(helm: He
     mounts = pods(made)["agent"]["containers"][0]["volumeMounts"]
     assert "/etc/simian-army" in [one["mountPath"] for one in mounts if not one.get("readOnly")]
     assert "agent.replicas above 1 needs ledger.url" in helm.refused({**config(), "agent": {"replicas": 2}})
+
+
+@pytest.mark.parametrize(("url", "is_shared"), [("postgresql://db/simian", True), ("", False)])
+def test_halt_falls_back_to_the_configmap_only_with_postgresql(helm: Helm, url: str, is_shared: bool) -> None:
+    made = helm.template({**config(), "ledger": {"url": url}})
+    rights = granted(made, f"{FULL}-agent")
+    assert read_config(config_of(made, helm.folder)).settings.halt.is_shared == is_shared
+    assert ((HOME, "", "configmaps", "", "create") in rights) == is_shared
+    assert (HOME, "", "configmaps", "simian-army-halt", "patch") in rights
 
 
 def test_what_the_agent_writes_lies_on_its_volume(helm: Helm, rendered: list[dict[str, Any]]) -> None:

@@ -8,6 +8,7 @@ from simian_army.actions import halt as halt_action
 from simian_army.app import halt_sources
 from simian_army.core.errors import LedgerError
 from simian_army.core.events import Phase
+from tests.console.visitor import visiting
 from tests.stories.shop import EVICT_PODS, denials, events, run_monkey
 from tools.cluster.waiting import until
 from tools.command import run_simian
@@ -36,6 +37,15 @@ def test_halt_reaches_another_agent_and_is_recorded_later(shop):
         assert "incident 7" in denials(run_monkey(leader, "pods"))["halt"]
         (recorded,) = until("the record", lambda: leader.fault_holder.tick() or events(leader, Phase.HALTED))
     assert "incident 7" in recorded.data["reason"]
+
+
+@pytest.mark.slow
+def test_halt_from_the_console_reaches_another_agent(shop):
+    with visiting(shop) as visitor:
+        visitor.post("/halt", reason="incident 7")
+    assert not (shop.folder / "simian.halt").exists()
+    with shop.app() as leader:
+        assert "incident 7" in denials(run_monkey(leader, "pods"))["halt"]
 
 
 def test_resume_lifts_it(shop):

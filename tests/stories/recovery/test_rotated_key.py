@@ -1,9 +1,12 @@
 """The first leader with a new key records the rotation, but only if the fleet is halted and has no active fault."""
 
+from datetime import timedelta
+
 import pytest
 
+from simian_army.agent import config_in_force
 from simian_army.core.events import Phase
-from tests.stories.shop import CORDON_NODES, DONE, EVICT_PODS, KEY, REFUSED, events, run_monkey
+from tests.stories.shop import CORDON_NODES, DONE, EVICT_PODS, KEY, REFUSED, events, run_monkey, running_agent
 from tools.command import run_simian
 
 pytestmark = pytest.mark.slow
@@ -60,3 +63,22 @@ def test_fleet_with_an_active_fault_is_not_rotated(shop, simian):
     refused = simian("once", "pods")
     assert refused.returncode == 2
     assert "1 active fault" in " ".join(refused.stderr.split())
+
+
+def test_fleet_with_a_running_agent_is_not_rotated(shop, simian, monkeypatch):
+    monkeypatch.setattr(config_in_force, "TAKEOVER", timedelta(0))  # this agent never reloads
+    with shop.app() as app, running_agent(app):
+        simian("halt")
+        change_key(shop)
+        assert simian("once", "pods").returncode == 2
+        assert events(app, Phase.ROTATED) == []
+
+
+def test_earlier_key_verifies_no_mark(shop, simian):
+    with shop.app() as app:
+        run_monkey(app, "nodes")
+    for file in shop.folder.glob("simian.db*"):  # only the mark still shows the fault
+        file.unlink()
+    change_key(shop)
+    assert simian("revert", "--all").returncode == 1
+    assert shop.cordoned() == ["node-a"]
