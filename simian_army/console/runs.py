@@ -119,7 +119,8 @@ def state_of(view: RunView, lines: Sequence[str] = ()) -> Answer:
     word = f"{view.label.capitalize()}:"
     if view.stage is RunStage.AWAITING_APPROVAL:
         commands = [f"To approve the fault on {name}: `{command}`" for name, command in view.record.pending.values()]
-        return Answer(word, "The agent injects each fault once it is approved.", "skipped", commands)
+        targets = join_first([name for name, _ in view.record.pending.values()], NAMED_FAULTS)
+        return Answer(word, f"The fault on {targets} is injected once it is approved.", "skipped", commands)
     return Answer(word, f"{faults_of(view.record) or view.activity} …", "skipped")
 
 
