@@ -42,7 +42,7 @@ from simian_army.results.failures import FAILURE_PHASES
 from simian_army.results.fleet_summary import Condition, FleetSummary, Hold
 from simian_army.results.game_day_progress import FOR_PERSON
 from simian_army.results.model import sentence
-from simian_army.results.pending_runs import describe_fault_params, pending_runs
+from simian_army.results.pending_runs import describe_fault_params, how_to_reject, pending_runs
 from simian_army.results.view import view_ended_run
 
 LATELY = timedelta(hours=1)
@@ -209,8 +209,9 @@ def _line(context: Context, summary: FleetSummary, runs: Sequence[OpenRun], harm
     lines = [*map(_describe, conditions), *map(sentence, harm)]
     state = f"{summary.state.capitalize()}."
     if runs:
-        what = runs[0].what if len(runs) == 1 else counted(len(runs), "run")
-        text = f"{what}, {_until(context, runs)}. {state} {summary.counts}"
+        others = f" and {counted(len(runs) - 1, 'other run')}" if len(runs) > 1 else ""
+        fleet = f"{state} {summary.counts}" if summary.holds else summary.counts
+        text = f"{runs[0].what}{others}, {_until(context, runs)}. {fleet}"
         return Answer("Fault active.", text, "failed", lines)
     if harm or summary.failing or summary.is_alarming:
         return Answer(state, summary.counts, "inconclusive", lines)
@@ -289,7 +290,8 @@ def _overdue_tasks(overdue: Sequence[KnownFault]) -> Iterator[Task]:
 def _approval_tasks(console: Console) -> Iterator[Task]:
     for run in pending_runs(console.context.ledger, console.context.clock.now()):
         requester = person_of(run.faults[0].requester) if may_offer_approval(console, run) else None
-        yield Task(run.headline, run.id, run.next, list(run.rows()), is_pending=True, approvable_except_by=requester)
+        advice = [step for step in run.next if step != how_to_reject(run.id)]  # the card always has that button
+        yield Task(run.headline, run.id, advice, list(run.rows()), is_pending=True, approvable_except_by=requester)
 
 
 def _may_inject(found: OpenDay) -> bool:

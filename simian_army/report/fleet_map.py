@@ -14,13 +14,14 @@ ACTIVE = "fault active"
 MAP_SYMBOLS = {ACTIVE: "!", **CELL_SYMBOLS, NOT_OPTED_IN: NOT_EXPECTED, PROTECTED: NOT_EXPECTED}
 
 MAX_LARGE_SQUARES = 300
-"""A map with more workloads has smaller squares and a row for each owner, so that 2,000 fit on a laptop's screen."""
+"""A map with more workloads has smaller squares, so that 2,000 fit on a laptop's screen."""
 
-MAX_OWNERS = 18
-"""A map with more owners has narrow columns instead of rows, for the same reason."""
+MAX_OWNERS = 12
+"""A map with more owners has narrow columns without the owners' totals, for the same reason."""
 
 MAX_IN_COLUMN = 50
-"""An owner with more workloads gets a whole row, because its column would be much taller than its neighbours."""
+MAX_SHARE_IN_COLUMN = 1 / 8
+"""An owner that exceeds both limits gets a whole row, because its column would be much taller than the others."""
 
 
 class FleetMap(Value):
@@ -50,13 +51,18 @@ class FleetMap(Value):
         """True if the map needs narrow columns."""
         return len(self.groups) > MAX_OWNERS
 
+    @property
+    def wide_first(self) -> list[Group]:
+        """The groups, starting with those that get a whole row. Such a row would otherwise interrupt the columns."""
+        return sorted(self.groups, key=self.is_wide, reverse=True)
+
     def is_active(self, line: Line) -> bool:
         """Return True if a fault affects this workload."""
         return line.id in self.active
 
     def is_wide(self, group: Group) -> bool:
         """Return True if an owner has too many workloads for one column."""
-        return len(group.lines) > MAX_IN_COLUMN
+        return len(group.lines) > max(MAX_IN_COLUMN, self.size * MAX_SHARE_IN_COLUMN)
 
 
 def map_of(coverage: Coverage, active: Collection[str] = ()) -> FleetMap:

@@ -8,10 +8,11 @@ import pytest
 from playwright.sync_api import expect
 
 from simian_army.console import coverage
+from simian_army.core.values import replace
 from simian_army.report.web_page import write_coverage
 from simian_army.results.coverage import Cell
 from tests.chromium import DESKTOP, PHONE, Tabs, barriers
-from tests.console.faults import halt_of
+from tests.console.faults import INJECTED, WEB, halt_of, record
 from tests.console.visitor import visiting
 from tests.report.coverage_rows import coverage_of, row
 from tests.stories.failing import breaking_steady_state
@@ -66,15 +67,22 @@ def test_from_the_table_to_the_analysis(shop: Shop, tabs: Tabs, size, scheme) ->
         expect(squares).to_have_count(6)
 
 
-@pytest.mark.parametrize(("size", "owners"), [(200, 10), (200, 30), (2000, 18), (2000, 100)])
-def test_map_fits_on_one_screen(shop: Shop, tabs: Tabs, monkeypatch: pytest.MonkeyPatch, size, owners) -> None:
+@pytest.mark.parametrize(("size", "owners"), [(200, 12), (200, 60), (2000, 9), (2000, 200)])
+def test_map_fits_on_one_screen_despite_faults_and_halts(shop: Shop, tabs: Tabs, monkeypatch, size, owners) -> None:
     cells = [Cell("failed" if number % 25 == 0 else "passed", run="run") for number in range(size)]
     workloads = [row(f"api-{number}", f"team-{number % owners}", evict=cell) for number, cell in enumerate(cells)]
     monkeypatch.setattr(coverage, "read_coverage", lambda _fleet: coverage_of(*workloads))
+    with shop.app() as app:
+        for workload in workloads[:4]:
+            record(app, replace(WEB, id=workload.id, name=workload.name, group=workload.id), INJECTED)
+    shop.annotate("Namespace", "shop", "simian-army/halt", "winter sale")
 
     with visiting(shop) as visitor:
         page = tabs.open(visitor.link())
         expect(page.locator(".teams a")).to_have_count(size)
+        expect(page.locator(".teams a.fault-active")).to_have_count(4)
+        expect(page.locator("#halts")).to_be_visible()
+        expect(page.get_by_role("button", name="Stop this").first).to_be_in_viewport()
         box = page.locator(".teams").bounding_box()
         page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
         assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
