@@ -278,7 +278,8 @@ def _is_lifted(denial: Denial, workload: str, records: FleetRecords, *, is_halte
 def _with_records(plan: MonkeyPlan, workload: str, records: FleetRecords, *, is_halted: bool) -> MonkeyPlan:
     """Add the denials that come from the ledger and the halts to an eligible plan, or else its next run."""
     if plan.code != codes.ELIGIBLE:
-        return plan
+        is_too_small = plan.code in (codes.TOO_FEW_REPLICAS, "quorum") and not plan.remedy
+        return _with_reducing_fault(plan, workload, records.attempts) if is_too_small else plan
     # A test pod harms no existing pod, and a caller's block stops only its restarts.
     blocks = {kind: _find_block(records.attempts, workload, kind) for kind in plan.faults if kind != TEST_POD}
     if plan.role == "caller":
@@ -287,7 +288,7 @@ def _with_records(plan: MonkeyPlan, workload: str, records: FleetRecords, *, is_
         plan = replace(plan, faults=tuple(free))
     elif block := next(iter(blocks.values()), None):
         if block.stopped:
-            return replace(plan, code=codes.BLOCKED, reason=f"run {block.run} failed, and has not been analysed")
+            return _blocked(plan, block)
         return replace(plan, code=codes.STUCK, reason=f"a fault of run {block.run} could not be reverted")
 
     if is_halted:
@@ -296,6 +297,20 @@ def _with_records(plan: MonkeyPlan, workload: str, records: FleetRecords, *, is_
         return replace(plan, code=codes.PAUSED, reason=f"fault injection is paused, because {pause}")
     follows_rollouts = plan.monkey in records.after_rollouts
     return replace(plan, next_run=records.next_runs.get(plan.monkey), after_rollouts=follows_rollouts)
+
+
+def _with_reducing_fault(plan: MonkeyPlan, workload: str, attempts: Sequence[Attempt]) -> MonkeyPlan:
+    """Name the fault or the failure that may have left a workload with too few pods. More replicas would not help."""
+    for attempt in attempts:
+        if workload in attempt.blocked:
+            return _blocked(plan, attempt)
+        if attempt.open and attempt.group == workload and not attempt.is_test:
+            return replace(plan, code="budget", reason=f"it has not recovered from the fault of run {attempt.run} yet")
+    return plan
+
+
+def _blocked(plan: MonkeyPlan, block: Attempt) -> MonkeyPlan:
+    return replace(plan, code=codes.BLOCKED, reason=f"run {block.run} failed, and has not been analysed")
 
 
 def _find_block(attempts: Sequence[Attempt], workload: str, kind: str) -> Attempt | None:

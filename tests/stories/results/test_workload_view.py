@@ -400,6 +400,7 @@ def test_each_workload_of_a_failed_run_gets_only_its_own_failure(shop: Shop) -> 
         assert f"blocked until run {run} is analysed" in text, reader
         assert "Add nodes" in text, reader
         assert "shop/two" not in text, reader
+        assert "add replicas" not in text, reader
     assert "no node could take a replacement pod" in outputs["owner"].lower()
     assert re.findall(r"simian (?:--context prod )?(\w+)", outputs["owner"]) == ["audit"]
     assert "2 workloads failed" in all_runs
@@ -434,6 +435,18 @@ def test_callers_page_plots_the_fault_on_its_dependency(shop: Shop) -> None:
         page = visitor.get("/workload", id="shop/search")
 
     assert "Timeline of a-fault" in page.html
+
+
+def test_workload_that_a_fault_scaled_down_is_not_called_too_small(shop: Shop) -> None:
+    shrink = monkey("shrink", "scale-down, params: {to: 1}", select="{names: [web]}", hold="1h")
+    shop.configure(EVICT_PODS, shrink, safety="quorum: {keep: 1}", budget="max_percent: 75")
+    with shop.app() as app, visiting(shop) as visitor:
+        run = run_monkey(app, "shrink").run.id
+        assert shop.server.settle(BUSY)
+        page = visitor.get("/workload", id=WEB).text
+        revert_all(app)
+
+    assert f"cannot inject pod-evict: it has not recovered from the fault of run {run}" in page
 
 
 def test_workload_without_pods_is_promised_no_run(shop: Shop) -> None:
