@@ -18,6 +18,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from simian_army.app.context import read_config
+from simian_army.cli.run import AgentProcess
 from simian_army.console.pages import Pages
 from simian_army.console.secret import issue_secret
 from simian_army.core.clock import SystemClock
@@ -74,7 +75,7 @@ def blames_cordon(visitor: Visitor) -> bool:
 @pytest.mark.real_date
 def test_the_command_opens_the_browser_and_follows_its_configuration(shop: Shop) -> None:
     browser = shop.folder / "browser"
-    browser.write_text(f'#!/bin/sh\ncat "${{1#file://}}" >> {shop.folder}/opened\n')
+    browser.write_text(f'#!/bin/sh\n(ls -l "${{1#file://}}"; cat "${{1#file://}}") >> {shop.folder}/opened\n')
     browser.chmod(0o700)
     log = shop.folder / "log"
     opened = shop.folder / "opened"
@@ -85,6 +86,7 @@ def test_the_command_opens_the_browser_and_follows_its_configuration(shop: Shop)
         until("it to begin anew", lambda: restarted in " ".join(log.read_text().split()), BUSY)
         assert "Already done" in visitor.post("/resume", reason="why not").text
         assert opened.read_text().count(visitor.printed) == 1
+        assert opened.read_text().startswith("-rw-------")
 
 
 @pytest.mark.slow
@@ -135,3 +137,10 @@ def test_a_second_console_takes_a_free_port_and_a_missing_file_is_named(shop: Sh
         assert (second.url != visitor.url, second.get().status) == (True, 200)
     done = run_simian("console", "drill.yaml", cwd=shop.folder)
     assert (done.returncode, "drill.yaml does not exist" in done.stderr) == (2, True)
+
+
+@pytest.mark.parametrize("is_terminal", [True, False])
+def test_agent_logs_the_secret_only_to_a_terminal(shop, capsys, monkeypatch, is_terminal):
+    monkeypatch.setattr(sys.stderr, "isatty", lambda: is_terminal)
+    AgentProcess(read_config(shop.config), dry_run=False).on_console("http://127.0.0.1:9107/?secret=sesame")
+    assert ("sesame" in capsys.readouterr().err) == is_terminal
