@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-
 import pytest
 
 from simian_army.app.actors import ANONYMOUS
@@ -12,7 +10,7 @@ from simian_army.console.secret import LIFETIME, add_secret, issue_secret
 from simian_army.core.errors import ConfigError
 from tests.console.faults import cordon, halt_of
 from tests.console.visitor import Visitor, visiting
-from tests.stories.shop import CORDON_NODES, EVICT_PODS, Shop, running_agent
+from tests.stories.shop import CORDON_NODES, EVICT_PODS, KEY, Shop, running_agent
 from tools.command import run_simian
 
 
@@ -105,16 +103,22 @@ def test_a_halt_is_lifted_only_with_console_start_and_a_reason(shop: Shop, visit
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kind", ["missing", "expired", "extended", "not ASCII", "of another fleet"])
+@pytest.mark.parametrize("kind", ["missing", "expired", "extended", "not ASCII", "of another fleet", "of another key"])
 def test_pages_need_a_valid_secret(shop, visitor, kind):
     loaded = read_config(shop.config)
-    shop.config.write_text(re.sub(r"(?m)^fleet: .*", "fleet: other", shop.config.read_text()))
+    config = shop.config.read_text()
+
+    def issue_with(old, new):
+        shop.config.write_text(config.replace(old, new))
+        return issue_secret(read_config(shop.config), shop.clock.now())
+
     secrets = {
         "missing": "",
         "expired": issue_secret(loaded, shop.clock.now() - LIFETIME),
         "extended": "1" + issue_secret(loaded, shop.clock.now()),
         "not ASCII": "9999999999-%C3%BC",
-        "of another fleet": issue_secret(read_config(shop.config), shop.clock.now()),
+        "of another fleet": issue_with("fleet: test", "fleet: other"),
+        "of another key": issue_with(KEY, KEY[::-1]),
     }
     stranger = Visitor(visitor.url, renew=lambda: secrets[kind])
     for path in ("/", "/history", "/workload?id=shop/web", "/report?run=a"):

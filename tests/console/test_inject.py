@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import html
 import re
+from dataclasses import replace
 from http import HTTPStatus
 
 import pytest
@@ -255,9 +256,11 @@ def test_pending_fault_can_be_rejected(shop, agent):
 
 def test_confirmation_is_for_the_previewed_pod(shop, visitor):
     previewed = preview(visitor, fault="pod-delete")
-    assert "Started" in confirm(visitor, previewed).text
+    (chosen,) = (pod for pod in shop.pods("web") if pod in previewed.text)
+    other = next(pod for pod in shop.pods("web") if pod != chosen)  # the fixed seed would make the same choice again
+    assert "Started" in confirm(visitor, replace(previewed, html=previewed.html.replace(chosen, other))).text
     (intent,) = events(shop, Phase.INTENDED)
-    assert IntentData.of(intent).target.name in previewed.text
+    assert IntentData.of(intent).name == other
 
 
 def test_errors_name_the_field_and_not_an_option(visitor):

@@ -21,6 +21,7 @@ from simian_army.core.approvals import APPROVE, approval_key
 from simian_army.core.errors import LedgerError, UsageError
 from simian_army.core.events import AuditEvent, Phase
 from simian_army.core.model import Fault
+from simian_army.core.payloads.fleet import HaltData
 from simian_army.core.targets import HALT
 from simian_army.results.game_days import halted_scopes
 from simian_army.results.record import read_record
@@ -232,12 +233,13 @@ def test_once_waits_until_its_fault_is_approved_and_injected(shop: Shop, agent_r
 @pytest.mark.slow
 def test_two_approvals_in_one_namespace_both_count(shop):
     with shop.app() as app:
-        runs = [run_monkey(app, "pods", hour).run.id for hour in range(2)]
+        *runs, unapproved = (run_monkey(app, "pods", hour).run.id for hour in range(3))
         for run in runs:
             shop.annotate("Namespace", "shop", approval_key(run), "true")
         inject_approved(app)
         assert [event.run for event in events(app, Phase.INTENDED)][:1] == runs[:1]
         assert events(app, Phase.INTENDED, Phase.DENIED, run=runs[1])  # the budget may deny it
+        assert events(app, Phase.INTENDED, Phase.DENIED, run=unapproved) == []
 
 
 @pytest.mark.slow
@@ -260,6 +262,8 @@ def test_namespace_halt_rejects_only_the_runs_in_it(shop):
     with shop.app() as app:
         in_shop, _ = (run_monkey(app, name).run.id for name in ("pods", "nodes"))
         shop.annotate("Namespace", "shop", HALT, "incident 7")
+        elsewhere = HaltData(reason="incident 8", scope="bank", place="namespace bank")
+        app.context.ledger.append(app.context.event_factory.create(Phase.HALTED, payload=elsewhere))
         inject_approved(app)
         assert [event.run for event in events(app, Phase.DENIED)] == [in_shop]
         assert halted_scopes(read_record(app.context.ledger.query(run=in_shop))) == ["shop"]

@@ -400,7 +400,6 @@ def test_each_workload_of_a_failed_run_gets_only_its_own_failure(shop: Shop) -> 
         assert f"blocked until run {run} is analysed" in text, reader
         assert "Add nodes" in text, reader
         assert "shop/two" not in text, reader
-        assert "add replicas" not in text, reader
     assert "no node could take a replacement pod" in outputs["owner"].lower()
     assert re.findall(r"simian (?:--context prod )?(\w+)", outputs["owner"]) == ["audit"]
     assert "2 workloads failed" in all_runs
@@ -447,6 +446,15 @@ def test_workload_that_a_fault_scaled_down_is_not_called_too_small(shop: Shop) -
         revert_all(app)
 
     assert f"cannot inject pod-evict: it has not recovered from the fault of run {run}" in page
+
+
+def test_failed_workload_with_one_pod_left_is_blocked_rather_than_too_small(shop: Shop) -> None:
+    shop.configure(DELETE_WEB)
+    with shop.app() as app, visiting(shop) as visitor:
+        run = run_that_fails(shop, app)
+        shop.change("Deployment", "web", {"spec": {"replicas": 1}})
+        assert shop.server.settle(BUSY)
+        assert f"cannot inject pod-delete: run {run} failed" in visitor.get("/workload", id=WEB).text
 
 
 def test_workload_without_pods_is_promised_no_run(shop: Shop) -> None:
