@@ -134,7 +134,7 @@ def _affecting(ledger: SqlLedger, runs: Sequence[str], filters: Filters) -> Iter
 def _runs_with_id(ledger: SqlLedger, text: str) -> list[Sequence[AuditEvent]]:
     """Return the events of the run with this ID, or of each run of the game day with this ID, newest first."""
     words = text.lower().split()
-    events = ledger.query(run=words[-1]) if words else ()
+    events = list(ledger.query(run=words[-1])) if words else []
     if any(event.phase is Phase.FIRED for event in events):
         return [events]
     days = read_progress(event for event in events if event.phase is Phase.GAMEDAY)

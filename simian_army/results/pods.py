@@ -64,9 +64,11 @@ def named_pods(report: PodReport, workloads: Iterable[WorkloadEvidence]) -> Iter
     for preemption in report.preemptions:
         yield from ((pod, "") for pod in (preemption.replacement, preemption.victim) if pod)
     for workload in workloads:
-        troubled = (*workload.unschedulable, *(workload.problems.pods if workload.problems else ()))
-        yield from ((pod.name, workload.name) for pod in troubled)
-        yield from ((change.pod, workload.name) for change in (*workload.replacements, *workload.role_changes))
+        names = [pod.name for pod in workload.unschedulable]
+        names += [pod.name for pod in workload.problems.pods] if workload.problems else []
+        names += [replacement.pod for replacement in workload.replacements]
+        names += [change.pod for change in workload.role_changes]
+        yield from ((name, workload.name) for name in names)
 
 
 def _notes(reports: Sequence[PodReport]) -> Iterator[str]:
