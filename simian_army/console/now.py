@@ -169,7 +169,7 @@ def _read(console: Console, sources: _Sources, read: RunReader, _query: Mapping[
         "period": PERIOD,
         "around": around,
         "runs": runs,
-        "days": [(each.day, state_text(each.day)) for each in around.days if _may_inject(each)],
+        "days": [(each.day, state_text(each.day), each.is_running) for each in around.days if _may_inject(each)],
         "anonymous": ANONYMOUS,
         "most": MOST,
         "namespaces": sorted({namespace for run in runs if run.ends for namespace in run.namespaces}),

@@ -107,7 +107,7 @@ def test_analysis_unblocks_the_workload(shop: Shop) -> None:
         address = f"/analyse?run={run}"
         assert "Analyse shop/web" in visitor.get().text
         assert address in visitor.get("/workload", id=WEB).html
-        assert visitor.post(address, **CAUSE, why2="a cause", remedy2="without an owner").status == 400
+        assert "cause 2 lacks a remedy" in visitor.post(address, **CAUSE, why2="a cause", owner2="ann").text
 
         assert "Recorded" in visitor.post(address, **CAUSE).text
         assert "Already done" in visitor.post(address, **CAUSE).text

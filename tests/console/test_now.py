@@ -21,6 +21,7 @@ from simian_army.core.targets import HALT
 from simian_army.engine import revert
 from simian_army.features.gameday.build import known_names
 from simian_army.features.gameday.leader import DayOptions
+from simian_army.features.gameday.log import GameDayLog
 from simian_army.features.gameday.start import lead_day
 from simian_army.ledger.ledger import SqlLedger
 from tests.console.faults import INJECTED, REVERTED, TWO_AT_ONCE, WEB, cordon, record
@@ -358,6 +359,15 @@ def test_a_game_day_between_its_steps_is_named_and_waits_for_people(shop: Shop, 
     assert "game day drill" in halted
     assert "more faults may follow" not in halted
     assert "To continue: simian day continue day-" in page
+
+
+@pytest.mark.slow
+def test_game_day_on_another_machine_is_not_claimed_to_be_running(shop: Shop, visitor: Visitor) -> None:
+    file = shop.folder / "day.yaml"
+    file.write_text("name: drill\nsteps: [{monkey: pods}]\n")
+    with open_context(read_config(shop.config)) as context:
+        GameDayLog(context.ledger, context.event_factory).start(load_gameday(file, known_names(context.loaded)))
+    assert "may still be running" in visitor.get().text
 
 
 def test_it_looks_asks_and_stops_with_the_ledger_in_postgresql(shop: Shop, postgres: Postgres) -> None:
