@@ -16,6 +16,7 @@ from simian_army.app.coverage import read_coverage
 from simian_army.cli.why import why
 from simian_army.core.errors import ConfigError
 from simian_army.core.events import Phase
+from simian_army.core.kubernetes.pods import Preemption
 from simian_army.core.measure_options import MeasureOptions
 from simian_army.core.payloads.faults import IntentData
 from simian_army.core.proxy_faults import Errors
@@ -393,10 +394,12 @@ def test_webhooks_refusal_ends_the_restarts_of_a_caller(shop, front):
 def test_preemption_by_a_restarted_caller_ends_the_fault(shop, front, monkeypatch):
     shop.change("Deployment", "front", {"spec": {"template": {"spec": {"priority": 1000}}}})
     assert shop.server.settle(60)
-    monkeypatch.setattr(PodFeeds, "preemptions", lambda _, groups, *_rest: ["a preemption"] if FRONT in groups else [])
+    preemption = Preemption("shop/front-1", "batch/report-1")
+    monkeypatch.setattr(PodFeeds, "preemptions", lambda _, groups, *_rest: [preemption] if FRONT in groups else [])
     configure(shop, safety="min_age: 0s")
     with shop.app() as app:
         run = inject(app)
         verdict = verdict_of(app, run)
         assert steps_of(app, run).count("evict") <= 3, "nothing is restarted again"
-    assert (verdict.kind, verdict.explanation.cause) == ("inconclusive", "A preemption.")
+    assert verdict.kind == "inconclusive"
+    assert "preempted pod batch/report-1" in verdict.explanation.cause
