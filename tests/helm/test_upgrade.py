@@ -165,11 +165,12 @@ def agent_of(objects: list[Obj]) -> Obj:
         (POSTGRESQL, {"config": {"fleet": "shop", "monkeys": [MONKEY]}}, "RollingUpdate"),
         (POSTGRESQL, {"config": {"fleet": "till"}}, "Recreate"),
         (POSTGRESQL, {"config": {"fleet": "shop", "leader": {"namespace": "shop"}}}, "Recreate"),
+        (POSTGRESQL, {"key": {"value": "7e2a9c41" * 8}}, "Recreate"),
         (POSTGRESQL, {"key": {"existingSecret": "new"}}, "Recreate"),
         (POSTGRESQL, {"ledger": {"url": "postgresql://other/simian"}}, "Recreate"),
         ({"ledger": {"existingClaim": "mine"}}, {}, "Recreate"),
     ],
-    ids=["monkeys", "fleet", "election", "key", "ledger", "SQLite"],
+    ids=["monkeys", "fleet", "election", "key", "Secret", "ledger", "SQLite"],
 )
 def test_agents_roll_only_if_they_can_share_a_ledger_and_a_leader(
     helm: Helm, before: Obj, change: Obj, strategy: str, can_look_up: bool

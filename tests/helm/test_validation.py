@@ -8,6 +8,7 @@ from tools.command import run_simian
 
 PODS = {"name": "pods", "use": "chaos", "on": "kubernetes", "schedule": {"every": "2h"}, "with": {"fault": "pod-evict"}}
 MISPLACED = {**PODS, "with": {"fault": "scale-down", "to": 2}}
+NODES_IN_NAMESPACE = {**PODS, "with": {"fault": "node-cordon"}, "select": {"namespaces": ["shop"]}}
 SECRET_WEBHOOK = {"use": "apprise", "with": {"urls": ["${env:WEBHOOK}"]}}
 POSTGRES = {"url": "postgresql://simian:${env:PASSWORD}@db.example.com/simian"}
 
@@ -27,6 +28,7 @@ def run_hook(helm, values):
     [
         ({"config": {"monkeys": [MISPLACED], "notices": [SECRET_WEBHOOK]}}, "config.monkeys[0].with.to"),
         ({"config": {"monkeys": [{**PODS, "select": {"kinds": ["node"]}}]}}, "config.monkeys[0].select.kinds"),
+        ({"config": {"monkeys": [NODES_IN_NAMESPACE]}}, "config.monkeys[0].select"),
         ({"config": {"notices": [{**SECRET_WEBHOOK, "use": "aprise"}]}}, "config.notices[0]"),
         ({"config": {"timezone": "Europe/Atlantis"}}, "config.timezone"),
         ({"ledger": {"url": "postgresql://simian:${PASSWORD}@db.example.com/simian"}}, "ledger.url"),

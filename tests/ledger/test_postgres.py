@@ -284,3 +284,12 @@ def test_a_process_that_hangs_in_mid_transaction_keeps_the_others_out_for_second
         assert errors, "it is told that nothing was written"
         assert ledger.open_faults() == []
         assert ledger.verify() == []
+
+
+@pytest.mark.parametrize(("error", "is_full"), [("disk_full", True), ("insufficient_privilege", False)])
+def test_only_a_full_disk_makes_the_ledger_full(
+    served: Served, monkeypatch: pytest.MonkeyPatch, error: str, is_full: bool
+) -> None:
+    monkeypatch.setattr("simian_army.ledger.postgres._USE_SPACE", f"DO $$ BEGIN RAISE {error}; END $$")
+    with opened(served) as ledger:
+        assert ledger.database.is_full() == is_full

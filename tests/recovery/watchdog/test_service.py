@@ -260,3 +260,16 @@ def test_record_of_a_missing_kind_is_not_acknowledged(setup, caplog):
     assert not setup.stored().acknowledged
     assert not setup.reverted
     assert "lever" in caplog.text, "the log names the missing kind"
+
+
+def test_watchdog_reverts_its_faults_before_it_restarts_for_another_key(setup: Setup) -> None:
+    def exits_after(seconds: int) -> bool:
+        setup.records.write_heartbeat("agent", f"now {seconds} another-key")
+        return setup.poll(seconds, agent=False)
+
+    setup.inject(hold=60)
+    setup.poll()
+    assert not exits_after(1)
+    exits_after(120)
+    assert setup.reverted
+    assert exits_after(2)
