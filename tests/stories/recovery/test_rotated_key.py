@@ -77,8 +77,7 @@ def test_fleet_with_a_running_agent_is_not_rotated(shop, simian, monkeypatch):
 def test_earlier_key_verifies_no_mark(shop, simian):
     with shop.app() as app:
         run_monkey(app, "nodes")
-    for file in shop.folder.glob("simian.db*"):  # only the mark still shows the fault
-        file.unlink()
+    shop.lose_ledger()  # only the mark still shows the fault
     change_key(shop)
     assert simian("revert", "--all").returncode == 1
     assert shop.cordoned() == ["node-a"]
