@@ -95,8 +95,10 @@ async def _changes(pages: Pages, view: View, request: Request) -> AsyncIterator[
     shown = ""
     first = {"token": pages.token}
     while secret := _valid_secret(pages.console, request):
-        content = add_secret(await _in_thread(partial(pages.content, view, _query(request))), secret)
-        yield f"retry: 1000\ndata: {json.dumps({} if content == shown else {**first, 'html': content})}\n\n"
+        content = await _in_thread(partial(pages.content, view, _query(request)))
+        # Compare before adding the secret, which takes longer than rendering if the map has thousands of links.
+        change = {} if content == shown else {**first, "html": add_secret(content, secret)}
+        yield f"retry: 1000\ndata: {json.dumps(change)}\n\n"
         shown = content
         first = {}
         await asyncio.sleep(EVERY)
