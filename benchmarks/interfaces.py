@@ -12,7 +12,6 @@ import re
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
-from concurrent.futures import ProcessPoolExecutor
 from contextlib import contextmanager
 from dataclasses import astuple, dataclass
 from datetime import timedelta
@@ -20,7 +19,7 @@ from functools import partial
 from pathlib import Path
 from urllib.request import urlopen
 
-from benchmarks.parts.process import Cost, cpu_seconds, megabytes, run_process
+from benchmarks.parts.process import Cost, cpu_seconds, megabytes, run_from_launcher
 from benchmarks.parts.slow_link import SlowLink, slow_link
 from simian_army.app.context import read_config
 from simian_army.console.secret import issue_secret
@@ -43,6 +42,8 @@ YEAR = timedelta(days=365)
 WORKLOADS_PER_DAILY_FAULT = 40
 OPEN_SECONDS = 65
 """Long enough for the console to read the cluster again, which it does once a minute."""
+WARM_UP_SECONDS = 4
+"""Long enough for the first reads and renderings, which a console that stays open does not repeat."""
 QUIET_SECONDS = 1.5
 TARGET = "shop-0/web-0"
 
@@ -133,8 +134,7 @@ def create_fleet(cluster: Cluster, link: SlowLink, workloads: int) -> Fleet:
     config = remote.config.read_text().replace("safety:\n", "safety:\n  min_age: 0s\n")
     remote.config.write_text(config + 'observe: {listen: "127.0.0.1:0"}\nconsole: {listen: "127.0.0.1:0"}\n')
     remote.config.chmod(0o600)
-    with ProcessPoolExecutor(1) as pool:  # a command's peak memory would include that of this process
-        pool.submit(fill_ledger, folder, workloads).result()
+    fill_ledger(folder, workloads)
     return remote
 
 
@@ -147,7 +147,7 @@ def measure(link: SlowLink, work: Callable[[], Cost]) -> Usage:
 
 def run_command(remote: Fleet, command: str) -> Cost:
     """Run a command to completion."""
-    return run_process(remote.command(*command.split()), remote.environment).cost
+    return run_from_launcher(remote.command(*command.split()), remote.environment)
 
 
 def visit(link: SlowLink, pid: int, url: str, seconds: float = 0) -> Cost:
@@ -199,6 +199,7 @@ def measure_all(remote: Fleet, link: SlowLink, only: re.Pattern[str]) -> Iterato
             yield page, measure(link, partial(visit, link, pid, url))
         if only.search(OPEN_CONSOLE):
             url = f"{console}/live/?secret={secret}"
+            visit(link, pid, url, WARM_UP_SECONDS)
             yield OPEN_CONSOLE, measure(link, partial(visit, link, pid, url, OPEN_SECONDS))
 
 

@@ -6,12 +6,21 @@ import os
 import re
 import statistics
 import subprocess
+import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 
 from tools.cluster.waiting import CLOCK
+
+_LAUNCHER = """
+import resource, subprocess, sys
+code = subprocess.call(sys.argv[1:], stdout=sys.stderr)
+usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+print(usage.ru_maxrss / 1024, usage.ru_utime + usage.ru_stime)
+sys.exit(code)
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +62,16 @@ def run_process(
         raise SystemExit(f"{' '.join(command)} exited with code {child.returncode}:\n{output}")
     cost = Cost(CLOCK.monotonic() - begun, usage.ru_maxrss / 1024, usage.ru_utime + usage.ru_stime)
     return FinishedProcess(start, cost)
+
+
+def run_from_launcher(command: Sequence[str], environment: dict[str, str]) -> Cost:
+    """Run a command to completion from a small process, so that its peak memory does not include ours."""
+    begun = CLOCK.monotonic()
+    launcher = [sys.executable, "-I", "-S", "-c", _LAUNCHER, *command]
+    done = subprocess.run(launcher, env=environment, capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise SystemExit(f"{' '.join(command)} exited with code {done.returncode}:\n{done.stderr}")
+    return Cost(CLOCK.monotonic() - begun, *map(float, done.stdout.split()))
 
 
 def summarise(costs: Sequence[Cost]) -> Cost:
