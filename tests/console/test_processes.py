@@ -63,6 +63,7 @@ def watch(visitor: Visitor) -> HTTPConnection:
     stream = connection.sock.dup()  # the response would close it
     with closing(connection.getresponse()) as answer:
         assert answer.readline() == b"retry: 1000\n"
+        assert b"secret=" in answer.readline()
     connection.sock = stream
     return connection
 

@@ -41,10 +41,13 @@ def test_requests_do_not_grow_with_the_workloads(shop, monkeypatch, command):
 
 @pytest.mark.parametrize("command", ["why", "conform", "inject pod-evict --dry-run", "once pods --dry-run --target"])
 def test_a_named_target_is_searched_in_its_namespace(shop, monkeypatch, command):
+    other = workload("Deployment", "front", {}, replicas=1)
+    other["metadata"]["namespace"] = "portal"
+    shop.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "portal"}}, other)
     shop.configure(EVICT_PODS)
     paths = record_reads(shop, monkeypatch)
     assert "shop/web" in run_simian(*command.split(), "shop/web", cwd=shop.folder).stdout
-    assert "/apis/apps/v1/replicasets" not in paths
+    assert [path for path in paths if "/replicasets" in path and "/shop/" not in path] == []
     assert paths.count("/api/v1/pods") <= 1, "only the search for callers lists the pods without a workload"
 
 
