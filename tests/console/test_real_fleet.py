@@ -29,6 +29,7 @@ APPROVAL_DELAY = timedelta(seconds=5)
 
 def test_partly_failed_run_outage_and_late_approval(tmp_path: Path, tabs: Tabs, monkeypatch) -> None:
     monkeypatch.setattr(routes, "EVERY", 1.0)  # as in production, because this page costs more than the shop's
+    monkeypatch.setattr(coverage, "MAX_AGE", 3600.0)  # so that only a retry restores the map after the outage
     with open_large_fleet(tmp_path, 198) as fleet:
         shop = fleet.shop
         shop.configure(
