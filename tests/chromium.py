@@ -49,6 +49,7 @@ class Tabs:
     ) -> Page:
         """Open a page, and type the name that the console asks for."""
         page = self.browser.new_page(viewport={"width": size[0], "height": size[1]}, color_scheme=scheme)
+        page.set_default_timeout(BUSY * 1000)
         page.on("pageerror", lambda error: self.errors.append(str(error)))
         page.on("console", lambda line: self.errors.append(line.text) if "Security Policy" in line.text else None)
         page.goto(url)
