@@ -160,6 +160,8 @@ def find_later_releases(
         for workload in evidence.workloads:
             if context.clock.monotonic() > deadline:
                 break
+            if workload.name.count("/") != 2:  # a target such as a node, which has no pod template
+                continue
             if started_at := pods.release_start(workload.name, fault.judged.at):
                 releases[workload.name] = Release(started_at)
     return releases
