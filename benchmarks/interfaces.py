@@ -75,8 +75,8 @@ PAGES = (
 )
 OPEN_CONSOLE = f"an open console, for {OPEN_SECONDS} s"
 DENIALS = "denials"
-MEGABYTES_READ = {f"why {TARGET}": 3.7, f"conform {TARGET}": 2.2, WAS_IT_US: 3.7}
-"""The targets for the questions about one workload, in the large fleet."""
+MEGABYTES_READ = {f"why {TARGET}": 2.9, f"conform {TARGET}": 0.5, WAS_IT_US: 2.9}
+"""The targets for the questions about one workload, in the large fleet: a tenth of reading the whole cluster."""
 
 
 @dataclass(frozen=True, slots=True)
