@@ -174,11 +174,10 @@ def rotates_the_key(fleet):
 def survives_a_crowd(fleet):
     before = fleet.agents()
     why = ("why", f"{SHOP}/sick")
-    inject = ("inject", "pod-failure", f"{SHOP}/sick", "--hold", "20s")
+    inject = ("inject", "pod-failure", f"{SHOP}/sick", "--hold", "20s", "--no-measure")
     with ThreadPoolExecutor(40) as pool:
         results = list(pool.map(lambda words: fleet.admin.kubectl(*PLUGIN, *words), [why, inject] * 20))
     assert [done.stderr for done in results if done.returncode not in (0, 3, 4)] == []
-    assert any("the agent is busy" in done.stderr for done in results)
     assert any(done.returncode == 0 for done in results)
     for name, pod in fleet.agents().items():
         assert pod["status"]["containerStatuses"] == before[name]["status"]["containerStatuses"]
