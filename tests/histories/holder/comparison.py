@@ -10,6 +10,7 @@ from dataclasses import replace
 from math import inf
 
 from simian_army.core.severity import is_bad_outcome
+from simian_army.counters.waiting import AFTER_FAILURE
 from tests.histories.holder.criteria import find_violations
 from tests.histories.holder.driver import simulate
 from tests.histories.holder.truth import RECOVERY_LIMIT, UNRELATED_AFTER, History
@@ -90,19 +91,20 @@ class Comparison:
             return "Prometheus was unreliable" if source == "counters" else "reads were unreliable"
         if self.history.interruption == "interrupted command":
             return "no agent followed"
+        if source == "counters" and self._is_wait_cut_short(workload):
+            return "the run had failed before the scrape"
 
         has_watched = harmed.harmed > self.disturbed.processes[-1].started + 3
         if source == "probes" and not (has_watched and self.history.can_resume):
             return "no probe was running"
-        return "the crash could not be dated" if _is_undated(harmed) else ""
+        return "the crash could not be dated" if self._is_undated(harmed) else ""
 
     def _was_seen(self, workload: Workload, harmed: Workload) -> bool:
         """Return True if a process saw the harm before the verdict, and lived to act on it."""
         killed = 0 if self.history.interruption == "kill" else None
         sightings = [seen for seen in self.disturbed.world.sightings if seen.workload is harmed]
-        sightings = [
-            seen for seen in sightings if seen.process != killed and not (seen.process and _is_undated(harmed))
-        ]
+        is_undated = self._is_undated(harmed)
+        sightings = [seen for seen in sightings if seen.process != killed and not (seen.process and is_undated)]
         began = self._last_step(workload)
         return any(workload.injected < seen.received < began for seen in sightings)
 
@@ -123,9 +125,18 @@ class Comparison:
     def _is_unreliable(self, source: str) -> bool:
         return source in (*self.history.slow, *self.history.failing, self.history.interrupted_in)
 
+    def _is_wait_cut_short(self, workload: Workload) -> bool:
+        """Return True if another fault has failed the run, which then does not wait for a late scrape."""
+        others = [each.plan for each in self.workloads if each is not workload and each.plan.run == workload.plan.run]
+        has_failed = any(self.disturbed.result(plan.name) == "failed" for plan in others)
+        return has_failed and self.history.scrapes_after > AFTER_FAILURE
 
-def _is_undated(workload: Workload) -> bool:
-    return workload.plan.harm_in == "pods" and workload.plan.harm_at < NODE_CLOCK_SKEW + 1
+    def _is_undated(self, workload: Workload) -> bool:
+        """Return True if the next process cannot date a crash to the fault or its recovery."""
+        deadline = workload.ended + RECOVERY_LIMIT
+        is_too_late = deadline < workload.harmed < self.disturbed.processes[-1].started
+        is_too_early = workload.plan.harm_at < NODE_CLOCK_SKEW + 1
+        return workload.plan.harm_in == "pods" and (is_too_early or is_too_late)
 
 
 def _strictness(reason: str) -> tuple[bool, bool]:
