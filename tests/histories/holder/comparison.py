@@ -91,9 +91,12 @@ class Comparison:
             return "Prometheus was unreliable" if source == "counters" else "reads were unreliable"
         if self.history.interruption == "interrupted command":
             return "no agent followed"
+        return self._why_unseen_by_successor(workload, harmed)
+
+    def _why_unseen_by_successor(self, workload: Workload, harmed: Workload) -> str:
+        source = harmed.plan.harm_in
         if source == "counters" and self._is_wait_cut_short(workload):
             return "the run had failed before the scrape"
-
         has_watched = harmed.harmed > self.disturbed.processes[-1].started + 3
         if source == "probes" and not (has_watched and self.history.can_resume):
             return "no probe was running"
