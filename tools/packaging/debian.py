@@ -28,14 +28,14 @@ MIRROR = "http://deb.debian.org"
 OLD_VERSIONS = "http://snapshot.debian.org/archive"
 """The archive of versions that the mirror has dropped, with paths of the form ARCHIVE/TIME/PATH."""
 
-RELEASE = "trixie"
+RELEASE = "forky"  # the first with Python 3.14
 SUITES = (f"debian {RELEASE}", f"debian {RELEASE}-updates", f"debian-security {RELEASE}-security")
 KEYS = "/usr/share/keyrings/debian-archive-keyring.gpg"
 ARCHITECTURES = ("amd64", "arm64")
 PACKAGES = (
-    "base-files", "ca-certificates", "gcc-14-base", "libbz2-1.0", "libc6", "libexpat1", "libffi8", "libgcc-s1",
-    "liblzma5", "libpython3.13-minimal", "libpython3.13-stdlib", "libsqlite3-0", "libssl3t64", "libstdc++6", "libuuid1",
-    "libzstd1", "python3.13-minimal", "zlib1g",
+    "base-files", "ca-certificates", "gcc-16-base", "libbz2-1.0", "libc6", "libexpat1", "libffi8", "libgcc-s1",
+    "liblzma5", "libpython3.14-minimal", "libpython3.14-stdlib", "libsqlite3-0", "libssl3t64", "libstdc++6", "libuuid1",
+    "libzstd1", "python3.14-minimal", "zlib1g",
     "iproute2", "libbpf1", "libcap2", "libelf1t64", "libgmp10", "libjansson4", "libmnl0", "libnftables1", "libnftnl11",
     "libxtables12",
 )  # fmt: skip
@@ -44,7 +44,7 @@ PACKAGES = (
 KEPT = re.compile(
     r"""lib | lib64 | usr/lib64/.* | usr/lib/ld-linux[^/]* | usr/lib/[^/]+-linux-gnu/[^/]+\.so[^/]*
     | usr/sbin/tc
-    | usr/bin/python3\.13 | usr/lib/python3\.13/(?!test/|sitecustomize|lib-dynload/(_curses|_dbm|_test|readline|xx)).*
+    | usr/bin/python3\.14 | usr/lib/python3\.14/(?!test/|sitecustomize|lib-dynload/(_curses|_dbm|_test|readline|xx)).*
     | (etc|usr/lib)/os-release | usr/share/(doc/[^/]+(/copyright)? | common-licenses/.* | ca-certificates/.*\.crt)""",
     re.VERBOSE,
 )

@@ -26,7 +26,7 @@ from tools.packaging import debian, image, layers, oci
 from tools.packaging.project import HOME, run
 
 LARGEST = 214_000_000
-PYTHON = "cp313"  # of the image
+PYTHON = "cp314"  # of the image
 
 
 @pytest.mark.slow
