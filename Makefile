@@ -1,8 +1,9 @@
 # `make demo` and `make test` need no other setup. They install their dependencies into .venv and .tools.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-PYTHON ?= $(shell for p in python3 python3.14 python3.13 python3.12 python3.11 python3.15; do \
-	$$p -c 'import sys; assert (3, 11) <= sys.version_info < (3, 16); print(sys.executable)' 2>/dev/null && break; done)
+# CEL has no build for Python 3.15 yet, so .python-version and this search prefer 3.14
+PYTHON ?= $(shell for p in python3.14 python3 python3.15; do \
+	$$p -c 'import sys; assert (3, 14) <= sys.version_info < (3, 16); print(sys.executable)' 2>/dev/null && break; done)
 UV := $(or $(shell command -v uv 2>/dev/null),.tools/bin/uv)
 BIN := .venv/bin
 PYTEST := $(BIN)/pytest
@@ -25,25 +26,20 @@ help-all: ## list all targets
 	@awk -F ':.*## ' '/^##@ / {print "\n" substr($$0, 5)} /^[a-z-]+:.*## / {printf "  %-17s%s\n", $$1, $$2}' Makefile
 
 .tools/bin/uv:
-	@test -n "$(PYTHON)" || { echo "Python 3.11 to 3.15 is required on PATH"; exit 2; }
+	@test -n "$(PYTHON)" || { echo "Python 3.14 or 3.15 is required on PATH"; exit 2; }
 	@echo "installing uv into .tools ..."
 	@$(PYTHON) -m venv .tools
 	@.tools/bin/python -m pip install --quiet --disable-pip-version-check --require-hashes -r tools/packaging/tools.txt
 
-# CI's interpreter. Unlike a default build by pyenv, it is optimised, so the tests need 10 to 20 % less CPU time.
-build/python:
-	@$(or $(shell command -v micromamba),conda) create --quiet --yes --override-channels --channel=conda-forge \
-		--prefix=$(CURDIR)/$@ python=3.11.17 pip
-
 .venv/.ready: pyproject.toml uv.lock | $(filter .tools/%,$(UV))
-	@test -n "$(PYTHON)" || { echo "Python 3.11 to 3.15 is required on PATH"; exit 2; }
+	@test -n "$(PYTHON)" || { echo "Python 3.14 or 3.15 is required on PATH"; exit 2; }
 	@echo "installing the locked dependencies into .venv ..."
 	@$(UV) sync --locked --all-extras --compile-bytecode --python "$(PYTHON)" --no-python-downloads
 	@$(BIN)/python -m compileall -q simian_army
 	@touch $@
 
 .venv/.demo: pyproject.toml uv.lock | $(filter .tools/%,$(UV))
-	@test -n "$(PYTHON)" || { echo "Python 3.11 to 3.15 is required on PATH"; exit 2; }
+	@test -n "$(PYTHON)" || { echo "Python 3.14 or 3.15 is required on PATH"; exit 2; }
 	@echo "installing simian into .venv ..."
 	@$(UV) sync --quiet --locked --no-dev --python "$(PYTHON)" --no-python-downloads
 	@touch $@
@@ -103,7 +99,7 @@ test-slow: .venv/.ready ## run the slow and exhaustive tests that need only Pyth
 test-crash: .venv/.ready ## run a seeded slice of `make crash`
 	@$(PYTEST) -n $(WORKERS) --dist=worksteal -m crash tests/crash
 
-coverage: .venv/.ready ## report the branch coverage of test, test-slow and test-crash in build/coverage; fastest on Python 3.14
+coverage: .venv/.ready ## report the branch coverage of test, test-slow and test-crash in build/coverage
 	@$(BIN)/coverage erase
 	@$(MAKE) --no-print-directory --keep-going --jobs=1 PYTEST="$(BIN)/coverage run $(PYTEST)" test test-slow test-crash; \
 	status=$$?; $(BIN)/coverage combine --quiet && $(BIN)/coverage report && $(BIN)/coverage html && exit $$status

@@ -32,9 +32,9 @@ runs:
           --require-hashes -r "$GITHUB_ACTION_PATH/tools/packaging/tools.txt"
         # `uv sync --locked` fails if the runner uses a package mirror; exported hashes are valid for any index
         cd "$GITHUB_ACTION_PATH"
-        uv() { "$home/tools/bin/uv" --quiet --no-python-downloads "$@"; }
+        uv() { "$home/tools/bin/uv" --quiet "$@"; }
         uv export --frozen --no-dev --no-emit-project --output-file "$home/requirements.txt"
-        uv venv --allow-existing --python "$home/tools/bin/python" "$home/venv"
+        uv venv --allow-existing "$home/venv" # downloads the Python of .python-version if the runner lacks it
         uv pip install --python "$home/venv" --require-hashes -r "$home/requirements.txt"
         uv pip install --python "$home/venv" --no-deps .
 

@@ -2,7 +2,7 @@
 # Defaults are set in the scripts, because a job's variables would override your top-level ones.
 
 .simian-army:
-  image: python:3.13-slim # GitLab needs a shell, which the Simian Army image lacks
+  image: python:3.14-slim # GitLab needs a shell, which the Simian Army image lacks
   before_script:
     - pip install --quiet --disable-pip-version-check --root-user-action=ignore "${SIMIAN_PACKAGE:-simian-army==0.2.0}"
 

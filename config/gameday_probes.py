@@ -63,12 +63,12 @@ def with_named_probes(game_day: dict[str, Any], named: Mapping[str, SteadyStateS
             mistakes.extend(_check_probe(probe, f"{where}[{number}]", named))
         return section | {KEY: [probes.get(probe) if isinstance(probe, str) else probe for probe in section[KEY]]}
 
-    game_day = look_up(game_day, KEY)
-    if isinstance(game_day.get("steps"), list):
-        steps = [look_up(step, f"steps[{number}].{KEY}") for number, step in enumerate(game_day["steps"])]
-        game_day = game_day | {"steps": steps}
+    resolved: dict[str, Any] = look_up(game_day, KEY)
+    if isinstance(resolved.get("steps"), list):
+        steps = [look_up(step, f"steps[{number}].{KEY}") for number, step in enumerate(resolved["steps"])]
+        resolved = resolved | {"steps": steps}
     LocatedError.raise_if_any(mistakes)
-    return game_day
+    return resolved
 
 
 def _check_probe(probe: object, where: str, named: Mapping[str, SteadyStateSection]) -> Iterator[Found]:

@@ -45,7 +45,7 @@ class _Loader(yaml.SafeLoader):
 
     depth = count = 0
 
-    def compose_node(self, parent: yaml.Node | None, index: Any) -> yaml.Node | None:
+    def compose_node(self, parent: yaml.Node | None, index: Any) -> yaml.Node:
         """Compose a node, rejecting tags, deep nesting and too many values.
 
         Raises:

@@ -106,7 +106,7 @@ def _task_in_file(file: str | None) -> str:
 def _task_in(metadata: bytes) -> str:
     try:
         arn = json.loads(metadata)["TaskARN"]
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return ""
     return arn if isinstance(arn, str) and ":task/" in arn else ""
 

@@ -23,7 +23,7 @@ def _can_bind(address: str) -> bool:
 def _can_list_processes() -> bool:
     try:
         psutil.Process().open_files()
-    except (psutil.Error, OSError):
+    except psutil.Error, OSError:
         return False
     return True
 

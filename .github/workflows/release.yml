@@ -24,7 +24,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
         with:
-          python-version: "3.13"
+          python-version: "3.14"
       - name: Check that pyproject.toml names this repository, where chart and README find the image
         run: grep --ignore-case "\"https://github.com/$GITHUB_REPOSITORY\"" pyproject.toml
       - run: make release VERSION="${GITHUB_REF_NAME#v}"

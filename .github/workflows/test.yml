@@ -21,7 +21,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.12", "3.13", "3.14", "3.15"]
+        python: ["3.14", "3.15"]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -50,7 +50,7 @@ jobs:
           fetch-depth: 0 # tests/released runs the last release's code
       - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
         with:
-          python-version: "3.13"
+          python-version: "3.14"
       - run: make "$TARGET"
         env:
           TARGET: ${{ matrix.target }}
@@ -67,6 +67,9 @@ jobs:
         with:
           persist-credentials: false
           fetch-depth: 0 # tests/released runs the last release's code
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
+        with:
+          python-version: "3.14"
       # The runner has conda and Go. The tests install system packages, and therefore run as root.
       - run: sudo env "PATH=$PATH" CI=true make programs test-real
 
@@ -83,7 +86,7 @@ jobs:
           fetch-depth: 0 # tests/released runs the last release's code
       - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
         with:
-          python-version: "3.13"
+          python-version: "3.14"
       - run: make demo
       - run: env -u CI make test # with CI=true, a test that needs Linux would fail instead of being skipped
 
@@ -98,6 +101,9 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
+        with:
+          python-version: "3.14"
       - run: kind create cluster --name try --wait 2m
       - run: make image IMAGE=simian.local/simian-army:test
       - run: kind load image-archive dist/image.tar --name try

@@ -63,7 +63,7 @@ def find_changes(files: Sequence[str]) -> Changes:
 def _read(file: Path) -> dict[str, Any]:
     try:
         [(_, content)] = read_documents(decode(file.read_bytes()))
-    except (OSError, ValueError, yaml.YAMLError):
+    except OSError, ValueError, yaml.YAMLError:
         return {}  # reported when the file is read as a manifest
     return content if isinstance(content, dict) else {}
 

@@ -82,8 +82,8 @@ def _rule(key: str, validation: object) -> Rule:
         )
 
     if find_spec("cel_expr_python") is None:
-        problem = "CEL expressions need the package cel-expr-python, which is available only for Python 3.11 to 3.14"
-        raise ParameterError(f"{key}.expression", problem, "use one of those versions, or remove the rule")
+        problem = "CEL expressions need the package cel-expr-python, which has no build for Python 3.15 yet"
+        raise ParameterError(f"{key}.expression", problem, "use Python 3.14, or remove the rule")
 
     from simian_army.monkeys.conformity.expressions import compile_expression
 

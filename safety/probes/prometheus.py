@@ -94,7 +94,7 @@ class PrometheusProbe(Value):
         """Parse a response into ``(timestamp, value, error)``. The error is empty if the value is usable."""
         try:
             body = _decoder.decode(response.body)
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError, UnicodeDecodeError:
             if response.status == 200:
                 return 0.0, 0.0, "the response is not from Prometheus; check the URL"
             raise self.server.error(response, "") from None
@@ -122,7 +122,7 @@ def _single_value(data: _Data) -> tuple[float, float, str]:
     try:
         timestamp = float(sample[0])
         value = float(sample[1])
-    except (TypeError, ValueError, IndexError):
+    except TypeError, ValueError, IndexError:
         return 0.0, 0.0, "the query returned a value that is not a number"
     if not math.isfinite(value) or not math.isfinite(timestamp):
         return timestamp, value, f"the value {value} is not finite"

@@ -268,7 +268,7 @@ class CalendarCopy(Value):
         try:
             first_line, _, text = self.file.read_bytes().partition(b"\n")
             at = datetime.fromisoformat(first_line.decode())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return b"", None
         return text, (at if at.tzinfo else None)
 

@@ -78,7 +78,7 @@ def _out_of_reach(platforms: Mapping[str, Platform], intents: list[AuditEvent]) 
     for intent in intents:
         try:
             fault, _ = fault_of(intent)
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             continue  # `simian revert` reports an unreadable intent
         target = fault.target
         platform = platforms.get(target.platform)

@@ -87,7 +87,7 @@ class ForceClose(Value):
         """Stop tracking the fault as active, so that its revert is not retried."""
         try:
             fault, deadline = fault_of(event)
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             return  # the fault holder never took over a fault that cannot be read
         run = Run(event.run, event.entry, event.at, "")
         unsigned = Mark("", event.run, fault.kind, deadline, {}, "")

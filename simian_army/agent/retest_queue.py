@@ -201,7 +201,7 @@ class RetestQueue(Struct):
             self._searched[name] = replace(monkey, begun=in_background(monkey.search))
         try:
             planned = plan_retest(self.context, replace(self.monkeys, by_name=self._searched), *key)
-        except (Refused, UsageError, LookupError, TypeError, ValueError):  # the last three: the intent is unreadable
+        except Refused, UsageError, LookupError, TypeError, ValueError:  # the last three: the intent is unreadable
             self._give_up(key, failure)
         except PlatformError:
             self._drop(key, stage=RetestStage.DENIED, guard="platform")

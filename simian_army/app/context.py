@@ -212,7 +212,7 @@ def actor() -> str:
         return kubectl_actor(operator.name, is_verified=operator.is_verified)
     try:
         user = getpass.getuser()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         user = str(os.getuid())
     return f"{user}@{socket.gethostname()}"
 

@@ -244,7 +244,7 @@ def _ask(context: Context, run: str, workload: str) -> list[CauseRow]:
             causes.append([why])
             for field in ("remedy", "owner"):
                 causes[-1].append(_answer(f"  its {field}"))
-    except (typer.Abort, EOFError, KeyboardInterrupt):
+    except typer.Abort, EOFError, KeyboardInterrupt:
         _save(run, workload, causes)
         raise typer.Exit(INTERRUPTED) from None
     return [CauseRow(why=why, remedy=remedy, owner=owner) for why, remedy, owner in causes]

@@ -81,7 +81,7 @@ def server_date(header: str, sent: float, got: float) -> ServerDate | None:
     try:
         date = parsedate_to_datetime(header)
         date = date.replace(tzinfo=UTC) if date.tzinfo is None else date.astimezone(UTC)
-    except (TypeError, ValueError, OverflowError):  # OverflowError: a twenty-digit year
+    except TypeError, ValueError, OverflowError:  # OverflowError: a twenty-digit year
         return None
     return ServerDate(date, sent, got)
 

@@ -114,7 +114,7 @@ def from_text(text: str) -> Mark | None:
         mark = _parse(json.loads(text))
         # A date can be written in many ways, but only the canonical text is signed.
         return mark if mark is not None and to_text(mark) == text else None
-    except (ValueError, RecursionError, OverflowError):
+    except ValueError, RecursionError, OverflowError:
         return None
 
 

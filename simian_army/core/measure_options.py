@@ -54,5 +54,5 @@ class MeasureOptions(Value):
         return self.includes_targets or self.includes_callers
 
     def __or__(self, other: MeasureOptions) -> MeasureOptions:
-        both = MeasureOptions(*map(or_, astuple(self), astuple(other)))
+        both = MeasureOptions(*map(or_, astuple(self), astuple(other), strict=True))
         return replace(both, traffic=False, usual_traffic=False, callers=False) if both.is_silent else both

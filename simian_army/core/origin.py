@@ -108,7 +108,7 @@ def was_injected_elsewhere(platforms: Mapping[str, object], intent: AuditEvent) 
     """
     try:
         fault, _ = fault_of(intent)
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return False  # the caller reports an unreadable intent
     try:
         check_origin(platforms.get(fault.target.platform), fault)

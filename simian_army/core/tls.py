@@ -11,7 +11,7 @@ from typing import Any
 def set_verify_flags(context: ssl.SSLContext) -> ssl.SSLContext:
     """Set the rules by which a context verifies certificates, and return it. Host-name checks do not change.
 
-    A trusted CA need not be a root. Python 3.13's strict mode is turned off, because it rejects a CA without a key
+    A trusted CA need not be a root. Python's strict mode is turned off, because it rejects a CA without a key
     usage, which is what `openssl req -x509` creates by default.
     """
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN

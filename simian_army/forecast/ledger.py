@@ -253,6 +253,6 @@ def _deadline(event: AuditEvent, now: datetime) -> datetime:
     try:
         has_duration = intent.hold > 0
         ends = intent.deadline
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return now + WHOLE
     return max(ends, now) if has_duration else now + WHOLE

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ctypes
 import errno
 import fcntl
 import os
@@ -21,7 +20,6 @@ from simian_army.injector.messages import InjectorError
 ESTABLISHED = "01"
 LISTENING = "0A"
 
-_CLONE_NEWNET = 0x40000000
 _SIOCGIFADDR = 0x8915
 _LISTENING = {"tcp": LISTENING, "tcp6": LISTENING, "udp": "07", "udp6": "07"}
 """The state of a server's socket in each table of /proc/net."""
@@ -106,12 +104,14 @@ def _parse_endpoint(text: str) -> Endpoint:
 
 def _enter(path: Path) -> bool:
     """Enter a namespace. Return False if the container runtime has just removed it, or is still creating it."""
-    with suppress(FileNotFoundError), path.open("rb") as file:
-        if ctypes.CDLL(None, use_errno=True).setns(file.fileno(), _CLONE_NEWNET) == 0:  # os.setns needs Python 3.12
-            return True
-        if (code := ctypes.get_errno()) != errno.EINVAL:
-            raise OSError(code, os.strerror(code), str(path))
-    return False
+    try:
+        with path.open("rb") as file:
+            os.setns(file, os.CLONE_NEWNET)
+    except OSError as error:
+        if error.errno in (errno.ENOENT, errno.EINVAL):
+            return False
+        raise
+    return True
 
 
 def _rows(table: str) -> list[list[str]]:

@@ -114,8 +114,8 @@ def _resemblance(differences: Series) -> float | None:
     # Scaling the values keeps their squares from overflowing.
     mean = sum(value / scale for value in present) / len(present)
     deviations = [0.0 if value is None else value / scale - mean for value in differences]
-    total = sum(map(operator.mul, deviations, deviations))
-    return float(sum(map(operator.mul, deviations, deviations[1:])) / total) if total else None
+    total = sum(map(operator.mul, deviations, deviations, strict=True))
+    return float(sum(map(operator.mul, deviations, deviations[1:], strict=False)) / total) if total else None
 
 
 def describe(metric: Metric, found: Interval, allowed: float, samples: int) -> str:

@@ -157,10 +157,10 @@ def _independent_count(values: Sequence[float]) -> float:
     scale = max(map(abs, values)) or 1.0
     mean = sum(value / scale for value in values) / count
     deviations = [value / scale - mean for value in values]
-    total = sum(map(operator.mul, deviations, deviations))
+    total = sum(map(operator.mul, deviations, deviations, strict=True))
     if total < 1e-18:
         return count
-    alike = sum(map(operator.mul, deviations, deviations[1:])) / total
+    alike = sum(map(operator.mul, deviations, deviations[1:], strict=False)) / total
     alike = min(max(alike + (1 + 3 * alike) / count, 0.0), MOST_ALIKE)  # corrects the small-sample bias
     return float(count * (1 - alike) / (1 + alike))
 

@@ -121,7 +121,7 @@ class HeadFile:
     def _is_of_an_empty_ledger(self) -> bool:
         try:
             return bool(json.loads(self.path.read_bytes())["seq"] == 0)
-        except (ValueError, TypeError, KeyError):
+        except ValueError, TypeError, KeyError:
             return False
 
     def _parse(self, text: str) -> Head:

@@ -76,7 +76,7 @@ def read_matrix(server: ProbeServer, path: str, form: Pairs) -> list[Series]:
     response = post_query(replace(server, limit=LIMIT), path, [*form, ("timeout", f"{server.timeout:g}")])
     try:
         answer = matrix_decoder.decode(response.body)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         if response.status == 200:
             raise PlatformError("not a Prometheus response: check the URL") from None
         raise server.error(response, "") from None
@@ -88,5 +88,5 @@ def read_matrix(server: ProbeServer, path: str, form: Pairs) -> list[Series]:
         raise PlatformError(warnings)
     try:
         return [Series(each.metric, _PackedSamples(each.decode_samples())) for each in answer.data.result]
-    except (msgspec.DecodeError, ValueError):
+    except msgspec.DecodeError, ValueError:
         raise PlatformError("not a Prometheus response: found a non-numeric sample value") from None

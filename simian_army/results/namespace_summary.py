@@ -243,7 +243,7 @@ def decode_summary(text: str) -> NamespaceSummary:
         raise ValueError(f"it exceeds the limit of {MAX_SIZE // 1024} KiB")
     try:
         summary = decode(text, NamespaceSummary)
-    except (msgspec.DecodeError, UnicodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeError, RecursionError:
         summary = None
     if summary is None or not all(_is_valid_retest(each.retest) for each in summary.workloads if each.retest):
         raise ValueError("it was edited, or was written by a newer version of Simian Army")

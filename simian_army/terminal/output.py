@@ -233,7 +233,7 @@ def width_of_stderr() -> int:
     """Return the width of the status line and the log. This is measured on stderr, since stdout may be redirected."""
     try:
         return os.get_terminal_size(sys.stderr.fileno()).columns or width()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return width()
 
 
@@ -285,7 +285,7 @@ def table(heads: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
     is_below = is_wrapped and start + min(widths[-1], NARROW) > width()
     for number, cells in enumerate(lines):
         style = "" if number else "bold"
-        aligned = list(map(str.ljust, cells, widths))
+        aligned = list(map(str.ljust, cells, widths, strict=False))
         if not is_wrapped:
             say_unwrapped(GAP.join(aligned).rstrip(), style)
         elif is_below and number:

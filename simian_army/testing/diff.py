@@ -117,7 +117,7 @@ def json_error(name: str, value: object) -> str:
 def _reads_back(value: object) -> bool:
     try:
         return isinstance(value, Mapping) and _equal(json.loads(json.dumps(dict(value), allow_nan=False)), value)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return False
 
 
@@ -130,5 +130,5 @@ def _equal(read: Any, written: Any) -> bool:
         same_keys = isinstance(read, dict) and set(read) == set(written)
         return same_keys and all(_equal(read[key], written[key]) for key in written)
     if isinstance(written, list):
-        return isinstance(read, list) and len(read) == len(written) and all(map(_equal, read, written))
+        return isinstance(read, list) and len(read) == len(written) and all(map(_equal, read, written, strict=True))
     return type(read) is type(written) and bool(read == written)

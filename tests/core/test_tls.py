@@ -51,7 +51,7 @@ def plain_ca(tmp_path):
 
 
 def strict_context(cafile, create=ssl.create_default_context):
-    """Create a context as Python 3.13 and later do."""
+    """Create a context in strict mode, whatever the library would choose."""
     context = create(cafile=cafile)
     context.verify_flags |= ssl.VERIFY_X509_STRICT
     return context

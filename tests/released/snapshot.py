@@ -18,6 +18,15 @@ JSON_OUTPUT = Path(__file__).with_name("json_output.json")
 BREAKS = Path(__file__).with_name("breaks.txt")
 REPOSITORY = Path(__file__).parents[2]
 
+TYPER_PATCHES = {
+    "simian_army/cli/kubectl/arguments.py": ('parameter.type.name != "path"', "not parameter.type_descriptor.is_path"),
+    "simian_army/cli/common/config_option.py": (
+        "option.multiple = True",
+        "option.multiple = True; old = option.type_descriptor; option.type_descriptor = type(old)(list[Path], list[Path], old.parameter_info)",
+    ),
+}
+"""The release's code runs with today's libraries, and these two lines use internals that Typer has since changed."""
+
 
 def read(snapshot: Path) -> Any:
     return json.loads(snapshot.read_text(encoding="utf-8"))
@@ -33,7 +42,11 @@ def assert_only_intended(breaks: Iterable[str]) -> None:
 
 def released_source(folder: Path) -> Path:
     """Extract the release's Python package below ``folder``, and return the directory to import it from."""
-    return _extract(folder / "release", "simian_army", "monkeys", "scheduler", "safety", "config")
+    source = _extract(folder / "release", "simian_army", "monkeys", "scheduler", "safety", "config")
+    for name, (old, new) in TYPER_PATCHES.items():
+        file = source / name
+        file.write_text(file.read_text().replace(old, new))
+    return source
 
 
 def released_chart(folder: Path) -> Path:

@@ -18,7 +18,7 @@ def without_additions(today, stored):
     """Return today's JSON without the keys and trailing items that the stored JSON lacks."""
     if isinstance(stored, dict):
         return {key: without_additions(today[key], value) for key, value in stored.items()}
-    return list(map(without_additions, today, stored)) if isinstance(stored, list) else today
+    return list(map(without_additions, today, stored, strict=False)) if isinstance(stored, list) else today
 
 
 def test_stored_report_opens_whole():

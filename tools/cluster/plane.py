@@ -246,7 +246,7 @@ class Cluster:
         self.check()
         try:
             self.api("admin").raw("GET", "/readyz")
-        except (ApiSaidError, OSError):
+        except ApiSaidError, OSError:
             return False
         return True
 

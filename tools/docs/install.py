@@ -37,7 +37,7 @@ In a cluster, with Helm. {CHART}:
 helm install army oci://REGISTRY/charts/simian-army --kube-context my-context --namespace simian-army --create-namespace
 ```"""
 README = f"""\
-To try it, you need only Python 3.11 to 3.15 and make. In a clone of this repository, run:
+To try it, you need only Python 3.14 or 3.15 and make. In a clone of this repository, run:
 
 ```sh
 make demo   # watch the three monkeys in a simulated cluster

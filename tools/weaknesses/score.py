@@ -102,7 +102,7 @@ def weakness_table(references: Sequence[Reference], compared: Compared) -> list[
         if not weaknesses:
             rows.append((reference.name, "none", "", f"0 of {len(reports)}", "yes" if reports else ""))
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+    return ["  ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in rows]
 
 
 def score_trials(compared: Compared, check_of: Callable[[Patch], PatchCheck | None]) -> list[Figure]:

@@ -68,7 +68,7 @@ class ServiceCut:
             remove_label = [same, {"op": "remove", "path": LABEL_PATH}] if is_cut else []
             try:
                 self.port.patch(fault.target, [*remove_mark, *remove_label])
-            except (Conflict, Gone):
+            except Conflict, Gone:
                 continue  # the Service changed after we read it
             if not is_cut:
                 return Evidence(holds=True, detail="another user changed the selector; their change was kept")

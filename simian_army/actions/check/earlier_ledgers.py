@@ -129,7 +129,7 @@ def _is_of_another_fleet(loaded: LoadedConfig, ledger: Path, config: Path) -> bo
     try:
         other, _ = load_for_revert(config)
         return other.settings.fleet != loaded.settings.fleet and local_ledger_path(other) == ledger
-    except (ConfigError, LedgerError):
+    except ConfigError, LedgerError:
         return False
 
 

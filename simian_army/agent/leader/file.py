@@ -61,7 +61,7 @@ class FileLeaseStore(Struct):
             return False
         try:
             return os.path.samestat(os.fstat(file.fileno()), self.path.stat())
-        except (OSError, ValueError):  # deleted, or closed meanwhile
+        except OSError, ValueError:  # deleted, or closed meanwhile
             return False
 
     def release(self) -> None:
@@ -74,7 +74,7 @@ class FileLeaseStore(Struct):
     def holder(self) -> dict[str, Any]:
         try:
             content = json.loads(self.path.read_text())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return {}
         return content if isinstance(content, dict) else {}
 

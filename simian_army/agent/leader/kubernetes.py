@@ -144,7 +144,7 @@ class KubernetesLeaseStore(Struct):
         spec["leaseDurationSeconds"] = math.ceil(self.duration)
         try:
             self._written_lease = self._connected().replace_lease({**lease, "spec": spec})
-        except (Conflict, Gone):
+        except Conflict, Gone:
             return False
         return True
 

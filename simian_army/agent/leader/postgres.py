@@ -93,7 +93,7 @@ class PostgresLeaseStore:
             return False
         try:
             return bool(self._query(connection, _COUNT_OURS) == 1)
-        except (psycopg.Error, OSError):
+        except psycopg.Error, OSError:
             return False  # if the connection is in doubt, so is the lock: the caller then releases both
 
     def is_valid(self) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -49,6 +50,8 @@ def collect_configs(command: Any) -> None:
             if not option.multiple:
                 option.multiple = True
                 option.default = (option.default,)
+                paths = list[Path]
+                option.type_descriptor = replace(option.type_descriptor, annotation=paths, validation_annotation=paths)
     for subcommand in getattr(command, "commands", {}).values():
         collect_configs(subcommand)
 

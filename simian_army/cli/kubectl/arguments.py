@@ -141,7 +141,7 @@ def _parse(words: Sequence[str]) -> tuple[str, Sequence[Any], dict[str, Any]]:
 
 
 def _paths(parameter: Any, values: Mapping[str, Any]) -> Iterator[Path]:
-    if parameter.type.name != "path" and not OTHER_FILE_OPTIONS.intersection(parameter.opts):
+    if not parameter.type_descriptor.is_path and not OTHER_FILE_OPTIONS.intersection(parameter.opts):
         return
     value = values.get(parameter.name)
     if isinstance(value, str):

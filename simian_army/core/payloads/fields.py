@@ -132,7 +132,7 @@ def stored(  # noqa: PLR0913 - most callers pass only three arguments
                 return value
             try:
                 return decode(value)
-            except (KeyError, TypeError, ValueError):
+            except KeyError, TypeError, ValueError:
                 if payload._is_strict:  # noqa: SLF001 - part of that class
                     raise
         elif payload._is_strict and not (optional and value in (_MISSING, None)):  # noqa: SLF001 - as above

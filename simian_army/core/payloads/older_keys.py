@@ -53,7 +53,7 @@ def with_todays_guards(data: Json) -> Json:
         return data
     try:
         return _rename_guards(data)
-    except (AttributeError, KeyError, TypeError):
+    except AttributeError, KeyError, TypeError:
         return data
 
 

@@ -56,7 +56,7 @@ def table(items: Sequence[Json], resource: Resource, head: Json, now: datetime) 
 def _age(moment: object, now: datetime) -> str:
     try:
         seconds = max(int((now - datetime.fromisoformat(str(moment))).total_seconds()), 0)
-    except (ValueError, TypeError):  # Event timestamps come from clients, and may be invalid
+    except ValueError, TypeError:  # Event timestamps come from clients, and may be invalid
         return "<unknown>"
     return next((f"{seconds // size}{unit}" for unit, size in UNITS if seconds >= 2 * size), f"{seconds}s")
 

@@ -213,7 +213,7 @@ class RunningSteps(Struct):
             self._inject(number)
         except NewOrder:
             return self._drop_steady_state(number)
-        except (LedgerError, AlreadyLed):
+        except LedgerError, AlreadyLed:
             raise
         except SimianError as error:
             if problem := self._interruption(number):

@@ -95,7 +95,7 @@ def fails_to_start(cluster: Kubernetes, rollout: Rollout) -> bool:
     try:
         query = selector_to_query(at(cluster.get(rollout.workload) or {}, "spec.selector"))
         pods = cluster.list_namespace("pod", rollout.workload.scope, query)
-    except (PlatformError, ValueError):
+    except PlatformError, ValueError:
         return False
     return any(
         at(container, "state.waiting.reason") in _CANNOT_START

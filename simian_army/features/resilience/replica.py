@@ -262,14 +262,14 @@ class Replica(ABC):
         try:
             self._step += 1
             self._write_step(Step(self._step, self.mode, ends_writes=True))
-        except (NotTested, PlatformError, Refused):
+        except NotTested, PlatformError, Refused:
             return False
         while self.clock.monotonic() < deadline:
             self.clock.wait(threading.Event(), TICK)
             try:
                 self._poll()
                 self.pause(0)
-            except (NotTested, PlatformError, Stopped):
+            except NotTested, PlatformError, Stopped:
                 deadline = min(deadline, self.clock.monotonic() + _LAST_COUNT)
             if self.tick.writes.is_final and self.tick.step >= last_step:
                 return True

@@ -110,7 +110,7 @@ def parse_saved_response(file: str, text: str) -> dict[str, list[tuple[float, st
     try:
         response = matrix_decoder.decode(text)
         samples = [series.decode_samples() for series in response.data.result] if response.data else []
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         raise UsageError(not_a_range) from None
     if response.status != "success" or response.warnings:
         problem = quoted(response.error or "; ".join(response.warnings or ()))
@@ -146,7 +146,7 @@ def _type(server: ProbeServer, name: str) -> str:
     """Return a metric's type from the server's metadata; empty if it is unknown or ambiguous."""
     try:
         answer = _metadata_decoder.decode(server.get("/api/v1/metadata", (("metric", name),)).body)
-    except (PlatformError, msgspec.DecodeError, UnicodeDecodeError):
+    except PlatformError, msgspec.DecodeError, UnicodeDecodeError:
         return ""
     types = {found.type for found in answer.data.get(name, ())}
     return types.pop() if len(types) == 1 else ""

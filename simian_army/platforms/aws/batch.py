@@ -34,7 +34,7 @@ def read_instances(lists: AwsLists, region_client: RegionClient, names: Sequence
     try:
         if expected:
             return _read_briefly(region_client, names, expected)
-    except (Gone, Forbidden, KeyError, ValueError):  # one is gone or unreadable, or ec2:DescribeTags is not allowed
+    except Gone, Forbidden, KeyError, ValueError:  # one is gone or unreadable, or ec2:DescribeTags is not allowed
         pass
     # Use a filter, because a list of IDs fails if one of them no longer exists.
     filters = [{"Name": "instance-id", "Values": part} for part in parts(names)]

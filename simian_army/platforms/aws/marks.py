@@ -76,7 +76,7 @@ def read_mark(tags: Mapping[str, str], fleet: str) -> Mark | None:
     try:
         raw = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
         return marks.from_text(raw.decode())
-    except (binascii.Error, UnicodeDecodeError, ValueError):
+    except binascii.Error, UnicodeDecodeError, ValueError:
         return None
 
 

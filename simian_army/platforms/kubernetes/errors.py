@@ -102,7 +102,7 @@ class _ErrorStatus:
     def __init__(self, body: bytes) -> None:
         try:
             status = decode(body, dict[str, Any])
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError, UnicodeDecodeError:
             status = {"message": body[:_SHOWN].decode(errors="replace")}
         self.from_api = status.get("kind") == "Status"
         self.message = str(status.get("message") or status.get("reason") or "no reason given")

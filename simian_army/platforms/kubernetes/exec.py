@@ -66,7 +66,7 @@ def _read_status(client: KubernetesClient, call: Call, socket: WebSocket, deadli
             frame = socket.recv()
         except websocket.WebSocketTimeoutException:
             break
-        except (websocket.WebSocketException, OSError):
+        except websocket.WebSocketException, OSError:
             return b""
         raw = frame.encode() if isinstance(frame, str) else bytes(frame)
         if not raw:

@@ -188,7 +188,7 @@ class NodeNeeds(Value):
             return False
         try:
             return self.terms is None or any(_matches(term, node) for term in self.terms)
-        except (ValueError, IndexError):
+        except ValueError, IndexError:
             return False
 
 

@@ -156,7 +156,7 @@ class Snapshot(KubernetesClient):
                     meta = convert(item.get("metadata"), _Metadata)
                     content = _compress(msgspec.json.encode(type_fields | item))
                     found[meta.namespace][meta.name] = _Object(meta.labels or {}, content)
-            except (PlatformError, msgspec.ValidationError):
+            except PlatformError, msgspec.ValidationError:
                 return None
             if not page.metadata.next:
                 return found

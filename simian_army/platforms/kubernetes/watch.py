@@ -112,7 +112,7 @@ def stream_changes(  # noqa: PLR0913, PLR0917 - most callers need only four
     seconds: int,
     whole: Decoder[Any] = WHOLE,
     on_open: OnOpen | None = None,
-) -> Generator[WatchEvent, None, None]:
+) -> Generator[WatchEvent]:
     """Watch the objects selected by ``call`` for up to ``seconds``. Yield each change newer than ``version``.
 
     ``whole`` is the JSON decoder for full objects, as in ``ObjectLists.collect``.

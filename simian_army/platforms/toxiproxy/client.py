@@ -288,5 +288,5 @@ def _message(response: Response) -> str:
 def _json(body: bytes) -> Any:
     try:
         return loads(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None

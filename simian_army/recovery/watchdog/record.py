@@ -61,7 +61,7 @@ def from_text(key: bytes, fleet: str, text: str) -> Record | None:
         if body["fleet"] != fleet or not hmac.compare_digest(str(mac), _mac(key, body)):
             return None
         return _from_json(body)
-    except (AttributeError, KeyError, TypeError, ValueError, RecursionError):
+    except AttributeError, KeyError, TypeError, ValueError, RecursionError:
         return None
 
 
@@ -143,5 +143,5 @@ class SignedRecords(Value):
 def _read_failure(text: str) -> RevertFailure | None:
     try:
         return RevertFailure.from_data(EndData.from_json(json.loads(text)))
-    except (AttributeError, ValueError, RecursionError):
+    except AttributeError, ValueError, RecursionError:
         return None

@@ -89,5 +89,5 @@ def _escape(text: str) -> str:
 def _read(file: str) -> str:
     try:
         return decode(Path(file).read_bytes())
-    except (OSError, UnicodeDecodeError):  # the file changed after it was checked
+    except OSError, UnicodeDecodeError:  # the file changed after it was checked
         return ""

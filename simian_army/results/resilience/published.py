@@ -103,7 +103,7 @@ def parse_summary(text: str, now: datetime) -> Summary | None:
         return None
     try:
         summary = decode(text, Summary)
-    except (msgspec.DecodeError, UnicodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeError, RecursionError:
         return None
     newest = max(summary.at, *(test.at for test in summary.tests))
     return summary if newest - now <= CLOCK_SKEW else None

@@ -108,8 +108,8 @@ def deploy(root: Testbed, scenario: Scenario) -> Iterator[Testbed]:
             until(f"{SPARE_NODE} to be empty", lambda: not admin.get(pods)["items"], SETTLE_SECONDS, POLL)
         for name, workload in scenario.workloads.items():
             testbed.deploy(name, replace(workload, container={**CPU_REQUEST, **workload.container}))
-        for name, annotations in scenario.annotations.items():
-            admin.patch(f"{testbed.deployments}/{name}", {"metadata": {"annotations": annotations}})
+        for name, values in scenario.annotations.items():
+            admin.patch(f"{testbed.deployments}/{name}", {"metadata": {"annotations": values}})
         yield testbed
 
 

@@ -665,7 +665,7 @@ def test_many_workloads_share_one_watch(shop, monkeypatch):
     with shop.app() as app:
         feeds = app.fault_holder.sources.pods["kubernetes"]()
         histories = [WorkloadHistory(shop.clock, threading.RLock()) for _ in groups]
-        stops = list(map(feeds.follow, groups, histories))
+        stops = list(map(feeds.follow, groups, histories, strict=False))
         until("the pods to be listed", lambda: all(history.ready for history in histories))
 
         assert [dict(call.query) for call in feeds._feeds] == [{"labelSelector": "app=api"}, {}]

@@ -79,7 +79,7 @@ def _replace_entries(
                     {"op": "replace", "path": "/metadata/managedFields", "value": entries},
                 ],
             )
-        except (Conflict, Gone):
+        except Conflict, Gone:
             continue
         return ""
     return (

@@ -76,7 +76,7 @@ class RebootLock:
                 texts = [text for key, text in _annotations(daemon_set).items() if key.endswith(_LOCK_SUFFIX)]
                 for lock in (decode(text.encode(), _Lock) for text in texts):
                     holders.update(each.node for each in lock.locks or [lock])
-        except (PlatformError, msgspec.DecodeError):
+        except PlatformError, msgspec.DecodeError:
             return None
         return holders
 

@@ -70,7 +70,7 @@ def restore(port: KubernetesPort, fault: Fault, mark: Mark, make_undo: MakeUndo)
             return verified if summary else unmarked_evidence(fault.target, obj, undo)
         try:
             port.patch(fault.target, patch.operations)
-        except (Conflict, Gone):
+        except Conflict, Gone:
             continue
         summary = patch.summary
     detail = f"the {fault.target.kind} kept changing while it was being restored; try again"

@@ -157,7 +157,7 @@ def network_endpoint_groups(annotations: Mapping[str, str]) -> Iterator[str]:
     for name, field in _GROUPS.items():
         try:
             ports = set(json.loads(annotations.get(name) or "{}").get(field) or ())
-        except (ValueError, AttributeError, TypeError, RecursionError):  # unparsable, so assume the worst
+        except ValueError, AttributeError, TypeError, RecursionError:  # unparsable, so assume the worst
             ports = {"unknown"}
         if ports - {"0"}:  # port 0 denotes a group of nodes
             yield name

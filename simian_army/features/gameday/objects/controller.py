@@ -343,7 +343,7 @@ class Controller(Struct):
         """Log errors instead of raising them, because the next reconciliation retries the operation."""
         try:
             yield
-        except (Conflict, Gone):  # the object was just changed or deleted
+        except Conflict, Gone:  # the object was just changed or deleted
             return
         except SimianError as error:
             self._log_trouble(str(error))

@@ -71,7 +71,7 @@ def read_project(directory: Path, name: str = "") -> Project:
         commit = _git(directory, "rev-parse", "--short", "HEAD")
         # Untracked files do not count, because an earlier report would be one.
         changes = _git(directory, "status", "--porcelain", "--untracked-files=no")
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return Project(name)
     return Project(name, commit, is_modified=bool(changes))
 

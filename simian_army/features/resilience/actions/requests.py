@@ -104,7 +104,7 @@ def _with_body(request: HttpRequest, headers: Mapping[str, str]) -> HttpRequest:
         problem = f"has a syntax error at line {error.lineno}, column {error.colno}"
     except UnicodeError:
         problem = "is not encoded as UTF-8"
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         problem = "cannot be parsed"
     is_json_file = is_file and request.body.strip().lower().endswith(b".json")
     starts_like_json = decode(body, errors="replace").lstrip().startswith(("{", "["))

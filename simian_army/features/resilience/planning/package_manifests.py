@@ -67,7 +67,7 @@ def _read(file: Path) -> str:
 def _npm_dependencies(text: str) -> set[str]:
     try:
         return set(conversion.decode(text, _PackageJson).dependencies)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return set()
 
 

@@ -63,6 +63,6 @@ def _head(request: HttpRequest, overrides: Mapping[str, str], omitted: Sequence[
 def _is_json(body: bytes) -> bool:
     try:
         json.loads(body.decode())
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return True

@@ -139,5 +139,5 @@ class Action(Value, rename="camel"):
         try:
             seconds = json.loads(self.parameters["documentParameters"])["DurationSeconds"]
             return max(map(int, seconds)) if isinstance(seconds, list) else int(seconds)
-        except (KeyError, TypeError, ValueError, OverflowError, RecursionError):
+        except KeyError, TypeError, ValueError, OverflowError, RecursionError:
             return None

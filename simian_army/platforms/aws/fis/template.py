@@ -213,5 +213,5 @@ def moment(seconds: object) -> datetime | None:
     """Parse an FIS timestamp, which is Unix time. Return None if it is invalid."""
     try:
         return datetime.fromtimestamp(float(str(seconds)), UTC)
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         return None

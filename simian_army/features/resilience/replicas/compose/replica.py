@@ -123,7 +123,7 @@ class RunningContainer(Replica):
             address, *_ = self._sandbox.docker.names(
                 "port", self._documents.sidecar_name, str(self._plan.endpoint.port)
             )
-        except (DockerError, ValueError):
+        except DockerError, ValueError:
             raise NotTested(
                 "Docker did not publish the port for --login; check that the service has a network that is not internal"
             ) from None

@@ -51,7 +51,7 @@ def is_admitted(port: KubernetesResiliencePort, manifest: Json) -> bool:
     """Return whether a dry run accepts a variant of the test pod. A policy may require a long preStop sleep, say."""
     try:
         return port.admit("pod", manifest) is not None
-    except (Refused, PlatformError):
+    except Refused, PlatformError:
         return False
 
 

@@ -64,7 +64,7 @@ def _ask_about_consumers(workload: Workload) -> str:
 def _parse(text: str) -> dict[str, str]:
     try:
         pairs = json.loads(text, object_pairs_hook=tuple)  # a dictionary would hide repeated names
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         pairs = None
     if not isinstance(pairs, tuple):
         raise Refused(f"the annotation {TEST_ENV} is not a JSON object; use the format {_EXAMPLE}")

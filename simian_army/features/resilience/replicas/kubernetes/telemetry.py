@@ -54,7 +54,7 @@ def tag_telemetry(pod: dict[str, Any]) -> list[str]:
         annotations = metadata["annotations"] = metadata.get("annotations") or {}
         try:
             annotations[DATADOG_TAGS] = json.dumps({TAG: "true", **json.loads(annotations.get(DATADOG_TAGS, "{}"))})
-        except (ValueError, TypeError, RecursionError):
+        except ValueError, TypeError, RecursionError:
             warnings.append(
                 f"The test pod's logs are not tagged as a test, because {DATADOG_TAGS} is not a JSON object."
             )
